@@ -81,6 +81,37 @@ export class Forwards {
   }
 }
 
+/** Of one peer. A link of an earlier process may deliver for a moment beside that of the present one. */
+const LIVES_KEPT = 4
+
+/**
+ * The receiving side: a node judges each forward once (rule 29). Example: n1 refuses a write from n2 because the state is full, and n2 tells
+ * its client that nothing changed. Then there is room again. A second copy of the frame must not enter the log now.
+ */
+export class HeardForwards {
+  /** For each peer, the highest id of each of its last processes. */
+  readonly #highest = new Map<PeerId, number[]>()
+
+  /** False for a copy, and for a forward that a later one overtook: its sender treats that like a lost frame. */
+  isNew(from: PeerId, id: number): boolean {
+    const lives = this.#highest.get(from) ?? []
+    const at = lives.findIndex((highest) => lifeOf(highest) === lifeOf(id))
+    if (id <= (lives[at] ?? -1)) return false
+    if (at >= 0) lives[at] = id
+    else this.#highest.set(from, [id, ...lives].slice(0, LIVES_KEPT))
+    return true
+  }
+
+  /** The last link to the peer closed, so no copy can arrive. */
+  forget(peer: PeerId): void {
+    this.#highest.delete(peer)
+  }
+}
+
+function lifeOf(id: number): number {
+  return Math.floor(id / IDS_PER_LIFE)
+}
+
 /** Those without an answer. */
 export function requestsOf({ requests }: Forward): Pending[] {
   return requests.filter((pending) => pending !== null)

@@ -29,7 +29,7 @@ import type { StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
 import { Autopilot, type AutopilotDefaults } from './autopilot-driver.ts'
 import { StateComparison } from './divergence.ts'
-import { carriesChange, type Forward, Forwards, requestsOf } from './forwards.ts'
+import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
 import { type LeaderView, LeaderViews } from './leader-view.ts'
 import { LinearizableReads } from './linearizable-reads.ts'
 import { Outbox, type ReplicaEffects } from './replica-effects.ts'
@@ -77,6 +77,7 @@ export class Replica {
   readonly #requests = new RequestTable()
   readonly #writes: WriteIntake
   readonly #forwards: Forwards
+  readonly #heardForwards = new HeardForwards()
   readonly #reads: LinearizableReads
   readonly #clock: LogClock
   #tick = 0
@@ -275,6 +276,7 @@ export class Replica {
   /** The last link to `peer` closed; `byUs`: this node closed it itself, which says nothing about the peer. */
   linkClosed(peer: PeerId, byUs = false): void {
     this.#memberChanges.applicantDown(peer)
+    this.#heardForwards.forget(peer)
     this.#raft.linkClosed(peer, byUs)
     for (const lost of this.#forwards.takeWhere(({ to }) => to === peer)) this.#retryOrFail(lost)
   }
@@ -475,6 +477,9 @@ export class Replica {
 
   #onForward(from: PeerId, frame: PeerFrame & { type: 'forward' }): void {
     const { requestId, request, body } = frame
+    if (request !== 'readIndex' && !this.#heardForwards.isNew(from, requestId)) {
+      return mark('replica: a copy of a forward is ignored')
+    }
     const requester = { type: 'peer', peer: from, requestId, position: 0 } as const
     // A node that does not lead says so; it never forwards a forwarded request (rule 29).
     const leads = this.#raft.role === 'leader' && !this.#comparison.quarantined

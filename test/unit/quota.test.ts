@@ -131,6 +131,27 @@ quota('a repeat of a write that ran gets its answer though the state is full', (
   )
 })
 
+quota('a refused write stays refused when the network repeats its forward', () => {
+  const lab = new Lab()
+  lab.fill()
+  const request = keyedPut({ name: 'late', accepted: 0 }, 'another', VALUE)
+  const { replica } = lab.leader
+  const receive = replica.receive.bind(replica)
+  const forwards: Parameters<typeof receive>[] = []
+  replica.receive = (from, frame) => {
+    if (frame.type === 'forward') forwards.push([from, frame])
+    receive(from, frame)
+  }
+  assert.equal(errorOf(lab.ask(lab.follower, request)), QUOTA)
+  assert.is(forwards.length, 1)
+  lab.set(2 * MAX_STATE_BYTES)
+  const before = replica.quota.size.bytes
+  for (const forward of forwards) receive(...forward)
+  lab.cluster.tick(20)
+  assert.is(replica.quota.size.bytes, before)
+  assert.equal(outcomeOf(lab.ask(lab.follower, request)), DONE)
+})
+
 quota('thousands of writes in one turn do not jump over the limit', () => {
   const lab = new Lab()
   const { replica } = lab.leader

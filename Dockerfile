@@ -7,6 +7,7 @@ COPY tsconfig.base.json tsconfig.build.json ./
 COPY client client
 COPY discovery discovery
 COPY node node
+COPY web web
 RUN npm run build
 
 # Without scripts: `prepare` would look for the compiler, and the native packages need no build.

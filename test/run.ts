@@ -21,7 +21,7 @@ const JOBS_MORE = 2 * JOBS
 const IDLE_WATCH_MS = 500
 const IS_SHORT_RUN = process.argv.includes('--short')
 /** Compiled into dist, so that a change of one of them makes dist stale. */
-const SOURCES = ['node', 'discovery', 'client', 'tsconfig.build.json', 'tsconfig.base.json']
+const SOURCES = ['node', 'discovery', 'client', 'web', 'tsconfig.build.json', 'tsconfig.base.json']
 const BUILT = 'dist/node/cli.js'
 /** Below the packages, where the bundles of the test files find them. */
 const CACHE = join(ROOT, 'node_modules/.cache')

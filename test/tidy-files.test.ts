@@ -9,7 +9,7 @@ const UNFINISHED = new RegExp(`\\b(TO${''}DO|FIX${''}ME|XX${''}X)\\b`)
 const MACHINE_PATH = new RegExp(`(^|[\\s'"\`(=])/(${['work', 'root', 'Users'].join('|')})/\\w`, 'm')
 
 const files = projectFiles()
-const typescript = files.filter((path) => path.endsWith('.ts'))
+const typescript = files.filter((path) => /\.tsx?$/.test(path))
 const text = files.filter((path) => !/\.(png|ico|svg|woff2|bin)$|^package-lock\.json$/.test(path))
 
 function linesMatching(paths: readonly string[], pattern: RegExp): string[] {
@@ -25,7 +25,7 @@ function linesMatching(paths: readonly string[], pattern: RegExp): string[] {
 const tidy = suite('files')
 
 tidy('names are kebab-case, and nothing is called utils', () => {
-  const inCode = files.filter((path) => /^(node|discovery|client|test|bench|docs)\//.test(path))
+  const inCode = files.filter((path) => /^(node|discovery|client|web|test|bench|docs)\//.test(path))
   // Hosts of repositories show a page of this name beside the files of its folder.
   const named = inCode.filter((path) => path !== 'docs/README.md')
   const parts = named.flatMap((path) => path.split('/').map((part) => ({ path, part })))
@@ -50,7 +50,7 @@ tidy('no path of one machine', () => {
 
 tidy('every source file says what it is', () => {
   const silent = typescript
-    .filter((path) => /^(node|discovery|client)\//.test(path))
+    .filter((path) => /^(node|discovery|client|web)\//.test(path))
     .filter((path) => !/^(#!.*\n)?\s*(\/\*\*|\/\/)/.test(read(path)))
   assert.equal(silent, [])
 })

@@ -12,6 +12,8 @@ import { type CombinedDiscovery, discover } from '../discovery/all.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { connectionPlaces, descriptorLimit } from './gateway/descriptors.ts'
 import { Gateway } from './gateway/gateway.ts'
+import { Meter } from './metrics/meter.ts'
+import { reportMetrics } from './metrics/report.ts'
 import { clientTokens, epochOfClient, type Tokens } from './options/client-tokens.ts'
 import { LIMITS, type NodeOptions, overruledFlags, seedSettings } from './options/config.ts'
 import { refuseGuessable } from './options/guessable.ts'
@@ -23,7 +25,7 @@ import { openStretchCache } from './options/topic-cache.ts'
 import { runtimeName, VERSION } from './options/version.ts'
 import { fromHex, toHex } from './raft/hex.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts'
-import { type Clock, startClock, wakeIn } from './runtime/clock.ts'
+import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
 import { REMOVED, Runtime } from './runtime/runtime.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
 import { KvMachine } from './state/kv.ts'
@@ -125,6 +127,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #runtime: Runtime
   readonly #gateway: Gateway
   readonly #certificate: Certificate | null
+  readonly #meter = new Meter(() => performance.now())
   #discovery: CombinedDiscovery | null = null
   #swept = false
   #clock: Clock | null = null
@@ -220,6 +223,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   status(): NodeStatus {
     return this.#runtime.status()
+  }
+
+  /** What `GET /metrics` answers (docs/metrics.md). */
+  metrics(): string {
+    return this.#runtime.metrics()
   }
 
   /** Resolves when this node knows its leader and has caught up, at once if that is so. Rejects if it stops before. */
@@ -453,12 +461,18 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       nowMs: () => performance.now(),
       wallClock: () => new Date(),
       certificateProblem: () => this.#certificate?.problemAt(Date.now()) ?? null,
-      log: (level, event, fields) => this.#log(level, event, { ...fields }),
+      log: (level, event, fields) => {
+        this.#meter.logged(event, { ...fields })
+        this.#log(level, event, { ...fields })
+      },
       fatal: (code, message) => this.#fail(code, message),
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) => this.#admin(name, args),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
+      meter: this.#meter,
+      report: (readings) =>
+        reportMetrics(this.#meter, { ...readings, clients: this.#gateway.clientCount }),
     })
   }
 
@@ -568,6 +582,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #startClock(): void {
     const tick = this.#guard((elapsedMs: number) => {
       this.#runtime.discoverySwept(this.#swept ? this.#transport.pendingDials : 1)
+      this.#meter.eventLoopLag.add(latenessMs({ tickMs: this.#runtime.tickMs, elapsedMs }))
       this.#runtime.tick(elapsedMs)
       this.#tellNews()
     })

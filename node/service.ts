@@ -47,6 +47,8 @@ export interface Service {
    */
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
   status(): NodeStatus
+  /** In the text format of Prometheus. */
+  metrics(): string
   readiness(): { readonly ready: boolean; readonly reason: string }
   leader(): LeaderInfo
   /** Calls `changed` at every change of leader or term; returns the unsubscribe function. */

@@ -51,6 +51,9 @@ export interface ClientSocket {
   terminate(): void
 }
 
+/** What a node tells about itself. */
+type Report = 'status' | 'metrics'
+
 export class Clients {
   readonly #service: Service
   readonly #limits: GatewayLimits
@@ -61,8 +64,8 @@ export class Clients {
   #emptied = (): void => {}
   #tokens: TokenEpochs | null = null
   readonly #pinging: ReturnType<typeof setInterval>
-  /** The status of this turn: computed once, however many ask. */
-  #status: Uint8Array | null = null
+  /** The reports of this turn: computed once, however many ask. */
+  readonly #reports = new Map<Report, Uint8Array>()
 
   constructor(service: Service, limits: GatewayLimits, checks: Checks, reads: ReadTurns) {
     this.#service = service
@@ -89,7 +92,7 @@ export class Clients {
       limits: this.#limits,
       checks: this.#checks,
       reads: this.#reads,
-      statusJson: () => this.#statusJson(),
+      reportJson: (report) => this.#reportJson(report),
       ended: () => {
         this.#clients.delete(client)
         if (this.#clients.size === 0) this.#emptied()
@@ -129,14 +132,14 @@ export class Clients {
     for (const client of this.#clients) client.terminate()
   }
 
-  #statusJson(): Uint8Array {
-    if (this.#status === null) {
-      this.#status = encodeJson(this.#service.status())
-      setImmediate(() => {
-        this.#status = null
-      })
+  #reportJson(report: Report): Uint8Array {
+    let json = this.#reports.get(report)
+    if (json === undefined) {
+      json = encodeJson(this.#service[report]())
+      this.#reports.set(report, json)
+      setImmediate(() => this.#reports.delete(report))
     }
-    return this.#status
+    return json
   }
 }
 
@@ -155,7 +158,7 @@ interface ClientParts {
   readonly limits: GatewayLimits
   readonly checks: Checks
   readonly reads: ReadTurns
-  readonly statusJson: () => Uint8Array
+  readonly reportJson: (report: Report) => Uint8Array
   readonly ended: () => void
 }
 
@@ -352,7 +355,7 @@ class ClientConnection {
       case 'query':
         return this.#query(request)
       case 'status':
-        return this.#status(requestId)
+        return this.#report(requestId, 'status')
       case 'admin':
         return this.#admin(request)
       case 'watch':
@@ -518,13 +521,13 @@ class ClientConnection {
     this.#pending.delete(pending)
   }
 
-  /** Waits for room like a read: the status is small, but the request for it is far smaller. */
-  #status(requestId: number): void {
+  /** Waits for room like a read: a report is small, but the request for it is far smaller. */
+  #report(requestId: number, report: Report): void {
     const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
     this.#pending.add(pending)
     const isTaken = this.#reader.ask(0, () => {
       if (!this.#pending.delete(pending)) return 0
-      const json = this.#parts.statusJson()
+      const json = this.#parts.reportJson(report)
       this.send({ type: 'json', requestId, json })
       this.#closeIfExpired()
       return json.length
@@ -565,6 +568,7 @@ class ClientConnection {
     if (name === 'snapshot.open' || name === 'snapshot.read') {
       return this.#snapshot(requestId, name, args)
     }
+    if (name === 'metrics') return this.#report(requestId, name)
     if (name === HOLD_LEASES) return this.#holdLeases(requestId, args)
     const pending: Pending = { requestId, isWrite: true, cancel: () => {} }
     this.#pending.add(pending)
@@ -658,9 +662,9 @@ class ClientConnection {
   }
 }
 
-/** For a verb. As over HTTP, the role that reads the status may read the settings. */
+/** For a verb. As over HTTP, the role that reads the status may read settings and metrics. */
 function roleFor(name: string): ClientRole {
-  if (name === 'config.get') return 'read'
+  if (name === 'config.get' || name === 'metrics') return 'read'
   return name === HOLD_LEASES ? 'write' : 'admin'
 }
 

@@ -355,6 +355,7 @@ function operationsWith({
       answer: PLAIN,
       errors: ['no-leader', 'not-founded'],
     },
+    'GET /metrics': { summary: 'metrics in the text format of Prometheus', answer: PLAIN },
     'GET /v1/openapi.json': { summary: 'this document', answer: json({ type: 'object' }) },
     'GET /v1/status': { summary: 'how the node sees the cluster', answer: json(ref('Status')) },
     'GET /v1/members': { summary: 'the members', answer: json(list(ref('Member'))) },

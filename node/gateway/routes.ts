@@ -47,6 +47,8 @@ const DOCUMENT_HEADERS = {
   'access-control-allow-origin': '*',
 }
 
+const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
+
 /** The returned function answers every exchange and never rejects. */
 export function createDispatch(parts: RouteParts): Dispatch {
   const router = findMyWay<findMyWay.HTTPVersion.V1>()
@@ -67,6 +69,9 @@ export function createDispatch(parts: RouteParts): Dispatch {
   show('/v1/openapi.json', null, (exchange) => {
     document ??= `${JSON.stringify(openApiOf(rows, parts.limits))}\n`
     exchange.reply({ status: 200, headers: DOCUMENT_HEADERS, body: document })
+  })
+  show('/metrics', 'read', (exchange) => {
+    exchange.reply({ status: 200, headers: METRICS_HEADERS, body: service.metrics() })
   })
   show('/v1/status', 'read', (exchange) => exchange.json(service.status()))
   show('/v1/members', 'read', (exchange) => exchange.json(service.status().members))

@@ -201,6 +201,10 @@ export class Replica {
     return this.#applied.changes
   }
 
+  get counts(): AppliedState['counts'] {
+    return this.#applied.counts
+  }
+
   /** The hash of the whole applied state: the machine's and the sessions'. */
   get stateHash(): StateHash {
     return { index: this.#raft.log.appliedIndex, hash: this.#applied.hash() }

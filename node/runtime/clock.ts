@@ -45,6 +45,11 @@ const DRIFT = 1.05
 /** A gap of this many ticks counts as a stall of the event loop. */
 const STALL = 3
 
+/** How much later than planned a tick came. */
+export function latenessMs(tick: { readonly tickMs: number; readonly elapsedMs: number }): number {
+  return Math.max(0, tick.elapsedMs - tick.tickMs * DRIFT)
+}
+
 export function startClock(
   tickMs: number,
   tick: (elapsedMs: number) => void,

@@ -16,6 +16,8 @@ import {
   raiseFeatureLevel,
 } from '../members/feature-level.ts'
 import { type ClientAccess, clientAccess, recoveredAccess } from '../members/member-secret.ts'
+import type { Arrival, Meter } from '../metrics/meter.ts'
+import type { Readings } from '../metrics/report.ts'
 import { LIMITS, tickMsFor } from '../options/config.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import { Random } from '../raft/random.ts'
@@ -102,6 +104,18 @@ export interface RuntimeParts {
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
+  /** Both are absent in the simulator, which measures nothing. */
+  readonly meter?: Meter
+  readonly report?: (readings: Readings) => string
+}
+
+/** Requests that came together. */
+interface Asked {
+  readonly answer: (position: number, answer: ServiceAnswer) => void
+  /** How many have no answer. */
+  left: number
+  /** Null: they are no writes, or nothing is measured. */
+  readonly arrival: Arrival | null
 }
 
 export class Runtime implements Service, TransportEvents {
@@ -128,11 +142,8 @@ export class Runtime implements Service, TransportEvents {
   #logStorage: LogStorage | null = null
   #recoveredAccess = clientAccess(undefined, 0)
   #snapshots: SnapshotDriver | null = null
-  /** By request id: the callback of the caller, and how many of its requests have no answer. */
-  readonly #answers = new Map<
-    number,
-    { readonly answer: (position: number, answer: ServiceAnswer) => void; left: number }
-  >()
+  /** By request id. */
+  readonly #answers = new Map<number, Asked>()
   #nextRequestId = 1
   readonly #watches = new Watches()
   #draining = false
@@ -370,7 +381,8 @@ export class Runtime implements Service, TransportEvents {
       }
     }
     const requestId = this.#nextRequestId++
-    this.#answers.set(requestId, { answer, left: requests.length })
+    const arrival = this.#parts.meter?.asked(requests[0]) ?? null
+    this.#answers.set(requestId, { answer, left: requests.length, arrival })
     const waiting = requests.map((request, at) => replica.request(requestId, request, at))
     this.#wake()
     return () => {
@@ -402,6 +414,20 @@ export class Runtime implements Service, TransportEvents {
 
   status(): NodeStatus {
     return buildStatus(this.#statusParts())
+  }
+
+  metrics(): string {
+    const writes = [...this.#answers.values()].filter(({ arrival }) => arrival !== null)
+    const readings = {
+      status: this.status(),
+      isReady: this.readiness().ready,
+      pendingWrites: writes.reduce((sum, { left }) => sum + left, 0),
+      watchers: this.#watches.count,
+      links: this.#parts.transport.links.length,
+      revision: this.#replica?.keyHistory?.revision ?? null,
+      counts: this.#replica?.counts ?? null,
+    }
+    return this.#parts.report?.(readings) ?? ''
   }
 
   readiness(): { ready: boolean; reason: string } {
@@ -491,7 +517,10 @@ export class Runtime implements Service, TransportEvents {
     this.#founding.drain()
     const replica = this.#replica
     if (replica === null) return
+    const { meter } = this.#parts
+    meter?.drainBegins(replica.raft.log.appliedIndex)
     const { frames, save, offers, answers, events, alarms, wakeInMs, more } = replica.drain()
+    meter?.drained(replica.raft.log.appliedIndex, answers.length > 0)
     for (const [peer, list] of frames) this.#sendTo(peer, list)
     if (save !== null) this.#save(replica, save)
     this.#snapshots?.step(offers)
@@ -506,6 +535,7 @@ export class Runtime implements Service, TransportEvents {
       const asked = this.#answers.get(requestId)
       if (asked === undefined) continue
       if (--asked.left === 0) this.#answers.delete(requestId)
+      if (asked.arrival !== null) meter?.answered(asked.arrival, answer)
       asked.answer(position, answer)
     }
     if (replica.keyHistory !== null) this.#watches.applied(replica.keyHistory)
@@ -560,6 +590,7 @@ export class Runtime implements Service, TransportEvents {
   #save(replica: Replica, batch: Save): void {
     const done = (error: StorageError | null): void => {
       if (error === null) {
+        this.#parts.meter?.saved()
         this.#alarms.clear('disk-full')
         replica.saved()
         this.#snapshots?.saved(batch)
@@ -572,6 +603,7 @@ export class Runtime implements Service, TransportEvents {
       }
       this.#wake()
     }
+    this.#parts.meter?.saveBegins()
     this.#logStorage?.save(batch, done, () => replica.saveProgressed())
   }
 

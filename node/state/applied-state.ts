@@ -236,6 +236,10 @@ export class AppliedState {
     this.#sessions.skip(count)
   }
 
+  get counts(): StateMachine['counts'] {
+    return this.#machine.counts
+  }
+
   /** The history of the machine; null: it has none. */
   get changes(): ChangeHistory | null {
     return this.#machine.changes ?? null

@@ -110,6 +110,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return contentBytes + size * ITEM_OVERHEAD_BYTES + this.#leases.bytes
   }
 
+  get counts(): { readonly keys: number; readonly leases: number } {
+    return { keys: this.size, leases: this.#leases.count }
+  }
+
   get changes(): ChangeHistory {
     return this
   }

@@ -53,6 +53,10 @@ export class Leases {
     if (from !== undefined) from.#owner = {}
   }
 
+  get count(): number {
+    return this.#leases.size
+  }
+
   /** What the limit on the state counts. */
   get bytes(): number {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes

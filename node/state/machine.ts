@@ -54,6 +54,8 @@ export interface StateMachine {
   /** Log time is `timeMs` now, later than before. */
   advance?(timeMs: number): void
   needsLogTime?(operation: Uint8Array): boolean
+  /** Only shown, in the metrics. */
+  readonly counts?: { readonly keys: number; readonly leases: number }
   /** Without it the machine cannot be watched. */
   readonly changes?: ChangeHistory
   /**

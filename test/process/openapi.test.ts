@@ -116,7 +116,7 @@ openapi('the cluster', async () => {
   for (const path of ['/', '/healthz', '/readyz', '/v1/openapi.json', '/v1/status']) {
     await node.call(`GET ${path}`, 200)
   }
-  for (const path of ['/v1/members', '/v1/leader', '/v1/config', '/v1/snapshot']) {
+  for (const path of ['/v1/members', '/v1/leader', '/v1/config', '/v1/snapshot', '/metrics']) {
     await node.call(`GET ${path}`, 200)
   }
   const post = (path: string, status: number, call: Call = {}) =>

@@ -180,6 +180,10 @@ export class LocalService implements Service {
     }
   }
 
+  metrics(): string {
+    return 'raft_p2p_server_has_leader 1\n'
+  }
+
   readiness(): { ready: boolean; reason: string } {
     return { ready: this.ready, reason: this.ready ? 'ready' : 'no leader is known' }
   }

@@ -7,7 +7,6 @@ import { problemOf, refuse } from '../../node/gateway/problem.ts'
 import { closeLabs, http, openLab, TOKENS } from '../support/gateway-lab.ts'
 
 const page = readFileSync(new URL('../../docs/http.md', import.meta.url), 'utf8')
-const [built = '', unbuilt = ''] = page.split('## Not built yet')
 const ROLES = ['read', 'write', 'admin'] as const
 
 const documented = suite('docs/http.md')
@@ -16,7 +15,7 @@ documented.after.each(closeLabs)
 documented('each request exists, and needs the role that the page names', async () => {
   const lab = await openLab({ requireToken: true })
   lab.service.onAdmin = () => ({})
-  const rows = [...built.matchAll(/^\| `([A-Z]+) (\/\S*)` \| (none|read|write|admin) \|/gm)]
+  const rows = [...page.matchAll(/^\| `([A-Z]+) (\/\S*)` \| (none|read|write|admin) \|/gm)]
   assert.ok(rows.length >= 20, `${rows.length} rows`)
   for (const [, method = '', path = '', role = ''] of rows) {
     const statusWith = async (token: string | null): Promise<number> => {
@@ -40,7 +39,7 @@ documented('each request exists, and needs the role that the page names', async 
 })
 
 documented('each operation on a key stands there with its method', () => {
-  const methods = [...built.matchAll(/^\| `([A-Z]+) \/v1\/kv\/{key}` \| write \|/gm)].map(
+  const methods = [...page.matchAll(/^\| `([A-Z]+) \/v1\/kv\/{key}` \| write \|/gm)].map(
     ([, one]) => one,
   )
   assert.equal(
@@ -52,21 +51,12 @@ documented('each operation on a key stands there with its method', () => {
 })
 
 documented('each operation stands there as a step of a transaction', () => {
-  const steps = [...built.matchAll(/^\| `(\w+)` \| .* \| .* \|$/gm)].map(([, step]) => step)
+  const steps = [...page.matchAll(/^\| `(\w+)` \| .* \| .* \|$/gm)].map(([, step]) => step)
   for (const type of KV_OPERATION_TYPES) assert.ok(steps.includes(type), type)
 })
 
-documented('what it calls not built is not there', async () => {
-  const lab = await openLab()
-  const paths = [...unbuilt.matchAll(/`(GET|POST) (\/[\w/]+)`/g)]
-  assert.ok(paths.length > 0)
-  for (const [, method = '', path = ''] of paths) {
-    assert.is((await http(lab, path, { method })).status, 404, path)
-  }
-})
-
 documented('each error code stands there with its status', () => {
-  const rows = [...built.matchAll(/^\| `([a-z-]+)` \| (\d{3}) \|/gm)]
+  const rows = [...page.matchAll(/^\| `([a-z-]+)` \| (\d{3}) \|/gm)]
   assert.equal(
     rows.map(([, code, status]) => `${code} ${status}`).sort(),
     ERROR_CODES.map((code) => `${code} ${problemOf(refuse(code, '')).status}`).sort(),

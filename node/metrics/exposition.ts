@@ -1,0 +1,61 @@
+/** Writes metrics in the text format of Prometheus, version 0.0.4. */
+import { BOUNDS_MS, type Histogram } from './histogram.ts'
+
+type Labels = Readonly<Record<string, string | number>>
+/** Null: unknown, so the sample is left out. */
+type Value = number | boolean | null
+type Samples = Value | readonly (readonly [Labels, Value])[]
+
+export class Exposition {
+  readonly #prefix: string
+  text = ''
+
+  /** Each name begins with `prefix`. */
+  constructor(prefix: string) {
+    this.#prefix = prefix
+  }
+
+  gauge(name: string, help: string, samples: Samples): void {
+    this.#head(name, 'gauge', help)
+    this.#samples(name, samples)
+  }
+
+  counter(name: string, help: string, samples: Samples): void {
+    this.#head(name, 'counter', help)
+    this.#samples(name, samples)
+  }
+
+  /** In seconds. */
+  histogram(name: string, help: string, { counts, sumMs }: Histogram): void {
+    this.#head(name, 'histogram', help)
+    let total = 0
+    for (const [at, count] of counts.entries()) {
+      total += count
+      const boundMs = BOUNDS_MS[at]
+      this.#sample(`${name}_bucket`, { le: boundMs === undefined ? '+Inf' : boundMs / 1000 }, total)
+    }
+    this.#sample(`${name}_sum`, {}, sumMs / 1000)
+    this.#sample(`${name}_count`, {}, total)
+  }
+
+  #head(name: string, type: string, help: string): void {
+    this.text += `# HELP ${this.#prefix}${name} ${help}\n# TYPE ${this.#prefix}${name} ${type}\n`
+  }
+
+  #samples(name: string, samples: Samples): void {
+    if (samples === null || typeof samples !== 'object') this.#sample(name, {}, samples)
+    else for (const [labels, value] of samples) this.#sample(name, labels, value)
+  }
+
+  #sample(name: string, labels: Labels, value: Value): void {
+    if (value === null) return
+    const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escaped(`${text}`)}"`)
+    const braces = pairs.length === 0 ? '' : `{${pairs.join(',')}}`
+    this.text += `${this.#prefix}${name}${braces} ${Number(value)}\n`
+  }
+}
+
+/** Each member chooses its own name, and must not add samples with it. */
+function escaped(text: string): string {
+  return text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')
+}

@@ -1,0 +1,82 @@
+/**
+ * Counts and times what one node does. The clock is read a few times a turn, never for each
+ * request. The meter must never influence the node: a simulated node runs without one.
+ */
+import type { ServiceAnswer, ServiceRequest } from '../service.ts'
+import { Histogram } from './histogram.ts'
+
+/** Shared by all writes that came in one turn. */
+export interface Arrival {
+  readonly atMs: number
+}
+
+export class Meter {
+  readonly commit = new Histogram()
+  readonly fsync = new Histogram()
+  readonly apply = new Histogram()
+  readonly eventLoopLag = new Histogram()
+  readonly reads = { linearizable: 0, stale: 0 }
+  writes = 0
+  failedWrites = 0
+  leaderChanges = 0
+  readonly #events = new Map<string, number>()
+  readonly #nowMs: () => number
+  #arrival: Arrival | null = null
+  #drainBeganMs = 0
+  #appliedBefore = 0
+  /** When the last turn that applied entries or gave answers had done so. */
+  #drainedMs = 0
+  #saveBeganMs = 0
+
+  /** `nowMs` is monotonic. */
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs
+  }
+
+  /** For a request, or for the first of a run of writes. Null: it is no write. */
+  asked(request: ServiceRequest | undefined): Arrival | null {
+    if (request?.type === 'query') this.reads[request.consistency] += request.reads ?? 1
+    if (request?.type !== 'command') return null
+    this.#arrival ??= { atMs: this.#nowMs() }
+    return this.#arrival
+  }
+
+  drainBegins(appliedIndex: number): void {
+    this.#arrival = null
+    this.#appliedBefore = appliedIndex
+    this.#drainBeganMs = this.#nowMs()
+  }
+
+  drained(appliedIndex: number, hasAnswers: boolean): void {
+    const hasApplied = appliedIndex > this.#appliedBefore
+    if (hasApplied || hasAnswers) this.#drainedMs = this.#nowMs()
+    if (hasApplied) this.apply.add(this.#drainedMs - this.#drainBeganMs)
+  }
+
+  /** For each write that the turn answers, after `drained`. */
+  answered({ atMs }: Arrival, answer: ServiceAnswer): void {
+    if (answer.ok) {
+      this.writes++
+      this.commit.add(this.#drainedMs - atMs)
+    } else this.failedWrites++
+  }
+
+  /** At most one save is in flight. */
+  saveBegins(): void {
+    this.#saveBeganMs = this.#nowMs()
+  }
+
+  saved(): void {
+    this.fsync.add(this.#nowMs() - this.#saveBeganMs)
+  }
+
+  /** For each event of the runtime, whatever the log level. */
+  logged(event: string, fields: Readonly<Record<string, unknown>>): void {
+    this.#events.set(event, this.countOf(event) + 1)
+    if (event === 'leader.changed' && fields.leaderId !== null) this.leaderChanges++
+  }
+
+  countOf(event: string): number {
+    return this.#events.get(event) ?? 0
+  }
+}

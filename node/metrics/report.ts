@@ -1,0 +1,125 @@
+/**
+ * The answer to `GET /metrics` (docs/metrics.md). A metric that etcd has too keeps its name, with
+ * `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
+ */
+import type { MemberStatus, NodeStatus } from '../service.ts'
+import { Exposition } from './exposition.ts'
+import type { Meter } from './meter.ts'
+
+/** What the runtime knows at the moment of a scrape. */
+export interface Readings {
+  readonly status: NodeStatus
+  readonly isReady: boolean
+  readonly pendingWrites: number
+  readonly watchers: number
+  readonly links: number
+  /** Null: the state machine has none, or the node has no cluster. */
+  readonly revision: number | null
+  readonly counts: { readonly keys: number; readonly leases: number } | null
+}
+
+type NodeReadings = Readings & { readonly clients: number }
+
+export function reportMetrics(meter: Meter, readings: NodeReadings): string {
+  const out = new Exposition('raft_p2p_')
+  for (const add of [addHealth, addRequests, addStorage, addNetwork]) add(out, meter, readings)
+  return out.text + reportProcess()
+}
+
+function addHealth(out: Exposition, meter: Meter, { status, isReady }: NodeReadings): void {
+  const { version, runtime, name, clusterId, quorum } = status
+  out.gauge('server_info', 'Always 1. The labels describe the node.', [
+    [{ name, cluster_id: clusterId ?? '', version, runtime }, 1],
+  ])
+  out.gauge('server_is_ready', '1 if the node knows a leader and has caught up.', isReady)
+  out.gauge('server_has_leader', '1 if the node knows a leader.', status.leaderId !== null)
+  out.gauge('server_is_leader', '1 if the node leads.', status.role === 'leader')
+  out.gauge('server_is_learner', '1 if the node has no vote.', status.role === 'learner')
+  out.counter('server_leader_changes_seen_total', 'New leaders seen.', meter.leaderChanges)
+  out.gauge('server_term', 'The term of the node.', status.term)
+  out.gauge('server_commit_index', 'The last committed entry.', status.commitIndex)
+  out.gauge('server_applied_index', 'The last applied entry.', status.appliedIndex)
+  out.gauge('server_voters_needed', 'Voters that a quorum needs.', quorum.needed)
+  out.gauge('server_voters_alive', 'Voters that are alive.', quorum.alive)
+  const kinds = [...new Set(status.alarms.map(({ kind }) => kind))]
+  out.gauge(
+    'server_alarm',
+    '1 for each kind of alarm that stands.',
+    kinds.map((kind) => [{ kind }, 1]),
+  )
+  out.histogram('event_loop_lag_seconds', 'How late each tick came.', meter.eventLoopLag)
+}
+
+function addRequests(out: Exposition, meter: Meter, readings: NodeReadings): void {
+  out.counter('server_writes_total', "Committed writes of this node's clients.", meter.writes)
+  out.counter(
+    'server_reads_total',
+    "Reads of this node's clients.",
+    Object.entries(meter.reads).map(([consistency, count]) => [{ consistency }, count]),
+  )
+  out.gauge('server_proposals_pending', 'Writes without an answer yet.', readings.pendingWrites)
+  out.counter('server_proposals_failed_total', 'Writes refused or timed out.', meter.failedWrites)
+  out.histogram('server_commit_duration_seconds', 'From a write to its answer.', meter.commit)
+  out.histogram('server_apply_duration_seconds', 'Turns that applied entries.', meter.apply)
+  out.gauge('server_clients', 'Connections of clients.', readings.clients)
+  out.gauge('server_watchers', 'Watches that wait for a change.', readings.watchers)
+}
+
+function addStorage(out: Exposition, meter: Meter, readings: NodeReadings): void {
+  const { status, revision, counts } = readings
+  out.histogram('disk_wal_fsync_duration_seconds', 'Writing and syncing the log.', meter.fsync)
+  out.gauge('snapshot_index', 'The last entry in the newest snapshot.', status.snapshotIndex)
+  const failures = ['snapshot.not-saved', 'snapshot.not-installed', 'snapshot.unreadable']
+  out.counter('snapshots_total', 'Snapshots, by what became of them.', [
+    [{ result: 'saved' }, meter.countOf('snapshot.saved')],
+    [{ result: 'installed' }, meter.countOf('snapshot.installed')],
+    [{ result: 'failed' }, failures.reduce((sum, event) => sum + meter.countOf(event), 0)],
+  ])
+  out.gauge('state_size_bytes', 'What the state takes.', status.state?.bytes ?? null)
+  out.gauge('state_quota_bytes', 'The most that it may take.', status.state?.bytesMax ?? null)
+  out.gauge('state_revision', 'The last change of keys, through any node.', revision)
+  out.gauge('state_keys', 'Keys in the store.', counts?.keys ?? null)
+  out.gauge('state_leases', 'Leases that have not ended.', counts?.leases ?? null)
+}
+
+function addNetwork(out: Exposition, meter: Meter, { status, links }: NodeReadings): void {
+  const peers = status.members.filter(({ link }) => link !== 'self')
+  const byPeer = (read: (peer: MemberStatus) => number | boolean | null) =>
+    peers.map((peer) => [{ member_id: peer.memberId, peer: peer.name }, read(peer)] as const)
+  out.gauge('network_links', 'Links to other nodes.', [[{ carrier: 'direct' }, links]])
+  out.counter('network_disconnected_peers_total', 'Links that ended.', meter.countOf('link.down'))
+  out.gauge(
+    'network_active_peers',
+    '1 if the node has a link to the member.',
+    byPeer(({ link }) => link !== 'down'),
+  )
+  out.gauge(
+    'network_peer_round_trip_time_seconds',
+    'From a ping to its answer, smoothed.',
+    byPeer(({ rttMs }) => (rttMs === null ? null : rttMs / 1000)),
+  )
+  out.gauge(
+    'network_peer_lag_entries',
+    'Entries that the member lacks, as the leader sees it.',
+    byPeer(({ lag }) => lag),
+  )
+}
+
+/** Under the names that every client of Prometheus gives them. */
+function reportProcess(): string {
+  const out = new Exposition('process_')
+  const { user, system } = process.cpuUsage()
+  out.counter('cpu_seconds_total', 'Processor time, user and system.', (user + system) / 1e6)
+  out.gauge('resident_memory_bytes', 'Resident memory.', residentBytes())
+  out.gauge('start_time_seconds', 'The start, since 1970.', performance.timeOrigin / 1000)
+  return out.text
+}
+
+function residentBytes(): number | null {
+  try {
+    return process.memoryUsage.rss()
+  } catch {
+    // Linux tells it in a file, and the process may have no descriptor left.
+    return null
+  }
+}

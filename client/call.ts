@@ -136,11 +136,16 @@ export class Call {
   fail(
     code: RaftErrorCode,
     message: string,
-    flags: { readonly retriable: boolean; readonly maybeApplied?: boolean },
+    flags: {
+      readonly retriable: boolean
+      readonly maybeApplied?: boolean
+      readonly cause?: unknown
+    },
   ): void {
     const maybeApplied = flags.maybeApplied === true || this.maybeApplied
     if (!this.#settle()) return
-    this.#reject(new RaftError({ code, message, retriable: flags.retriable, maybeApplied }))
+    const { retriable, cause } = flags
+    this.#reject(new RaftError({ code, message, retriable, maybeApplied, cause }))
   }
 
   /** An answer that the state machine can not have given: another machine, or another version. */

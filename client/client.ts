@@ -6,6 +6,7 @@
  * write runs exactly once, or fails with an error that says whether it may have run. Calls that do not wait for one another
  * leave in one frame, and are applied in the order in which they were made unless a failure makes one be sent again.
  */
+/// <reference lib="esnext.disposable" preserve="true" />
 import { Addresses } from './addresses.ts'
 import { encodeBriefly } from './bytes.ts'
 import type { CallOptions, CallResult } from './call.ts'
@@ -14,6 +15,7 @@ import type { WebSocketConstructor } from './connection.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { PutManyError, RaftError } from './errors.ts'
 import { decodeJson, encodeJson } from './json.ts'
+import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
 import {
   type Elected,
   elect,
@@ -80,6 +82,7 @@ export * from './admin.ts'
 export type { CallOptions, CallResult } from './call.ts'
 export type { WebSocketConstructor } from './connection.ts'
 export { PutManyError, RaftError, type RaftErrorCode } from './errors.ts'
+export type { Listing, Page, TextItem } from './listing.ts'
 export type { Elected, Held, LockOptions, Office } from './locks.ts'
 export type { OnceOptions } from './once.ts'
 export type { Consistency, KvItem, KvList, LeaseInfo, LeaseList } from './protocol.ts'
@@ -162,7 +165,8 @@ export async function connect(
 ): Promise<Client> {
   if (options.signal?.aborted === true) {
     const message = 'connecting was aborted'
-    throw new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false })
+    const cause: unknown = options.signal.reason
+    throw new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })
   }
   const client = new Client(typeof urls === 'string' ? [urls] : urls, options)
   try {
@@ -334,9 +338,9 @@ export class Client implements OperationMethods {
         if (!result.more) return { revision, deleted }
       } catch (error) {
         if (deleted === 0 || !(error instanceof RaftError)) throw error
-        const { code, retriable } = error
+        const { code, retriable, cause } = error
         const message = `${deleted} keys are deleted, others may be left: ${error.message}`
-        throw new RaftError({ code, message, retriable, maybeApplied: true })
+        throw new RaftError({ code, message, retriable, maybeApplied: true, cause })
       }
     }
   }
@@ -488,14 +492,21 @@ export class Client implements OperationMethods {
     return this.#get(key, options, copyOf)
   }
 
-  /** One page of the keys that begin with `prefix`, in the order of bytes. `more`: ask again `after` the last one. */
-  async list(prefix: BytesLike = '', options: ListOptions = {}): Promise<KvList> {
-    this.#needKeys()
-    const query = encodeBriefly(writeKvQuery, toList(prefix, options))
-    return this.#query(query, options, ({ body }) => {
-      const { items, more } = decodeKvList(body)
-      return { items: items.map(copyOf), more }
-    })
+  /**
+   * The keys that begin with `prefix` and their values, as text, in the order of bytes:
+   *
+   *     const { items, more } = await db.list('jobs/')           // one page
+   *     for await (const { key, value } of db.list('jobs/')) { } // all, or `limit` at most
+   *
+   * Each page shows one moment. A write between two pages shows only in the later page.
+   */
+  list(prefix: BytesLike = '', options: ListOptions = {}): Listing<TextItem> {
+    return listing((range) => this.#page(prefix, range, options), options, textItemOf)
+  }
+
+  /** As `list`, with keys and values as bytes. */
+  listBytes(prefix: BytesLike = '', options: ListOptions = {}): Listing<KvItem> {
+    return listing((range) => this.#page(prefix, range, options), options, copyOf)
   }
 
   /**
@@ -588,7 +599,18 @@ export class Client implements OperationMethods {
   /** Fails what is unanswered with `aborted`. Idempotent. */
   close(): void {
     this.#signal?.removeEventListener('abort', this.#abort)
-    this.#dispatcher.close()
+    this.#dispatcher.close(this.#signal?.reason)
+  }
+
+  /** `await using db = await connect(url)` closes the client at the end of the block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close()
+  }
+
+  async #page(prefix: BytesLike, range: ListRange, options: ReadOptions): Promise<KvList> {
+    this.#needKeys()
+    const query = encodeBriefly(writeKvQuery, toList(prefix, range))
+    return this.#query(query, options, ({ body }) => decodeKvList(body))
   }
 
   #verb<T>(

@@ -68,6 +68,8 @@ export class Dispatcher implements ConnectorEvents {
   #pauses = 0
   #pauseTimer: ReturnType<typeof setTimeout> | null = null
   #closed = false
+  /** The reason of the signal that closed the client. */
+  #closeCause: unknown
 
   /** `connected` is called at each new connection. */
   constructor(
@@ -104,9 +106,12 @@ export class Dispatcher implements ConnectorEvents {
         owner: this,
       })
       if (this.#closed) {
-        call.fail('aborted', 'the client is closed', { retriable: false })
+        call.fail('aborted', 'the client is closed', { retriable: false, cause: this.#closeCause })
       } else if (signal?.aborted === true) {
-        call.fail('aborted', 'the call was aborted before it began', { retriable: false })
+        call.fail('aborted', 'the call was aborted before it began', {
+          retriable: false,
+          cause: signal.reason,
+        })
       } else {
         this.#open.add(call)
         this.#connector.stopWaiting()
@@ -119,9 +124,10 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** Idempotent. What is unanswered fails with `aborted`. */
-  close(): void {
+  close(cause?: unknown): void {
     if (this.#closed) return
     this.#closed = true
+    this.#closeCause = cause
     if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer)
     const session = this.#session
     this.#connector.close((connection) => {
@@ -130,7 +136,7 @@ export class Dispatcher implements ConnectorEvents {
         connection.ask(commandWriter(session.closingCommand(), CLOSE_SESSION_MS))
     })
     for (const call of this.#open.calls) {
-      call.fail('aborted', 'the client was closed', { retriable: false })
+      call.fail('aborted', 'the client was closed', { retriable: false, cause })
     }
     this.#open.stop()
   }
@@ -482,7 +488,7 @@ export class Dispatcher implements ConnectorEvents {
           const message = one.maybeApplied
             ? 'the call was aborted: the write may have been applied, or may still be'
             : 'the call was aborted'
-          one.fail('aborted', message, { retriable: false })
+          one.fail('aborted', message, { retriable: false, cause: signal.reason })
         }
       }
       signal.addEventListener('abort', abort)

@@ -31,9 +31,11 @@ export class RaftError extends Error {
   constructor(
     details: Pick<ErrorBody, 'message' | 'retriable' | 'maybeApplied'> & {
       readonly code: RaftErrorCode
+      /** For `aborted`: the reason of the signal. */
+      readonly cause?: unknown
     },
   ) {
-    super(details.message)
+    super(details.message, details.cause === undefined ? {} : { cause: details.cause })
     this.code = details.code
     this.retriable = details.retriable
     this.maybeApplied = details.maybeApplied
@@ -51,6 +53,7 @@ export class PutManyError extends RaftError {
     if (first === undefined) throw new Error('bug: no write has failed')
     super({
       code: first.code,
+      cause: first.cause,
       message: `${failed.length} of ${results.length} writes failed, the first one with: ${first.message}`,
       retriable: failed.every(({ retriable }) => retriable),
       maybeApplied: failed.length < results.length || failed.some((one) => one.maybeApplied),

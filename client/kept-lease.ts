@@ -23,7 +23,7 @@ const WAIT_MS_MAX = 2 ** 31 - 1
 /** What locks and runs need of a client. */
 export type LeaseClient = Pick<
   Client,
-  'grantLease' | 'keepLease' | 'revokeLease' | 'put' | 'list' | 'txn' | 'watch'
+  'grantLease' | 'keepLease' | 'revokeLease' | 'put' | 'listBytes' | 'txn' | 'watch'
 >
 
 /** Tests have a simulated one. */

@@ -1,7 +1,6 @@
 /** A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv writes into each value when it expires, and checks that. */
 import type { Client } from './client.ts'
 import { SharedLeases } from './shared-leases.ts'
-import { textOf } from './transaction.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with. Default `keyv/`. */
@@ -51,13 +50,8 @@ export class KeyvStore {
   }
 
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
-    for (let after: Uint8Array | undefined; ; ) {
-      const { items, more } = await this.#db.list(this.#prefixOf(namespace), { after })
-      for (const { key, value } of items) {
-        yield [textOf(key).slice(this.#prefix.length), textOf(value)]
-      }
-      after = items.at(-1)?.key
-      if (!more) return
+    for await (const { key, value } of this.#db.list(this.#prefixOf(namespace))) {
+      yield [key.slice(this.#prefix.length), value]
     }
   }
 

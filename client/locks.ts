@@ -40,8 +40,8 @@ export interface Held {
   readonly lease: number
 }
 
-/** An office won in an election. */
-export interface Office extends Held {
+/** An office won in an election. With `await using` the caller resigns at the end of the block. */
+export interface Office extends Held, AsyncDisposable {
   /** Gives it up at once. */
   resign(): Promise<void>
 }
@@ -101,7 +101,7 @@ export async function elect(
   const { signal } = options
   if (signal?.aborted) await resign()
   else signal?.addEventListener('abort', resign, { signal: kept.signal })
-  return { ...held, resign }
+  return { ...held, resign, [Symbol.asyncDispose]: resign }
 }
 
 /** Yields the elected caller, now and after each change. Null: there is none. Quick changes may be left out. */
@@ -213,7 +213,7 @@ async function claimsOf(
   const found: KvItem[] = []
   for (;;) {
     const last = found.at(-1)
-    const page = await db.list(
+    const page = await db.listBytes(
       prefix,
       last === undefined ? options : { ...options, after: last.key },
     )

@@ -56,7 +56,7 @@ export async function once<T>(
   }
   const prefix = `once/${encodeURIComponent(key)}/`
   for (;;) {
-    const { items } = await db.list(prefix, { signal })
+    const { items } = await db.listBytes(prefix, { signal })
     const [run, runner] = ['run', 'runner'].map((name) =>
       items.find(({ key }) => textOf(key) === prefix + name),
     )

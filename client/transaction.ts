@@ -43,7 +43,7 @@ export interface PutAttributes {
 }
 
 export interface ListRange {
-  /** Items in one page, 1,000 by default; large items end a page earlier. */
+  /** At most so many items. Without it a page has 1,000. Large items end a page earlier. */
   readonly limit?: number | undefined
   /** Only keys after this one: the last key of the page before. */
   readonly after?: BytesLike | undefined

@@ -53,12 +53,10 @@ export function unstorageDriver(db: Client, options: UnstorageDriverOptions = {}
     },
     async getKeys(base = '') {
       const keys: string[] = []
-      for (let after: Uint8Array | undefined; ; ) {
-        const { items, more } = await db.list(prefix + base, { after, keysOnly: true })
-        for (const { key } of items) keys.push(nameOf(key))
-        after = items.at(-1)?.key
-        if (!more) return keys
+      for await (const { key } of db.listBytes(prefix + base, { keysOnly: true })) {
+        keys.push(nameOf(key))
       }
+      return keys
     },
     async clear(base = '') {
       await db.deleteRange({ prefix: prefix + base })

@@ -13,7 +13,7 @@ await db.put(`running/${process.pid}`, new Date().toISOString(), { lease })
 while (!stop.signal.aborted) {
   await db.keepLease(lease)
   const { items } = await db.list('running/')
-  console.log('running:', items.map(({ key }) => new TextDecoder().decode(key.slice(8))).join(' '))
+  console.log('running:', items.map(({ key }) => key.slice(8)).join(' '))
   await sleep(ttlMs / 3, null, { signal: stop.signal }).catch(() => {})
 }
 // Without this the key would stay until the lease ends by itself.

@@ -23,7 +23,7 @@ export async function complete(
     client,
     dotCommands,
   }: {
-    readonly client: Pick<ShellClient, 'list'>
+    readonly client: Pick<ShellClient, 'listBytes'>
     readonly dotCommands: ReadonlyMap<string, DotCommand>
   },
 ): Promise<Completion> {
@@ -60,14 +60,14 @@ async function dotArguments(command: DotCommand, rest: string): Promise<Completi
   return { hits: offered.filter((word) => word.startsWith(partial)), partial }
 }
 
-async function keys(client: Pick<ShellClient, 'list'>, rest: string): Promise<Completion> {
+async function keys(client: Pick<ShellClient, 'listBytes'>, rest: string): Promise<Completion> {
   const isQuoted = rest.startsWith('"')
   const word = isQuoted ? unquote(rest, 0) : null
   // Only the first argument is a key.
   if (word?.closed === true || (!isQuoted && /[ \t]/.test(rest))) return NOTHING
   const prefix = word?.bytes ?? new TextEncoder().encode(rest)
   const options = { limit: KEYS_MAX, keysOnly: true, timeoutMs: TIMEOUT_MS }
-  const page = await client.list(prefix, options)
+  const page = await client.listBytes(prefix, options)
   const hits = page.items
     .map(({ key }) => wordFor(key, isQuoted && textOf(key) !== null ? 'always' : 'if needed'))
     // The typed text does not change, so a key that needs quotes fits only when the user began with a quote.

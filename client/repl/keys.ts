@@ -127,7 +127,7 @@ export const list: Action<ListArguments> = async (client, range, view) => {
   let hasMore = true
   while (hasMore && left > 0) {
     const page = { limit: Math.min(PAGE, left), after, consistency, signal: view.signal }
-    const { items, more } = await client.list(prefix, page)
+    const { items, more } = await client.listBytes(prefix, page)
     if (view.json || isTable) kept.push(...items)
     else await view.print(linesOf(items, view))
     left -= items.length

@@ -6,7 +6,7 @@ import type { KvOperation } from '../protocol.ts'
 export type ShellClient = Pick<
   Client,
   | KvOperation['type']
-  | ('getItem' | 'list' | 'watch' | 'cas' | 'txn' | 'deleteRange')
+  | ('getItem' | 'listBytes' | 'watch' | 'cas' | 'txn' | 'deleteRange')
   | ('grantLease' | 'keepLease' | 'revokeLease' | 'leases')
   | ('elect' | 'elected')
   | ('call' | 'ask')

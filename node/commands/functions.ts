@@ -142,13 +142,13 @@ async function recordOf(
 
 async function versionsOf(client: Client, name: string): Promise<number[]> {
   const prefix = keyOfVersion(name, 0).slice(0, -1)
-  const { items } = await client.list(prefix)
+  const { items } = await client.listBytes(prefix)
   return items.map(({ key }) => Number(new TextDecoder().decode(key).slice(prefix.length)))
 }
 
 async function list(invocation: Invocation, client: Client): Promise<number> {
   const token = await adminTokenOf(client)
-  const { items } = await client.list(FUNCTIONS_PREFIX)
+  const { items } = await client.listBytes(FUNCTIONS_PREFIX)
   const records = items.flatMap(({ key, value }) => {
     const name = nameIn(new TextDecoder().decode(key))
     if (name === null) return []

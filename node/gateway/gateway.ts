@@ -42,9 +42,10 @@ import { LeaseHolders } from './lease-holders.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import { localWebSocket } from './local-socket.ts'
 import { createFindPeerSocket } from './peer-socket.ts'
-import { errorBody, problemOf, Refusal, refuse, refuseOverloaded } from './problem.ts'
+import { errorBody, Refusal, refuse, refuseOverloaded } from './problem.ts'
 import { type Processes, SYSTEM_PROCESSES } from './processes.ts'
 import { ReadTurns } from './read-turns.ts'
+import { refuseUpgrade } from './refuse-upgrade.ts'
 import { KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './request-checks.ts'
 import { checkCluster, createDispatch, type Dispatch } from './routes.ts'
 import { createSameUser, type IsSameUser } from './same-user.ts'
@@ -357,7 +358,7 @@ export class Gateway {
   ): Promise<void> {
     const admitted = await this.#admit(request, path)
     if (admitted instanceof Refusal) {
-      refuseUpgrade(socket, admitted)
+      refuseUpgrade(request, socket, admitted)
       return
     }
     this.#upgraded.add(socket)
@@ -405,22 +406,6 @@ export class Gateway {
 
 function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
-}
-
-function refuseUpgrade(socket: Duplex, refusal: Refusal): void {
-  const { status, headers, text } = problemOf(refusal)
-  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}`)
-  socket.end(
-    [
-      `HTTP/1.1 ${status} ${refusal.body.code}`,
-      ...lines,
-      `content-length: ${Buffer.byteLength(text)}`,
-      'connection: close',
-      '',
-      text,
-    ].join('\r\n'),
-    () => socket.destroy(),
-  )
 }
 
 function describe(error: unknown): string {

@@ -1,7 +1,7 @@
 // timeout: 300 s
 // long
 /**
- * The package as users have it: packed, and installed into an empty folder. Each part of the client library works from there in Node, Bun,
+ * The package as users have it: packed, and installed into an empty folder without scripts. Each part of the client library works from there in Node, Bun,
  * Deno, and a page of a browser.
  */
 import { spawnSync } from 'node:child_process'
@@ -32,10 +32,13 @@ const EXPECTED = {
   transaction: true,
   counter: 5,
   watch: 'new',
+  list: '5',
+  wrongToken: 'unauthorised',
   lease: null,
   lock: true,
   semaphore: true,
   election: 'here',
+  resigned: null,
   once: ['first', 'first'],
   schedule: 0,
   cron: [true, false],
@@ -67,7 +70,8 @@ packaged.before(async () => {
   const others = ['croner', 'keyv', 'unstorage'].map((name) => `${name}@${versions[name]}`)
   // Keyv needs it in a page.
   others.push('buffer@6.0.3')
-  await npm('install', `./${file}`, ...others, '--prefer-offline', '--no-audit', '--no-fund')
+  const flags = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
+  await npm('install', `./${file}`, ...others, ...flags)
   copyFileSync(join(ROOT, 'test/fixtures/every-part.js'), join(folder, 'every-part.js'))
   const node = new NodeProcess({
     cli: join(folder, 'node_modules/raft-p2p/dist/node/cli.js'),

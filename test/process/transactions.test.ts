@@ -40,7 +40,7 @@ transactions('run once, and never in part, while leaders are killed', async () =
         ],
       })
       seen.push(results[1]?.value ?? 0)
-      const { items } = await client.list('', { consistency: 'stale' })
+      const { items } = await client.listBytes('', { consistency: 'stale' })
       const [from = 0, to = 0] = items.map(({ value }) => Number(new TextDecoder().decode(value)))
       assert.is(from, -to, 'both keys change together, on every node')
     }

@@ -97,7 +97,7 @@ export class SimulatedProcess implements Clock {
         if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
         return resultsFrom(parts, result)
       },
-      list: async (prefix: string, options: ListOptions) => {
+      listBytes: async (prefix: string, options: ListOptions) => {
         await this.#reach(options)
         const list = decodeKvList(world.model.answer(toList(prefix, options) as never))
         await this.#thawed()

@@ -146,20 +146,70 @@ calls('list: prefix, limit, after, keys only', () =>
     const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes)
     const page = await db.list('a/', { limit: 2 })
     assert.equal(
-      page.items.map((item) => [text(item.key), text(item.value)]),
+      page.items.map((item) => [item.key, item.value]),
       [
         ['a/1', 'value of a/1'],
         ['a/2', 'value of a/2'],
       ],
     )
     assert.is(page.more, true)
-    const rest = await db.list('a/', { after: 'a/2', keysOnly: true })
+    const rest = await db.listBytes('a/', { after: 'a/2', keysOnly: true })
     assert.equal(
       rest.items.map((item) => [text(item.key), item.value.length]),
       [['a/3', 0]],
     )
     assert.is(rest.more, false)
     assert.is((await db.list()).items.length, 4)
+  }),
+)
+
+calls('a loop over a list takes all pages, also behind a key that is no text', () =>
+  using({}, async ({ db }) => {
+    const keyOf = (n: number) => Uint8Array.of(0xff, n >> 8, n & 0xff)
+    const values = Array.from({ length: 2100 }, (_, n) => String(n))
+    await db.putMany(values.map((value, n) => ({ key: keyOf(n), value })))
+    const valuesOf = async (items: AsyncIterable<{ value: string }>) => {
+      const seen: string[] = []
+      for await (const { value } of items) if (seen.push(value) > values.length) break
+      return seen
+    }
+    assert.equal(await valuesOf(db.list()), values)
+    assert.equal(await valuesOf(db.list('', { after: keyOf(4), limit: 2 })), ['5', '6'])
+    db.close()
+    assert.is((await failure(valuesOf(db.list()))).code, 'aborted')
+  }),
+)
+
+calls('await using closes a client', () =>
+  using({}, async ({ db }) => {
+    // Node 20 has the symbol, and not the syntax.
+    await db[Symbol.asyncDispose]()
+    assert.is((await failure(db.get('k'))).code, 'aborted')
+  }),
+)
+
+calls('the reason of a signal is the cause of the error', () =>
+  using({}, async ({ cluster, db }) => {
+    const stop = new AbortController()
+    const { signal } = stop
+    const { url } = cluster.node(1)
+    const closing = await connect(url, { signal })
+    const begin = () =>
+      [
+        db.get('k', { signal }),
+        db.putMany([{ key: 'k', value: 'v' }], { signal }),
+        db.watch('k', { signal }).next(),
+        db.lock('k', () => {}, { signal }),
+        closing.get('k'),
+        connect(url, { signal }),
+      ].map((call) => failure(call))
+    const before = begin()
+    const reason = new Error('the user has left')
+    stop.abort(reason)
+    for (const error of await Promise.all([...before, ...begin()])) {
+      assert.is(error.code, 'aborted')
+      assert.is(error.cause, reason)
+    }
   }),
 )
 

@@ -225,6 +225,26 @@ access('a WebSocket is held to the same rules', async () => {
   assert.is(await upgrade(lab, { path: '/v1/nothing' }), 404)
 })
 
+access('a page with a wrong token is told so in a close, and gets no answer', async () => {
+  const lab = await openLab()
+  const protocols = ['raft-p2p.v1', 'token.wrong']
+  const page = new TestClient(lab, { protocols, headers: { origin: 'https://app.example' } })
+  page.socket.on('open', () => page.send({ type: 'status' }))
+  assert.is(await page.closed(), 4401)
+  assert.equal(page.answers, [])
+})
+
+access('a refused page that ignores the close loses its connection', async () => {
+  const wire = new Wire((await openLab({ requireToken: true })).port)
+  wire.send(
+    'GET /v1/client HTTP/1.1\r\nHost: localhost\r\nOrigin: https://app.example\r\n' +
+      'Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' +
+      `Sec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`,
+  )
+  await wire.shows(/needs a valid token/)
+  await wire.ended()
+})
+
 access('tokens in clear beyond this machine are warned about once', async () => {
   const local = await openLab()
   assert.equal(local.logged, [])

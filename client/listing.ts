@@ -1,0 +1,46 @@
+/** What `list` returns: one page for a caller that awaits it, and all pages for a loop. */
+import type { KvItem, KvList } from './kv-operations.ts'
+import { LIST_LIMIT_DEFAULT, type ListRange, textOf } from './transaction.ts'
+
+/** An item with its key and its value as text (UTF-8). */
+export interface TextItem extends Omit<KvItem, 'key' | 'value'> {
+  readonly key: string
+  readonly value: string
+}
+
+export interface Page<Item> {
+  readonly items: readonly Item[]
+  /** Further keys follow the last item. */
+  readonly more: boolean
+}
+
+export type Listing<Item> = Promise<Page<Item>> & AsyncIterable<Item>
+
+export function textItemOf(item: KvItem): TextItem {
+  return { ...item, key: textOf(item.key), value: textOf(item.value) }
+}
+
+/** Asks for the first page at once, and for each further page when the loop needs it. */
+export function listing<Item>(
+  readPage: (range: ListRange) => Promise<KvList>,
+  range: ListRange,
+  convert: (item: KvItem) => Item,
+): Listing<Item> {
+  const first = readPage(range)
+  const converted = first.then(({ items, more }) => ({ items: items.map(convert), more }))
+  async function* all(): AsyncGenerator<Item> {
+    yield* (await converted).items
+    let left = range.limit ?? Number.POSITIVE_INFINITY
+    for (let page = await first; ; ) {
+      left -= page.items.length
+      // The bytes of the key: its text is another key when the bytes are not UTF-8.
+      const after = page.items.at(-1)?.key
+      if (!page.more || left <= 0 || after === undefined) return
+      page = await readPage({ ...range, after, limit: Math.min(left, LIST_LIMIT_DEFAULT) })
+      yield* page.items.map(convert)
+    }
+  }
+  // The loop may begin later. Until then a failure must not count as unhandled.
+  converted.catch(() => {})
+  return Object.assign(converted, { [Symbol.asyncIterator]: all })
+}

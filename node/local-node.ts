@@ -12,6 +12,7 @@ import { type CombinedDiscovery, discover } from '../discovery/all.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { connectionPlaces, descriptorLimit } from './gateway/descriptors.ts'
 import { Gateway } from './gateway/gateway.ts'
+import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
 import { reportMetrics } from './metrics/report.ts'
 import { clientTokens, epochOfClient, type Tokens } from './options/client-tokens.ts'
@@ -87,6 +88,7 @@ export async function startNode(
   if (parseTopic(options.topic).isPhrase) refuseGuessable(options)
   const cache = openStretchCache(nodeDisk, dataRoot())
   const derived = await deriveTopic(options.topic, { cache })
+  const makeTraces = await findTraces((reason) => log('warn', 'traces.off', { reason }))
   const directory = await takeDirectory(
     nodeDisk,
     options.data === null
@@ -95,7 +97,7 @@ export async function startNode(
   )
   try {
     if (directory.left) archive(nodeDisk, directory.path)
-    const node = new LocalNode({ options, derived, directory, log, machine })
+    const node = new LocalNode({ options, derived, directory, log, machine, makeTraces })
     await node.start()
     return node
   } catch (error) {
@@ -109,6 +111,7 @@ interface NodeDependencies {
   readonly derived: DerivedTopic
   readonly directory: DataDirectory
   readonly log: Log
+  readonly makeTraces: MakeTraces | null
   readonly machine: StateMachine | null
 }
 
@@ -144,7 +147,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly stopped: Promise<{ readonly code: number; readonly reason?: string }>
   #resolveStopped: (end: { code: number; reason?: string }) => void = () => {}
 
-  constructor({ options, derived, directory, log, machine }: NodeDependencies) {
+  constructor({ options, derived, directory, log, machine, makeTraces }: NodeDependencies) {
     super()
     this.#options = options
     this.#derived = derived
@@ -188,6 +191,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#certificate = Certificate.of(options)
     this.#gateway = new Gateway({
       service: this.#runtime,
+      traces: makeTraces?.(this.#meter, record.name),
       ...clientTokens(derived, this.#runtime.clientAccess),
       requireToken: options.requireToken,
       limits: {

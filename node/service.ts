@@ -66,6 +66,19 @@ export interface Service {
   admin(name: string, args: unknown): Promise<unknown>
 }
 
+export type Effect = 'read' | 'write'
+
+/** Makes one request. Returns a function that gives it up. */
+export type Ask = (answer: (answer: ServiceAnswer) => void) => () => void
+
+/** Puts spans around requests. Exists only when the program around the node collects spans. */
+export interface Traces {
+  /** The headers may name the parent of the span. */
+  ofHttp(effect: Effect, headers: object, ask: Ask): Ask
+  /** The same service, with a span for each run of requests. */
+  ofClients(service: Service): Service
+}
+
 export interface Backup {
   readonly info: {
     readonly clusterId: string

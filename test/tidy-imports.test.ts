@@ -75,9 +75,8 @@ imports('nothing of the product imports test or bench', () => {
 })
 
 imports('every package that the product imports is a dependency', () => {
-  const { dependencies } = JSON.parse(read('package.json')) as {
-    dependencies: Record<string, string>
-  }
+  const declared = JSON.parse(read('package.json')) as Record<string, Record<string, string>>
+  const dependencies = { ...declared.dependencies, ...declared.peerDependencies }
   const undeclared = code.flatMap((path) =>
     importsOf(path, read(path))
       .filter(({ specifier, target }) => !/^(\.|node:)/.test(specifier) && !dependencies[target])

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { ErrorBody } from '../../client/protocol.ts'
+import type { Ask, Effect, ServiceAnswer, Traces } from '../service.ts'
 import type { Caller } from './access.ts'
 import { errorBody, problemOf, Refusal, refuse, tooLarge } from './problem.ts'
 import type { Reader } from './read-turns.ts'
@@ -33,10 +34,17 @@ export interface StreamSource {
   close(): void
 }
 
+interface ExchangeParts {
+  readonly lingerMs: number
+  readonly reader: Reader
+  readonly traces: Traces | undefined
+}
+
 export class Exchange {
   readonly request: IncomingMessage
   readonly #response: ServerResponse
   readonly #lingerMs: number
+  readonly #traces: Traces | undefined
   /** The account of this exchange. */
   readonly reader: Reader
   target: Target = { path: '', query: new Map() }
@@ -56,11 +64,12 @@ export class Exchange {
   constructor(
     request: IncomingMessage,
     response: ServerResponse,
-    { lingerMs, reader }: { readonly lingerMs: number; readonly reader: Reader },
+    { lingerMs, reader, traces }: ExchangeParts,
   ) {
     this.request = request
     this.#response = response
     this.#lingerMs = lingerMs
+    this.#traces = traces
     this.reader = reader
     // A client may go in the middle of a request. Without a listener Bun would end the process.
     request.on('error', () => {})
@@ -82,11 +91,16 @@ export class Exchange {
   }
 
   /** Waits for one answer of the service; given up when the client goes or the node closes. */
-  ask<T>(effect: 'read' | 'write', start: (answer: (answer: T) => void) => () => void): Promise<T> {
+  ask<T>(effect: Effect, start: (answer: (answer: T) => void) => () => void): Promise<T> {
     return this.#wait((resolve, _reject, onAbandon) => {
       const cancel = start(resolve)
       onAbandon(cancel)
     }, effect === 'write')
+  }
+
+  /** `ask` for a request to the state machine, which may have a span. */
+  askMachine(effect: Effect, ask: Ask): Promise<ServiceAnswer> {
+    return this.ask(effect, this.#traces?.ofHttp(effect, this.request.headers, ask) ?? ask)
   }
 
   /** Calls `read` when there is room for its answer, whose size is `sizeOf`. */

@@ -25,7 +25,7 @@ import type { Channel } from '../../client/secure/channel.ts'
 import type { ClientRole } from '../../client/secure/client-hello.ts'
 import { WebSocketOverChannel } from '../../client/secure/web-socket-over-channel.ts'
 import type { TokenEpochs } from '../options/client-tokens.ts'
-import type { Service } from '../service.ts'
+import type { Service, Traces } from '../service.ts'
 import {
   type Access,
   type AccessOptions,
@@ -56,6 +56,7 @@ export { SessionWriter, type WriteAnswer } from './session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service
+  readonly traces?: Traces | undefined
   /** Ask programs of the node's own user for a token too. */
   readonly requireToken: boolean
   /** Default: what the kernel says. */
@@ -150,7 +151,8 @@ export class Gateway {
       : null
     this.#reads = new ReadTurns(limits)
     const checks = keyValue ? KEY_VALUE_CHECKS : OPAQUE_CHECKS
-    this.#clients = new Clients(service, limits, checks, this.#reads)
+    const traced = options.traces?.ofClients(service) ?? service
+    this.#clients = new Clients(traced, limits, checks, this.#reads)
     this.#dispatch = createDispatch({
       service,
       writer: this.#writer,
@@ -313,7 +315,8 @@ export class Gateway {
     const { lingerMs, pipelinedMax } = this.#limits
     this.#connections.asked(socket)
     const reader = this.#reads.open(() => socket.destroy())
-    const exchange = new Exchange(request, response, { lingerMs, reader })
+    const { traces } = this.#options
+    const exchange = new Exchange(request, response, { lingerMs, reader, traces })
     const pipeline = this.#pipelines.get(socket) ?? []
     if (pipeline.length >= pipelinedMax) {
       exchange.header({ connection: 'close' })

@@ -9,7 +9,7 @@ import {
   encodeCommand,
   NO_SESSION_KEY,
 } from '../../client/protocol.ts'
-import type { Service, ServiceAnswer } from '../service.ts'
+import type { Service } from '../service.ts'
 import type { Exchange } from './exchange.ts'
 import { errorBody, Refusal, refuse } from './problem.ts'
 
@@ -43,7 +43,7 @@ export async function writeKeyed(
     firstOutstanding: 0,
     operation: Buffer.concat([sha256(name), sha256(operation), operation]),
   })
-  const answer = await exchange.ask<ServiceAnswer>('write', (done) =>
+  const answer = await exchange.askMachine('write', (done) =>
     service.request({ type: 'command', command, timeoutMs }, done),
   )
   if (!answer.ok) throw new Refusal(answer.error)

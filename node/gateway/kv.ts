@@ -22,7 +22,7 @@ import type { GatewayLimits } from './limits.ts'
 import { errorBody, Refusal, refuse } from './problem.ts'
 import { checkedOperation, requireBound, requireKey } from './request-checks.ts'
 import { decodePercent, type Target, wordOf } from './request-target.ts'
-import type { SessionWriter, WriteAnswer } from './session-writer.ts'
+import type { SessionWriter } from './session-writer.ts'
 
 export const KEY_PATH = '/v1/kv/'
 
@@ -139,7 +139,7 @@ export async function ask(
   const { requestTimeoutMs: timeoutMs } = limits
   const encoded = encodeKvQuery(query)
   const isDeferred = true
-  const answer = await exchange.ask<ServiceAnswer>('read', (done) =>
+  const answer = await exchange.askMachine('read', (done) =>
     service.request({ type: 'query', query: encoded, consistency, timeoutMs, isDeferred }, done),
   )
   if (!answer.ok) throw new Refusal(answer.error)
@@ -179,7 +179,7 @@ export async function writeEncoded(
   const { requestTimeoutMs: timeoutMs } = limits
   const name = idempotencyKeyOf(exchange.request.headers['idempotency-key'])
   if (name !== null) return writeKeyed(service, exchange, { name, operation, timeoutMs })
-  const answer = await exchange.ask<WriteAnswer>('write', (done) =>
+  const answer = await exchange.askMachine('write', (done) =>
     writer.write({ operation, timeoutMs }, done),
   )
   if (!answer.ok) throw new Refusal(answer.error)

@@ -202,7 +202,8 @@ function answerPreflight(exchange: Exchange): void {
       ...corsHeaders(origin),
       'access-control-allow-methods': METHODS.join(', '),
       'access-control-allow-headers':
-        'Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, Raft-Cluster-Id',
+        'Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, ' +
+        'Raft-Cluster-Id, Traceparent, Tracestate',
       'access-control-max-age': '600',
     })
   }

@@ -2,6 +2,7 @@
  * Counts and times what one node does. The clock is read a few times a turn, never for each
  * request. The meter must never influence the node: a simulated node runs without one.
  */
+import type { Save } from '../raft/ready.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { Histogram } from './histogram.ts'
 
@@ -10,7 +11,18 @@ export interface Arrival {
   readonly atMs: number
 }
 
+/** What the node did with some entries, and when. */
+export interface Step {
+  readonly name: 'fsync' | 'apply'
+  readonly firstIndex: number
+  readonly lastIndex: number
+  readonly beganMs: number
+  readonly endedMs: number
+}
+
 export class Meter {
+  /** Null unless requests are traced. */
+  onStep: ((step: Step) => void) | null = null
   readonly commit = new Histogram()
   readonly fsync = new Histogram()
   readonly apply = new Histogram()
@@ -50,7 +62,15 @@ export class Meter {
   drained(appliedIndex: number, hasAnswers: boolean): void {
     const hasApplied = appliedIndex > this.#appliedBefore
     if (hasApplied || hasAnswers) this.#drainedMs = this.#nowMs()
-    if (hasApplied) this.apply.add(this.#drainedMs - this.#drainBeganMs)
+    if (!hasApplied) return
+    this.apply.add(this.#drainedMs - this.#drainBeganMs)
+    this.onStep?.({
+      name: 'apply',
+      firstIndex: this.#appliedBefore + 1,
+      lastIndex: appliedIndex,
+      beganMs: this.#drainBeganMs,
+      endedMs: this.#drainedMs,
+    })
   }
 
   /** For each write that the turn answers, after `drained`. */
@@ -66,8 +86,13 @@ export class Meter {
     this.#saveBeganMs = this.#nowMs()
   }
 
-  saved(): void {
-    this.fsync.add(this.#nowMs() - this.#saveBeganMs)
+  saved({ entries }: Save): void {
+    const endedMs = this.#nowMs()
+    this.fsync.add(endedMs - this.#saveBeganMs)
+    const firstIndex = entries[0]?.index
+    if (firstIndex === undefined) return
+    const lastIndex = firstIndex + entries.length - 1
+    this.onStep?.({ name: 'fsync', firstIndex, lastIndex, beganMs: this.#saveBeganMs, endedMs })
   }
 
   /** For each event of the runtime, whatever the log level. */

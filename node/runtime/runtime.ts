@@ -590,7 +590,7 @@ export class Runtime implements Service, TransportEvents {
   #save(replica: Replica, batch: Save): void {
     const done = (error: StorageError | null): void => {
       if (error === null) {
-        this.#parts.meter?.saved()
+        this.#parts.meter?.saved(batch)
         this.#alarms.clear('disk-full')
         replica.saved()
         this.#snapshots?.saved(batch)

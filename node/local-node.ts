@@ -30,7 +30,7 @@ import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
 import { REMOVED, Runtime } from './runtime/runtime.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
 import { KvMachine } from './state/kv.ts'
-import type { StateMachine } from './state/machine.ts'
+import { MachineError, type StateMachine } from './state/machine.ts'
 import {
   archive,
   type DataDirectory,
@@ -375,6 +375,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #halt(error: unknown): void {
     const { message, stack } = error instanceof Error ? error : new Error(String(error))
     this.#runtime.halt()
+    if (error instanceof MachineError) return this.#fail('machine', message)
     if (this.#failure !== null) return
     this.#failure = { code: 1, reason: `bug: ${message}` }
     this.#log('error', 'node.failed', { code: 'bug', reason: message, stack })

@@ -27,7 +27,7 @@ import { readOrMakeTopic } from './default-topic.ts'
 import { surviveExhaustion } from './exhaustion.ts'
 import { findCluster, readTopicFile } from './find-cluster.ts'
 import { onLifelineEnd, removeDemoData } from './lifeline.ts'
-import { loadMachine } from './own-machine.ts'
+import { ownMachine } from './own-machine.ts'
 import { serveBeside } from './serve-beside.ts'
 import { onEndingSignal } from './signals.ts'
 import { openClient } from './with-client.ts'
@@ -132,7 +132,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     log('warn', 'topic.phrase', { detail, advice: 'make a random topic with: raft-p2p topic' })
   }
   const { startNode } = await import('../local-node.ts')
-  const machine = options.machine === null ? null : await loadMachine(options.machine)
+  const machine = await ownMachine(options, log)
   const starting = startNode(options, { log, machine })
   // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
   const node = await Promise.race([starting, ending.ended])

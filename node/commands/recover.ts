@@ -4,9 +4,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import { LIMITS } from '../options/config.ts'
+import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { type NewCluster, type OldState, readState } from '../snapshots/reseed.ts'
 import { finishReseed, isReseedOpen, reseed } from '../snapshots/reseed-directory.ts'
-import { KvMachine } from '../state/kv.ts'
 import { type IdentityRecord, LOG_FOLDER, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshot-folder.ts'
@@ -14,6 +14,7 @@ import { openWal } from '../storage/wal.ts'
 import { CommandError, type Invocation, type Run, report } from './command.ts'
 import { confirm } from './confirm.ts'
 import { inStoppedNode, joinCommand } from './local-data.ts'
+import { machineFor } from './own-machine.ts'
 
 /** The digits of the old clusterId that are typed as confirmation. */
 const DIGITS = 8
@@ -29,7 +30,7 @@ export const recover: Run = (invocation) =>
     if (identity === null || identity.clusterId === null) {
       throw belongsNowhere(path)
     }
-    const old = await stateOf(path, identity, identity.clusterId)
+    const old = await stateOf(invocation, path, identity, identity.clusterId)
     const { clusterId } = identity
     await confirm(invocation, { word: clusterId.slice(0, DIGITS), what: warning(clusterId, old) })
     const made = await reseed(
@@ -55,6 +56,7 @@ function belongsNowhere(path: string): CommandError {
 }
 
 async function stateOf(
+  invocation: Invocation,
   path: string,
   identity: IdentityRecord,
   clusterId: string,
@@ -63,7 +65,12 @@ async function stateOf(
   const log = openWal({ disk: nodeDisk, directory: `${path}/${LOG_FOLDER}`, storageId })
   try {
     const snapshots = openSnapshots({ disk: nodeDisk, directory: `${path}/${SNAPSHOT_FOLDER}` })
-    return await readState(log, snapshots, clusterId, { machine: new KvMachine(), ...LIMITS })
+    const newest =
+      log.recovered.entries.findLast(({ kind }) => kind === 'configuration') ??
+      snapshots.newest?.configuration
+    const record = newest === undefined ? null : decodeConfigurationRecord(newest.payload)
+    const machine = await machineFor(invocation, record, 'same-version')
+    return await readState(log, snapshots, clusterId, { machine, ...LIMITS })
   } finally {
     await new Promise<void>((resolve) => log.close(resolve))
   }

@@ -10,7 +10,6 @@ import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { loadSnapshot, type OldState } from '../snapshots/reseed.ts'
 import { isReseedOpen, reseed } from '../snapshots/reseed-directory.ts'
 import { AppliedState } from '../state/applied-state.ts'
-import { KvMachine } from '../state/kv.ts'
 import { dataRoot, foreignNames, holdsNode, takeDirectory } from '../storage/directory.ts'
 import { newIdentity, RESEEDING_FOLDER, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
@@ -25,6 +24,7 @@ import { promised, StorageError } from '../storage/storage.ts'
 import { CommandError, type Invocation, type Run, report, textFlag } from './command.ts'
 import { confirmOnTerminal } from './confirm.ts'
 import { derive, wantedTopic } from './find-cluster.ts'
+import { machineFor } from './own-machine.ts'
 
 const CHUNK_BYTES = 1 << 20
 /** The copy of the file while it is read. */
@@ -54,7 +54,7 @@ export const restore: Run = async (invocation) => {
       )
     }
     refuseForeign(path)
-    const old = await stateOf(path, file, offer).catch((error) => {
+    const old = await stateOf(invocation, path, file, offer).catch((error) => {
       const isDamaged = error instanceof StorageError && error.code === 'corrupt-snapshot'
       throw isDamaged ? damaged(`${file} is damaged, or not all of it is there`) : error
     })
@@ -146,7 +146,12 @@ function offerOf(file: string): SnapshotOffer {
 }
 
 /** Through a copy in the directory, because only files of a snapshot folder are verified and loaded. */
-async function stateOf(path: string, file: string, offer: SnapshotOffer): Promise<OldState> {
+async function stateOf(
+  invocation: Invocation,
+  path: string,
+  file: string,
+  offer: SnapshotOffer,
+): Promise<OldState> {
   const folder = `${path}/${COPY_FOLDER}`
   nodeDisk.remove(folder)
   try {
@@ -157,9 +162,12 @@ async function stateOf(path: string, file: string, offer: SnapshotOffer): Promis
     if (info === null || record === null) {
       throw new StorageError('corrupt-snapshot', `${file} is no whole snapshot.`)
     }
-    const restorer = AppliedState.restorer({ machine: new KvMachine(), ...LIMITS })
+    const machine = await machineFor(invocation, record, 'any-version')
+    const restorer = AppliedState.restorer({ machine, ...LIMITS })
     const applied = await loadSnapshot(snapshots, info, restorer)
-    return { applied, last: { term: info.term, index: info.index }, record }
+    const settings = { ...record.settings, ...(machine.name && { machine: machine.name }) }
+    const last = { term: info.term, index: info.index }
+    return { applied, last, record: { ...record, settings } }
   } finally {
     nodeDisk.remove(folder)
   }

@@ -59,6 +59,8 @@ function flagsOf(specs: readonly FlagSpec[]): Flags {
   )
 }
 
+const MACHINE = flagsOf(JOIN_FLAGS.filter(({ flag }) => flag.startsWith('machine')))
+
 const HOLDING: Flags = {
   'ttl D': 'others wait this long after the holder has vanished (default: 10s)',
   'wait D': 'give up when it is not free by then',
@@ -342,6 +344,7 @@ export const COMMANDS: readonly CommandSpec[] = [
     flags: {
       ...DATA,
       'confirm DIGITS': 'confirm with the first 8 digits of the old clusterId',
+      ...MACHINE,
       ...TOPIC,
       ...COMMON,
     },
@@ -359,6 +362,7 @@ export const COMMANDS: readonly CommandSpec[] = [
     flags: {
       ...DATA,
       'name NAME': "name of the node; without it one from the host's name",
+      ...MACHINE,
       ...YES,
       ...TOPIC,
       ...COMMON,

@@ -274,6 +274,17 @@ const OPTIONS = {
     ...text('FILE'),
     help: 'run the state machine that this JavaScript module exports, in place of the key-value store',
   },
+  machineExec: {
+    flag: 'machine-exec',
+    ...text('CMD'),
+    help: 'run this program as the state machine: it reads and prints lines of JSON',
+  },
+  machineTimeoutMs: {
+    flag: 'machine-timeout',
+    ...duration(100, HOUR_MS),
+    help: 'your own state machine has failed when it takes longer for one request',
+    default: '5s',
+  },
   functions: {
     flag: 'functions',
     takes: 'HOST:PORT',
@@ -383,7 +394,15 @@ export function gatherOptions(sources: OptionSources): GivenOptions {
 }
 
 /** What only the command line reads. */
-const COMMAND_LINE_ONLY = ['machine', 'functions', 'topicFile', 'defaultTopicFile', 'repl'] as const
+const COMMAND_LINE_ONLY = [
+  'machine',
+  'machineExec',
+  'machineTimeoutMs',
+  'functions',
+  'topicFile',
+  'defaultTopicFile',
+  'repl',
+] as const
 
 const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new Map(
   SPECS.filter(([name]) => !COMMAND_LINE_ONLY.some((one) => one === name)),

@@ -740,7 +740,7 @@ function anotherMachine(theirs: unknown, own: string | null): string {
   )
   return (
     `The cluster runs ${cluster}, and this node ${node}. ` +
-    'Start it with the same one: --machine FILE, or `machine` of createNode.'
+    'Start it with the same one: --machine FILE, --machine-exec CMD, or `machine` of createNode.'
   )
 }
 

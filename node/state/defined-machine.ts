@@ -19,6 +19,8 @@ type Functions<State> = Readonly<Record<string, (state: State, ...args: any[]) =
 export interface MachineDefinition<State> {
   /** Of StateMachine. */
   readonly name?: string
+  /** Raise it when old and new code would differ in any result. */
+  readonly version?: number | string
   /** Before the first command. All that a state, an argument and a result hold is JSON. */
   readonly initial: State
   /** Each changes `state` and returns a result. */
@@ -30,6 +32,19 @@ export interface MachineDefinition<State> {
 /** Makes the machines of such a definition: one for each node. Clients use `call` and `ask`. */
 export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
   return () => new DefinedMachine(definition)
+}
+
+/** The `name` of a StateMachine: `votes`, or `votes@2` with a version. */
+export function versionedName(of: { readonly name?: string; readonly version?: unknown }): string {
+  const { name = 'unnamed', version = null } = of
+  return version === null ? name : `${name}@${version}`
+}
+
+/** Null when the bytes are no call of a function (client/calls.ts). */
+export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | null {
+  const parts = isShallow(bytes) ? decodeAsciiJson(bytes) : undefined
+  const [name, ...args] = Array.isArray(parts) ? parts : []
+  return typeof name === 'string' ? { name, args } : null
 }
 
 type Answer = { readonly value: unknown } | { readonly error: string }
@@ -46,7 +61,7 @@ class DefinedMachine<State> implements StateMachine {
 
   constructor(definition: MachineDefinition<State>, state = frozen(definition.initial)) {
     this.#definition = definition
-    this.name = definition.name ?? 'unnamed'
+    this.name = versionedName(definition)
     this.#state = state
   }
 
@@ -122,9 +137,8 @@ function resultOf<State>(
   functions: Functions<State>,
   answer: (run: (state: State) => unknown) => unknown,
 ): Uint8Array {
-  const parts = isShallow(call) ? decodeAsciiJson(call) : undefined
-  const [name, ...args] = Array.isArray(parts) ? parts : []
-  const known = Object.hasOwn(functions, name) ? functions[name] : undefined
+  const { name, args = [] } = callIn(call) ?? {}
+  const known = name !== undefined && Object.hasOwn(functions, name) ? functions[name] : undefined
   let result: Answer
   try {
     if (known === undefined) throw new Error(`there is no function "${name}"`)

@@ -90,3 +90,15 @@ export interface Restorer {
   /** The machine, with the state, hash and behaviour of the one that the pieces were made from. */
   finish(): StateMachine
 }
+
+/** The application gave no result. The node stops: skipping would make its state another one. */
+export class MachineError extends Error {
+  override readonly name = 'MachineError'
+
+  constructor({ name, what, reason }: Readonly<Record<'name' | 'what' | 'reason', string>>) {
+    super(
+      `The state machine "${name}" failed at ${what}: ${reason}. ` +
+        'Nothing is lost. Repair it, and start the node again.',
+    )
+  }
+}

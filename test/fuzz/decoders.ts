@@ -41,6 +41,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/commands/functions.ts': 'what record.ts opens: function-record.test.ts',
   'node/functions/child.ts': 'requests that the runtime has read',
   'node/functions/function-process.ts': 'the address of its own file',
+  'node/machines/watchdog.ts': 'the address of its own file',
   'node/commands/own-command.ts': 'the address of its own file',
   // They look something up, or ask the system; nothing is decoded.
   'discovery/addresses.ts#isLoopback': 'compares one text with a pattern',

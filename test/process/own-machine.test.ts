@@ -1,11 +1,22 @@
 // timeout: 120 s
 // long
 /** A state machine of one's own on the command line: `join --machine`, `call` and `ask`. */
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { agreed, cleanUp, ROOT, raft, startCluster, temporaryDirectory } from './harness.ts'
+import { connect } from '../../client/node.ts'
+import { patience } from '../support/patience.ts'
+import {
+  agreed,
+  cleanUp,
+  NodeProcess,
+  QUICK_ELECTIONS,
+  ROOT,
+  raft,
+  startCluster,
+  temporaryDirectory,
+} from './harness.ts'
 
 const own = suite('a state machine on the command line')
 own.after(cleanUp)
@@ -44,5 +55,27 @@ own('a file that exports no machine is refused before the node starts', async ()
     assert.match(stderr, `--machine ${join(folder, name)}`)
   }
 })
+
+for (const runtime of ['node', 'bun', 'deno'] as const) {
+  own(`${runtime}: an endless loop ends the node, and repaired code goes on`, async () => {
+    const file = join(temporaryDirectory(), 'counter.mjs')
+    const counter = readFileSync(join(ROOT, 'examples/machines/counter.js'), 'utf8')
+    writeFileSync(file, counter.replace('state.count +=', 'while (amount === 13);\n$&'))
+    const limit = ['--machine-timeout', `${500 * patience()}`]
+    const args = ['--expect', '1', '--machine', file, ...limit, ...QUICK_ELECTIONS]
+    const node = new NodeProcess({ runtime, args, data: temporaryDirectory() })
+    const db = await connect(await node.ready())
+    assert.is(await db.call('add', [1]), 1)
+    db.call('add', [13]).catch(() => {})
+    const { reason } = await node.running.waitForEvent('node.failed')
+    assert.match(`${reason}`, '"counter-js@1" failed at the function "add": it did not return')
+    await node.running.ended()
+    await db.close()
+    writeFileSync(file, counter)
+    node.restart()
+    assert.is((await raft(['ask', 'count', '--connect', await node.ready()])).stdout, '14\n')
+    assert.is((await node.stop()).code, 0)
+  })
+}
 
 own.run()

@@ -11,6 +11,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^network namespaces: not permitted here$/,
   /^tmpfs mount: not permitted here$/,
   /^Prometheus is not installed here$/,
+  /^python3 is not installed here$/,
   /^nginx is not installed here$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,

@@ -1,0 +1,124 @@
+/**
+ * A process that answers each line with a line, while the caller blocks. A state machine is
+ * synchronous, and the pipes of `spawn` need the event loop. So these are named pipes, and polled.
+ */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+
+const NEWLINE = 0x0a
+const LINE_BYTES_MAX = 256 * 1024 * 1024
+/** A pipe takes so many bytes whole or not at all. Deno does not report a partial write. */
+const WRITE_BYTES_MAX = process.platform === 'linux' ? 4096 : 512
+const PAUSE_MS_MIN = 0.01
+const PAUSE_MS_MAX = 5
+const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
+
+/** After an exception of `write` or `read` the caller must `kill` the process. */
+export class LineProcess {
+  readonly #child: ChildProcess
+  readonly #input: number
+  readonly #output: number
+  readonly #timeoutMs: number
+  readonly #buffer = Buffer.alloc(64 * 1024)
+
+  /** `command` is a line for the shell. `timeoutMs` limits each `write` and each `read`. */
+  constructor(command: string, timeoutMs: number) {
+    const { own, theirs } = openPipes()
+    this.#input = own.input
+    this.#output = own.output
+    this.#timeoutMs = timeoutMs
+    const env = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
+    this.#child = spawn('/bin/sh', ['-c', command], {
+      stdio: [theirs.input, theirs.output, 'inherit'],
+      env: Object.fromEntries(env),
+      // In a group of its own, Ctrl-C does not end the process before the node has stopped.
+      detached: true,
+    })
+    // `read` reports a process that did not start: its output ends.
+    this.#child.on('error', () => {}).unref()
+    closeSync(theirs.input)
+    closeSync(theirs.output)
+  }
+
+  write(line: Uint8Array): void {
+    const bytes = Buffer.concat([line, Uint8Array.of(NEWLINE)])
+    const endMs = performance.now() + this.#timeoutMs
+    for (let at = 0; at < bytes.length; ) {
+      const count = Math.min(bytes.length - at, WRITE_BYTES_MAX)
+      at += this.#poll(endMs, () => writeSync(this.#input, bytes, at, count))
+    }
+  }
+
+  /** Returns the next line without its end. */
+  read(): Buffer {
+    const endMs = performance.now() + this.#timeoutMs
+    const buffer = this.#buffer
+    const parts: Buffer[] = []
+    for (let total = 0; total <= LINE_BYTES_MAX; ) {
+      const count = this.#poll(endMs, () => readSync(this.#output, buffer, 0, buffer.length, null))
+      if (count === 0) throw new Error('it ended')
+      const part = Buffer.from(buffer.subarray(0, count))
+      parts.push(part)
+      total += count
+      const end = part.indexOf(NEWLINE)
+      if (end === count - 1) return Buffer.concat(parts, total - 1)
+      if (end >= 0) throw new Error('it printed more than one line; print notes to stderr')
+    }
+    throw new Error(`it printed a line of more than ${LINE_BYTES_MAX} bytes`)
+  }
+
+  /** Call once. */
+  kill(): void {
+    const { pid, exitCode, signalCode } = this.#child
+    try {
+      // The id of a process that has ended may belong to another one.
+      if (pid !== undefined && (exitCode ?? signalCode) === null) process.kill(-pid, 'SIGKILL')
+    } catch {
+      // The group is empty already.
+    }
+    closeSync(this.#input)
+    closeSync(this.#output)
+  }
+
+  #poll(endMs: number, transfer: () => number): number {
+    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(1.5 * pauseMs, PAUSE_MS_MAX)) {
+      try {
+        return transfer()
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException
+        if (code === 'EPIPE') throw new Error('it ended')
+        if (code !== 'EAGAIN') throw error
+      }
+      if (performance.now() > endMs) {
+        throw new Error(`it printed no line within ${this.#timeoutMs} ms (--machine-timeout)`)
+      }
+      Atomics.wait(NEVER_NOTIFIED, 0, 0, pauseMs)
+    }
+  }
+}
+
+/** Descriptors for the input and the output of the process. */
+type Ends = Readonly<Record<'input' | 'output', number>>
+
+/** The ends of the process block, as programs expect. The own ends never do. */
+function openPipes(): { readonly own: Ends; readonly theirs: Ends } {
+  const { O_RDONLY, O_WRONLY, O_NONBLOCK } = constants
+  const folder = mkdtempSync(join(tmpdir(), 'raft-p2p-'))
+  try {
+    const [input, output] = [join(folder, 'input'), join(folder, 'output')]
+    execFileSync('mkfifo', [input, output])
+    // A pipe opens for writing only while it has a reader.
+    const reader = openSync(input, O_RDONLY | O_NONBLOCK)
+    const own = {
+      input: openSync(input, O_WRONLY | O_NONBLOCK),
+      output: openSync(output, O_RDONLY | O_NONBLOCK),
+    }
+    const theirs = { input: openSync(input, O_RDONLY), output: openSync(output, O_WRONLY) }
+    closeSync(reader)
+    return { own, theirs }
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * The state machine whose functions run in another program. Only an answer of the program decides
+ * what a command does. A crash or a timeout may happen on one member alone, so it never skips a
+ * command: the node stops.
+ */
+import { MalformedError } from '../../client/bytes.ts'
+import { decodeJsonObject } from '../../client/json.ts'
+import { encodeAsciiJson } from '../raft/ascii-json.ts'
+import { callIn } from '../state/defined-machine.ts'
+import { hashItem, lanesOfHex, MultisetHash } from '../state/hash.ts'
+import type { Restorer, StateMachine } from '../state/machine.ts'
+import type { Journal, Program } from './program.ts'
+
+const PIECE_BYTES = 64 * 1024
+const HASH_CHARS = 16
+const NAME_CHARS_MAX = 64
+const NO_CALL = encodeAsciiJson({ error: 'this is no call of a function' })
+/** A restart repeats the commands of the journal. They may take this long, */
+const JOURNAL_MS = 100
+/** ... or this many times as long as a snapshot, so that a large state is written less often. */
+const JOURNAL_PER_SNAPSHOT = 5
+
+export class ProgramMachine implements StateMachine {
+  readonly name: string
+  readonly #program: Program
+  readonly #journal: Journal
+  /** Of all commands and their results. Two snapshots of one state may differ, as in key order. */
+  readonly #hash: MultisetHash
+  #journalMsLeft = JOURNAL_MS
+
+  constructor(program: Program, snapshot = program.initial, hash = new MultisetHash()) {
+    this.name = program.name
+    this.#program = program
+    this.#journal = { snapshot, commands: [] }
+    this.#hash = hash
+  }
+
+  apply(operation: Uint8Array): Uint8Array {
+    const call = callIn(operation)
+    if (call === null) return NO_CALL
+    const request = encodeAsciiJson({ type: 'apply', ...call })
+    const startedMs = performance.now()
+    const result = this.#program.apply(this.#journal, request, `the command ${quoted(call.name)}`)
+    this.#hash.add(hashItem(operation, result, this.#hash.lanes.a >>> 0))
+    this.#journalMsLeft -= performance.now() - startedMs
+    if (this.#journalMsLeft < 0) this.#compact()
+    return result
+  }
+
+  /** A query changes nothing, so its failure concerns only its caller. */
+  query(query: Uint8Array): Uint8Array {
+    const call = callIn(query)
+    if (call === null) return NO_CALL
+    const request = encodeAsciiJson({ type: 'query', ...call })
+    try {
+      return this.#program.query(this.#journal, request, `the query ${quoted(call.name)}`)
+    } catch (error) {
+      return encodeAsciiJson({ error: (error as Error).message })
+    }
+  }
+
+  hash(): string {
+    return this.#hash.hex()
+  }
+
+  clone(): ProgramMachine {
+    this.#compact()
+    const hash = new MultisetHash(this.#hash.lanes)
+    return new ProgramMachine(this.#program, this.#journal.snapshot, hash)
+  }
+
+  /** The hash, then the snapshot of the program. */
+  *pieces(): Iterable<Uint8Array> {
+    this.#compact()
+    const { snapshot } = this.#journal
+    yield Buffer.from(this.hash())
+    for (let at = 0; at < snapshot.length; at += PIECE_BYTES) {
+      yield snapshot.subarray(at, at + PIECE_BYTES)
+    }
+  }
+
+  /** The program gets the restored state with the first request for it. */
+  restorer(): Restorer {
+    const pieces: Buffer[] = []
+    return {
+      write: (piece) => void pieces.push(Buffer.from(piece)),
+      finish: () => {
+        const bytes = Buffer.concat(pieces)
+        const lanes = lanesOfHex(bytes.toString('latin1', 0, HASH_CHARS))
+        const snapshot = bytes.subarray(HASH_CHARS)
+        const isAnswer = !snapshot.includes('\n') && decodeJsonObject(snapshot)?.value !== undefined
+        if (lanes === null || !isAnswer) throw new MalformedError('no program wrote this state')
+        return new ProgramMachine(this.#program, snapshot, new MultisetHash(lanes))
+      },
+    }
+  }
+
+  #compact(): void {
+    const startedMs = performance.now()
+    this.#program.compact(this.#journal)
+    const tookMs = performance.now() - startedMs
+    this.#journalMsLeft = Math.max(JOURNAL_MS, JOURNAL_PER_SNAPSHOT * tookMs)
+  }
+}
+
+/** A client chooses the name, and the log shows it. */
+function quoted(name: string): string {
+  return JSON.stringify(name.slice(0, NAME_CHARS_MAX))
+}

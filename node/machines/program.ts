@@ -1,0 +1,161 @@
+/**
+ * The program of `--machine-exec`, and its protocol (docs/any-language.md). The node can rebuild the
+ * program's state at any time from a `Journal`, so a process may end at any time.
+ */
+import { decodeJsonObject } from '../../client/json.ts'
+import type { Log } from '../options/log.ts'
+import { encodeAsciiJson } from '../raft/ascii-json.ts'
+import { versionedName } from '../state/defined-machine.ts'
+import { MachineError } from '../state/machine.ts'
+import { LineProcess } from './line-process.ts'
+
+export interface ProgramParts {
+  readonly command: string
+  readonly timeoutMs: number
+  readonly log: Log
+}
+
+/** One state of the program: its last snapshot, and the commands since. */
+export interface Journal {
+  /** The answer as it was printed. Parsing would round large numbers and reorder keys. */
+  snapshot: Buffer
+  commands: { readonly request: Uint8Array; readonly result: Uint8Array }[]
+}
+
+interface Answer {
+  /** For the client (client/calls.ts). */
+  readonly result: Uint8Array
+  /** The command failed after it may have changed the state. */
+  readonly undo: boolean
+}
+
+/** The first attempt may meet a process that was killed long before. */
+const ATTEMPTS = 2
+const SHOWN_BYTES_MAX = 200
+const SNAPSHOT = encodeAsciiJson({ type: 'snapshot' })
+
+/** The methods throw MachineError when a new process fails too. */
+export class Program {
+  /** With the version. */
+  readonly name: string
+  /** The snapshot before the first command. */
+  readonly initial: Buffer
+  readonly #parts: ProgramParts
+  #process: LineProcess | null = null
+  /** The state that the process has; null: an unknown one. */
+  #loaded: Journal | null = null
+
+  /** Tries `snapshot` and `restore` at once: otherwise the first crash would find a flaw in them. */
+  constructor(parts: ProgramParts) {
+    this.#parts = parts
+    try {
+      const process = this.#start()
+      this.name = nameOf(process)
+      this.initial = demand(process, SNAPSHOT)
+      restore(process, { snapshot: this.initial, commands: [] })
+    } catch (error) {
+      this.close()
+      throw error
+    }
+  }
+
+  /** Adds the command to the journal. `what` names the request in messages. */
+  apply(journal: Journal, request: Uint8Array, what: string): Uint8Array {
+    const { result, undo } = this.#attempt(journal, what, (process) => ask(process, request))
+    if (undo) {
+      this.#loaded = null
+      this.#parts.log('warn', 'machine.skipped', { what, answer: shown(result) })
+    } else journal.commands.push({ request, result })
+    return result
+  }
+
+  query(journal: Journal, request: Uint8Array, what: string): Uint8Array {
+    return this.#attempt(journal, what, (process) => ask(process, request)).result
+  }
+
+  /** Replaces the commands of the journal by a new snapshot. */
+  compact(journal: Journal): void {
+    if (journal.commands.length === 0) return
+    journal.snapshot = this.#attempt(journal, 'a snapshot', (process) => demand(process, SNAPSHOT))
+    journal.commands = []
+  }
+
+  /** Idempotent. The next request starts a new process. */
+  close(): void {
+    this.#process?.kill()
+    this.#process = null
+    this.#loaded = null
+  }
+
+  #attempt<T>(journal: Journal, what: string, run: (process: LineProcess) => T): T {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return run(this.#processWith(journal))
+      } catch (error) {
+        this.close()
+        const reason = (error as Error).message
+        if (attempt === ATTEMPTS) throw new MachineError({ name: this.name, what, reason })
+        this.#parts.log('warn', 'machine.restarting', { what, reason })
+      }
+    }
+  }
+
+  #processWith(journal: Journal): LineProcess {
+    let process = this.#process
+    if (process === null) {
+      process = this.#start()
+      const name = nameOf(process)
+      if (name !== this.name) throw new Error(`it calls itself "${name}" after a restart`)
+    }
+    if (this.#loaded !== journal) restore(process, journal)
+    this.#loaded = journal
+    return process
+  }
+
+  #start(): LineProcess {
+    this.#process = new LineProcess(this.#parts.command, this.#parts.timeoutMs)
+    return this.#process
+  }
+}
+
+function nameOf(process: LineProcess): string {
+  const line = process.read()
+  const { name, version } = decodeJsonObject(line) ?? {}
+  if (typeof name === 'string' && name !== '') return versionedName({ name, version })
+  throw new Error(`its first line has no "name": ${shown(line)}`)
+}
+
+function restore(process: LineProcess, { snapshot, commands }: Journal): void {
+  const fields = snapshot.subarray(0, snapshot.lastIndexOf('}'))
+  demand(process, Buffer.concat([fields, Buffer.from(',"type":"restore"}')]))
+  for (const { request, result } of commands) {
+    const again = ask(process, request).result
+    if (Buffer.compare(again, result) === 0) continue
+    throw new Error(
+      `it answered an earlier command with ${shown(result)}, and after a restore with ` +
+        `${shown(again)}: it is not deterministic, or its snapshot lacks a part of its state`,
+    )
+  }
+}
+
+function ask(process: LineProcess, request: Uint8Array): Answer {
+  process.write(request)
+  const line = process.read()
+  const { value, error, undo } = decodeJsonObject(line) ?? {}
+  if (typeof error === 'string') return { result: encodeAsciiJson({ error }), undo: undo === true }
+  if (value !== undefined) return { result: encodeAsciiJson({ value }), undo: false }
+  throw new Error(`its answer has neither "value" nor "error": ${shown(line)}`)
+}
+
+/** For a request that the program must not refuse. Returns the line of the answer. */
+function demand(process: LineProcess, request: Uint8Array): Buffer {
+  process.write(request)
+  const line = process.read()
+  const { value, error } = decodeJsonObject(line) ?? {}
+  if (value !== undefined && typeof error !== 'string') return line
+  throw new Error(`it must answer ${shown(request)} with a "value", not with ${shown(line)}`)
+}
+
+function shown(line: Uint8Array): string {
+  return Buffer.from(line.subarray(0, SHOWN_BYTES_MAX)).toString()
+}

@@ -52,13 +52,20 @@ async function readCron(expression: string): Promise<Ticks> {
   return new Cron(expression, { timezone: 'UTC' })
 }
 
+/**
+ * A mask keeps chosen bytes from the caches on the way (RFC 6455, 10.3), and costs both ends a pass over each byte. No cache lies between two
+ * programs of one machine, so the mask is zero there.
+ */
+const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
+
 function webSocketWith(trust: TlsTrust) {
   const createConnection = openTls(trust) as never
   return class extends WebSocket {
     constructor(url: string, protocols: string[] = []) {
       const encryption = url.startsWith('wss:') ? { createConnection } : {}
+      const mask = NEEDS_NO_MASK.test(url) ? { generateMask: () => {} } : {}
       // Small frames, compressed one by one, cost more than they save.
-      super(url, protocols, { perMessageDeflate: false, ...encryption })
+      super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask })
     }
   }
 }

@@ -26,6 +26,8 @@ export interface ChannelEvents {
 export interface Channel {
   /** Called before anything arrives. A second call hands the channel to another owner, which gets all later events. */
   start(events: ChannelEvents): void
+  /** Zeros for the next `write`, which then needs no copy and may change them. */
+  allocate?(sizeBytes: number): Uint8Array
   /** False: taken, but wait for `drain` before the next one. */
   write(bytes: Uint8Array): boolean
   /** Written, and not yet handed to the system. */

@@ -27,6 +27,7 @@ export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
 }
 
 interface NoiseStream extends Pick<EventEmitter, 'on'> {
+  alloc(sizeBytes: number): Uint8Array
   write(bytes: Uint8Array): boolean
   pause(): unknown
   resume(): unknown
@@ -95,6 +96,10 @@ export class NoiseChannel implements Channel {
 
   get pendingBytes(): number {
     return this.#writtenBytes - this.#noise.rawBytesWritten + this.#raw.writableLength
+  }
+
+  allocate(sizeBytes: number): Uint8Array {
+    return this.#noise.alloc(sizeBytes).fill(0)
   }
 
   write(bytes: Uint8Array): boolean {

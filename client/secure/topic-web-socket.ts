@@ -67,6 +67,8 @@ class TopicWebSocket {
       maxPayload: MESSAGE_BYTES_MAX,
       // TLS is only an envelope here: the node proves the topic inside.
       rejectUnauthorized: false,
+      // A zero mask costs nothing, and these bytes are encrypted.
+      generateMask: () => {},
     })
     this.#raw.on('open', () => this.#connected())
     this.#raw.on('error', ({ message }) => this.onerror?.({ message }))

@@ -7,6 +7,7 @@
  * every length before it slices and returns a MalformedFrame for anything else: a peer is hostile until its bytes were read.
  */
 
+import type { Channel } from '../../client/secure/channel.ts'
 import { PEER_FRAMES, type PeerFrame } from '../frames.ts'
 import {
   Body,
@@ -68,11 +69,16 @@ export function frameBytes(frame: WireFrame): number {
 }
 
 /** One batch in one buffer. `clusterId` is 32 hex digits, null while blank. */
-export function encodeBatch(clusterId: string | null, frames: readonly WireFrame[]): Uint8Array {
+export function encodeBatch(
+  clusterId: string | null,
+  frames: readonly WireFrame[],
+  channel?: Pick<Channel, 'allocate'>,
+): Uint8Array {
   let size = BATCH_HEADER_BYTES
   for (const frame of frames) size += frameBytes(frame)
-  const bytes = new Uint8Array(size)
-  const body = new Body(new DataView(bytes.buffer), bytes, BATCH_HEADER_BYTES, size)
+  const bytes = channel?.allocate?.(size) ?? new Uint8Array(size)
+  const view = new DataView(bytes.buffer, bytes.byteOffset, size)
+  const body = new Body(view, bytes, BATCH_HEADER_BYTES, size)
   bytes[0] = WIRE_VERSION
   if (clusterId !== null) bytes.set(clusterIdBytes(clusterId), 1)
   for (const frame of frames) {

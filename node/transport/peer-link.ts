@@ -21,6 +21,7 @@ import {
   MalformedFrame,
   type WireFrame,
 } from './codec.ts'
+import { CommitNotices } from './commit-notices.ts'
 import type { ExchangeTurns } from './exchange-turns.ts'
 import { decodeHello, encodeHello } from './hello.ts'
 import type { LinkTable } from './link-table.ts'
@@ -107,6 +108,7 @@ export class PeerLink implements Link {
   #bulk: WireFrame[] = []
   #chunks: WireFrame[] = []
   #waitingBytes = 0
+  readonly #notices: CommitNotices
   #blocked = false
   #pingNonce = 0
   /** When each unanswered ping left: on a slow link several are under way. */
@@ -137,6 +139,7 @@ export class PeerLink implements Link {
       reported = true
     }
     const { clock, handshakeMs } = parts.options
+    this.#notices = new CommitNotices(clock, (frames) => this.#sendNow(frames))
     this.answeredMs = clock.nowMs()
     this.receivedMs = this.answeredMs
     this.#cancelTimer = clock.later(handshakeMs, () =>
@@ -194,6 +197,10 @@ export class PeerLink implements Link {
    * change any more.
    */
   send(frames: readonly WireFrame[]): boolean {
+    return PROVED.has(this.#stage) && this.#notices.send(frames)
+  }
+
+  #sendNow(frames: readonly WireFrame[]): boolean {
     if (!PROVED.has(this.#stage)) return false
     let bytes = 0
     for (const frame of frames) {
@@ -453,7 +460,7 @@ export class PeerLink implements Link {
 
   #flush(): void {
     while (!this.#blocked && this.#urgent.length + this.#bulk.length + this.#chunks.length > 0) {
-      const batch = encodeBatch(this.#options.clusterId(), this.#take())
+      const batch = encodeBatch(this.#options.clusterId(), this.#take(), this.#channel)
       this.sentMs = this.#options.clock.nowMs()
       this.#blocked = !this.#channel.write(batch)
     }

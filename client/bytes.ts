@@ -22,7 +22,10 @@ const TWO_32 = 0x1_0000_0000
 const NOTHING = new Uint8Array(0)
 const SPARE_BYTES_MIN = 256
 const SPARE_BYTES_MAX = 64 * 1024
-const SPARES_MAX = 4
+/** The gateway has a writer open for each client that it answers in a turn. */
+const SPARES_MAX = 64
+/** The engine keeps a smaller array inside its object, where it costs less than a copy from a spare. */
+const OWN_BUFFER_BYTES_MIN = 64
 
 /** Buffers of finished writers, for the next ones: allocating a buffer costs more than filling it. */
 const spares: Uint8Array[] = []
@@ -39,7 +42,8 @@ export class ByteWriter {
       this.#bytes = capacityBytes
       return
     }
-    const spare = spares.pop()
+    const fitsSpare = capacityBytes >= OWN_BUFFER_BYTES_MIN && capacityBytes <= SPARE_BYTES_MAX
+    const spare = fitsSpare ? spares.pop() : undefined
     this.#bytes =
       spare !== undefined && spare.length >= capacityBytes ? spare : new Uint8Array(capacityBytes)
   }
@@ -155,19 +159,22 @@ function outOfRange(value: number, bits: number): RangeError {
 /** Returns views of its input: copy (`slice`) what outlives the buffer. Throws MalformedError past the end. */
 export class ByteReader {
   readonly #bytes: Uint8Array
-  #at = 0
+  readonly #end: number
+  #at: number
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, from = 0, to = bytes.length) {
     this.#bytes = bytes
+    this.#at = from
+    this.#end = to
   }
 
-  /** How many bytes were read. */
+  /** The place of the next byte. */
   get at(): number {
     return this.#at
   }
 
   get remaining(): number {
-    return this.#bytes.length - this.#at
+    return this.#end - this.#at
   }
 
   u8(): number {
@@ -208,6 +215,12 @@ export class ByteReader {
     return this.raw(this.u32())
   }
 
+  /** A reader of what `bytes` would return. It costs less than the view. */
+  part(): ByteReader {
+    const from = this.#take(this.u32())
+    return new ByteReader(this.#bytes, from, this.#at)
+  }
+
   rest(): Uint8Array {
     return this.raw(this.remaining)
   }
@@ -233,8 +246,8 @@ export class ByteReader {
 
   #take(count: number): number {
     const at = this.#at
-    if (count > this.#bytes.length - at) {
-      throw new MalformedError(`${count} bytes wanted, ${this.#bytes.length - at} left`)
+    if (count > this.#end - at) {
+      throw new MalformedError(`${count} bytes wanted, ${this.#end - at} left`)
     }
     this.#at = at + count
     return at

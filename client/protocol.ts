@@ -240,7 +240,7 @@ export function readAnswers(frame: Uint8Array): Answer[] {
 function split<T>(frame: Uint8Array, read: (reader: ByteReader) => T): T[] {
   const reader = new ByteReader(frame)
   const found: T[] = []
-  while (reader.remaining > 0) found.push(read(new ByteReader(reader.bytes())))
+  while (reader.remaining > 0) found.push(read(reader.part()))
   return found
 }
 

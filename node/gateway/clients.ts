@@ -189,8 +189,10 @@ const RUN_BYTES_MAX = 8 * 1024
 
 function newRun(type: Run['type'], timeoutMs: number): Run {
   const bytes = new ByteWriter(RUN_BYTES_MAX)
-  return { type, requestIds: [], left: 0, bytes, bounds: [], timeoutMs, cancel: () => {} }
+  return { type, requestIds: [], left: 0, bytes, bounds: [], timeoutMs, cancel: nothing }
 }
+
+function nothing(): void {}
 
 class ClientConnection {
   readonly #socket: ClientSocket
@@ -457,7 +459,11 @@ class ClientConnection {
     const requestId = run.requestIds[position] as number
     run.requestIds[position] = ANSWERED
     this.#openInRuns--
-    if (--run.left === 0) this.#runs.delete(run)
+    if (--run.left === 0) {
+      this.#runs.delete(run)
+      // An earlier table of the Set may keep the run for long, and through this function all its requests.
+      run.cancel = nothing
+    }
     this.#answer({ requestId, isWrite: run.type === 'command' }, answer)
     this.#closeIfExpired()
   }

@@ -10,6 +10,7 @@ import type { Command } from '../../client/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import type { EntryId, Index, Term } from '../raft/types.ts'
 import { bytesInRun } from '../state/command-run.ts'
+import { PassingMap } from './passing-map.ts'
 
 export interface Proposal<Requester> {
   readonly bytes: Uint8Array
@@ -26,11 +27,11 @@ export class Proposals<Requester> {
   /** They are about to enter the log. */
   #gathered: Proposal<Requester>[] = []
   #gatheredBytes = 0
-  readonly #byIndex = new Map<
+  readonly #byIndex = new PassingMap<
     Index,
     { readonly term: Term; readonly proposals: readonly Proposal<Requester>[] }
   >()
-  readonly #byKey = new Map<number, Proposal<Requester>>()
+  readonly #byKey = new PassingMap<number, Proposal<Requester>>()
   #extraWork = 0
 
   /** Of all commands that are not applied yet. */
@@ -95,7 +96,7 @@ export class Proposals<Requester> {
 
   /** Forgets all commands and returns their requesters. */
   abandon(): Requester[] {
-    const entries = [...this.#byIndex.values()].flatMap(({ proposals }) => proposals)
+    const entries = this.#byIndex.values().flatMap(({ proposals }) => proposals)
     const requesters = [...entries, ...this.#gathered].flatMap((one) => one.requesters)
     this.#byIndex.clear()
     this.#byKey.clear()

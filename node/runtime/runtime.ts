@@ -31,6 +31,7 @@ import {
 } from '../raft/types.ts'
 import type { AutopilotDefaults } from '../replica/autopilot-driver.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
+import { PassingMap } from '../replica/passing-map.ts'
 import { Replica, type ReplicaOptions } from '../replica/replica.ts'
 import { Watches } from '../replica/watch-history.ts'
 import type {
@@ -143,7 +144,7 @@ export class Runtime implements Service, TransportEvents {
   #recoveredAccess = clientAccess(undefined, 0)
   #snapshots: SnapshotDriver | null = null
   /** By request id. */
-  readonly #answers = new Map<number, Asked>()
+  readonly #answers = new PassingMap<number, Asked>()
   #nextRequestId = 1
   readonly #watches = new Watches()
   #draining = false

@@ -23,6 +23,7 @@ import { hashBytes, type Lanes, MultisetHash } from './hash.ts'
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 /** A block fits into one piece of a snapshot (pieces.ts). A larger event has a block of its own. */
 const BLOCK_BYTES = 60 * 1024
+const NOTHING = new Uint8Array(0)
 
 /** Its bytes never change while a history holds it. */
 interface Block {
@@ -117,7 +118,8 @@ export class History {
   append(type: KvEvent['type'], item: KvItem, previous: Encoded | null): Encoded {
     const { key, value, mediaType } = item
     const itemBytes = ITEM_HEADER_BYTES + key.length + mediaType.length + value.length
-    const bytes = 4 + 1 + itemBytes + (previous === null ? 0 : previous.encoded.length)
+    const before = previous?.encoded ?? NOTHING
+    const bytes = 4 + 1 + itemBytes + before.length
     if (this.#open.length + bytes > BLOCK_BYTES) this.#seal()
     const open = this.#open
     const itemStart = writeEventHead(open.u32(bytes - 4), type)
@@ -126,7 +128,7 @@ export class History {
     const lanes = hashBytes(encoded, 0, itemBytes)
     this.#count(lanes)
     if (previous !== null) {
-      open.raw(previous.encoded)
+      open.raw(before)
       this.#count(previous.lanes)
     }
     this.#lastRevision = item.revision

@@ -76,8 +76,6 @@ const ITEMS = 2
 const END = 3
 /** A larger answer to a read has an array of its own. */
 const BRIEF_BYTES_MAX = 1024
-/** Items in memory while a snapshot is only checked. */
-const CHECKED_BYTES_MAX = 4 * 1024 * 1024
 
 const NOTHING = new Uint8Array(0)
 
@@ -473,13 +471,12 @@ export class KvMachine implements StateMachine, ChangeHistory {
       yield new ByteWriter(1 + block.length).u8(HISTORY).raw(block).finish()
     }
     let items = new ByteWriter().u8(ITEMS)
-    for (const item of this.#items.entries()) {
-      const bytes = ITEM_HEADER_BYTES + item.key.length + item.value.length
-      if (items.length > 1 && items.length + bytes > RECORD_BYTES) {
+    for (const { encoded } of this.#items.entries()) {
+      if (items.length > 1 && items.length + encoded.length > RECORD_BYTES) {
         yield items.finish()
-        items = new ByteWriter().u8(ITEMS)
+        items = new ByteWriter(RECORD_BYTES).u8(ITEMS)
       }
-      items.raw(item.encoded)
+      items.raw(encoded)
     }
     if (items.length > 1) yield items.finish()
     const { bytesMax, firstRevision } = this.#history
@@ -489,19 +486,21 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   /** Makes a new machine; this one is not touched. */
   restorer(): { write(piece: Uint8Array): void; finish(): KvMachine } {
-    return KvMachine.#reader(Number.POSITIVE_INFINITY)
+    return KvMachine.#reader({ isKept: true })
   }
 
-  /** As `restorer`, but drops the items that it has read every few MiB. */
+  /** As `restorer`, but keeps only the sizes and hashes of items and history. */
   checker(): { write(piece: Uint8Array): void; finish(): KvMachine } {
-    return KvMachine.#reader(CHECKED_BYTES_MAX)
+    return KvMachine.#reader({ isKept: false })
   }
 
-  static #reader(bytesMax: number): { write(piece: Uint8Array): void; finish(): KvMachine } {
+  static #reader({ isKept }: { isKept: boolean }): {
+    write(piece: Uint8Array): void
+    finish(): KvMachine
+  } {
     const machine = new KvMachine()
     let at = -1
     let items = 0
-    let keptFrom = 0
     let last: Uint8Array | null = null
     const write = (piece: Uint8Array): void => {
       const reader = new ByteReader(piece)
@@ -512,7 +511,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       }
       at = type
       if (type === LEASES) machine.#leases = Leases.decode(reader.rest())
-      else if (type === HISTORY) machine.#history.read(reader.rest(), bytesMax > CHECKED_BYTES_MAX)
+      else if (type === HISTORY) machine.#history.read(reader.rest(), isKept)
       else if (type === END) machine.#readEnd(reader, items)
       else if (type !== ITEMS || reader.remaining === 0) throw new MalformedError('no items')
       if (type !== ITEMS) return
@@ -530,12 +529,9 @@ export class KvMachine implements StateMachine, ChangeHistory {
         machine.#revision = Math.max(machine.#revision, item.revision)
         if (item.lease > 0) machine.#leases.attach(item.lease, item.key)
         const lanes = hashBytes(encoded, 0, encoded.length)
-        machine.#items.set(machine.#items.find(item.key), { encoded, lanes })
+        if (isKept) machine.#items.set(machine.#items.find(item.key), { encoded, lanes })
+        else machine.#items.countOnly({ encoded, lanes })
         items++
-      }
-      if (machine.bytes - keptFrom > bytesMax) {
-        machine.#items.drop()
-        keptFrom = machine.bytes
       }
       // A copy, because the caller may reuse the piece.
       last = (last as Uint8Array).slice()

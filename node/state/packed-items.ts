@@ -244,12 +244,11 @@ export class PackedItems {
     else this.#remove(low, number)
   }
 
-  /** Drops the items and keeps what was counted of them: for a snapshot that is only checked. */
-  drop(): void {
-    this.#order.clear()
-    this.#blocks.length = 1
-    this.#free.length = 0
-    this.#add(LOWEST, emptyBlock(this.#owner))
+  /** Counts and hashes an item with a new key, and does not store it: for a snapshot that is only checked. */
+  countOnly({ encoded, lanes }: Encoded): void {
+    this.#size++
+    this.#contentBytes += encoded.length - ITEM_HEADER_BYTES
+    this.#hash.add(lanes)
   }
 
   /** How many keys there are from `from` to below `to`, or more than `countMax`. Looks into each block, not at each item. */

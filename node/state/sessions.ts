@@ -20,7 +20,7 @@ import {
 } from '../../client/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import { hashItem, hashRecord, type Lanes, MultisetHash } from './hash.ts'
-import { bytesOfReply, type KeptReply, keepReply } from './kept-reply.ts'
+import { bytesOfReply, type KeptReply, SessionReplies } from './kept-reply.ts'
 import { MAX_STATE_BYTES, stateLimits } from './state-limits.ts'
 
 /**
@@ -40,7 +40,7 @@ export const SESSION_TTL_MS = 60 * 60 * 1000
 
 /** Replies kept for one session. A client keeps fewer writes in flight; beyond it the oldest reply is forgotten. */
 export const REPLIES_MAX = 4096
-/** What a reply takes in memory besides its own bytes: a text and a place in a Map. Measured, and rounded up. */
+/** What a reply takes in memory besides its own bytes: a text and its place in the session. Measured, and rounded up. */
 export const REPLY_OVERHEAD_BYTES = 96
 /** Replies that may lie unpacked, each with some 200 bytes more. */
 const FRESH_REPLIES_MAX = 16_384
@@ -60,7 +60,7 @@ interface Session {
   /** Used since the last move. */
   used: boolean
   /** Encoded outcomes by sequence (kept-reply.ts), in the order in which they were applied. Only the first ones are forgotten. */
-  readonly replies: Map<number, KeptReply>
+  readonly replies: SessionReplies
   /** What the hash of the table holds of this session: this floor, and so many of the first replies. */
   hashedFloor: number
   hashedReplies: number
@@ -220,7 +220,7 @@ export class Sessions {
       floor: 0,
       lastUsedMs: 0,
       used: true,
-      replies: new Map(),
+      replies: new SessionReplies(),
       hashedFloor: 0,
       hashedReplies: 0,
       replyBytes: 0,
@@ -250,15 +250,15 @@ export class Sessions {
   }
 
   #keep(id: number, session: Session, sequence: number, reply: Uint8Array): void {
-    session.replies.set(sequence, reply)
+    session.replies.add(sequence, reply)
     this.#changed.add(id)
     this.#countReply(session, reply.length, 1)
     if (++this.#freshReplies >= FRESH_REPLIES_MAX) this.#settle()
   }
 
-  /** Of the first reply. */
-  #forget(id: number, session: Session, sequence: number, reply: KeptReply): void {
-    session.replies.delete(sequence)
+  #forgetFirst(id: number, session: Session): void {
+    const sequence = session.replies.firstSequence
+    const reply = session.replies.takeFirst()
     if (session.hashedReplies > 0) {
       session.hashedReplies--
       this.#hash.remove(hashOfReply(id, sequence, reply))
@@ -285,13 +285,9 @@ export class Sessions {
       this.#hash.add(hashOfFloor(id, session.floor))
       session.hashedFloor = session.floor
     }
-    let hashed = session.hashedReplies
-    for (const [sequence, reply] of session.replies) {
-      if (hashed-- > 0) continue
-      const kept = typeof reply === 'string' ? reply : keepReply(reply)
-      session.replies.set(sequence, kept)
-      this.#hash.add(hashOfReply(id, sequence, kept))
-    }
+    session.replies.pack(session.hashedReplies, (sequence, reply) => {
+      this.#hash.add(hashOfReply(id, sequence, reply))
+    })
     session.hashedReplies = session.replies.size
   }
 
@@ -321,8 +317,7 @@ export class Sessions {
   }
 
   #forgetOldest(id: number, session: Session): void {
-    const [oldest] = session.replies.keys()
-    this.#raiseFloor(id, session, (oldest as number) + 1)
+    this.#raiseFloor(id, session, session.replies.firstSequence + 1)
   }
 
   #close(id: number): void {
@@ -380,7 +375,7 @@ export class Sessions {
       floor: session.floor,
       lastUsedMs: session.lastUsedMs,
       used: session.used,
-      replies: new Map(session.replies),
+      replies: new SessionReplies(session.replies),
       hashedFloor: session.hashedFloor,
       hashedReplies: session.hashedReplies,
       replyBytes: session.replyBytes,
@@ -394,10 +389,7 @@ export class Sessions {
     this.#changed.add(id)
     // Replies lie in the order in which they were applied, which is nearly that of their sequences: stopping at the first that
     // is still wanted keeps this cheap, and one that a retry put out of order goes when its predecessor goes.
-    for (const [sequence, reply] of session.replies) {
-      if (sequence >= floor) break
-      this.#forget(id, session, sequence, reply)
-    }
+    while (session.replies.firstSequence < floor) this.#forgetFirst(id, session)
   }
 
   // --- snapshots ------------------------------------------------------------------------------------------------
@@ -454,7 +446,7 @@ export class Sessions {
     const floor = reader.u64()
     const lastUsedMs = reader.u64()
     const used = reader.flag()
-    const replies = new Map<number, KeptReply>()
+    const replies = new SessionReplies()
     const owner = this.#owner
     const hashed = { hashedFloor: floor, hashedReplies: 0 }
     const rest = { floor, lastUsedMs, used, replies, ...hashed, replyBytes: 0, owner }

@@ -259,5 +259,7 @@ export function writtenBy(
 
 /** An item that does not keep the whole answer in memory. */
 export function copyOf(item: KvItem): KvItem {
-  return { ...item, key: item.key.slice(), value: item.value.slice() }
+  const { revision, createRevision, version, lease, mediaType } = item
+  const [key, value] = [item.key.slice(), item.value.slice()]
+  return { key, value, revision, createRevision, version, lease, mediaType }
 }

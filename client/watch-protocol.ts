@@ -33,6 +33,14 @@ const IS_KEY = 1
 const HAS_PREVIOUS = 2
 const IS_BRIEF = 4
 
+/** The same watch at another place. Field by field, for speed (docs/decisions.md). */
+export function cursorAt(
+  { target, isKey, hasPrevious, isBrief }: WatchCursor,
+  { from, skip }: WatchPlace,
+): WatchCursor {
+  return { target, isKey, from, skip, hasPrevious, isBrief }
+}
+
 /** u64 from, u32 skip, u8 flags, rest = target */
 export function writeWatchCursor(writer: ByteWriter, cursor: WatchCursor): ByteWriter {
   const flags =
@@ -42,14 +50,14 @@ export function writeWatchCursor(writer: ByteWriter, cursor: WatchCursor): ByteW
   return writer.u64(cursor.from).u32(cursor.skip).u8(flags).raw(cursor.target)
 }
 
-/** The target is a view. Throws MalformedError. */
+/** The target is a copy, because a watch outlives its frame. Throws MalformedError. */
 export function readWatchCursor(reader: ByteReader): WatchCursor {
   const from = reader.u64()
   const skip = reader.u32()
   const flags = reader.u8()
   if (flags > (IS_KEY | HAS_PREVIOUS | IS_BRIEF)) throw new MalformedError('unknown flags')
   return {
-    target: reader.rest(),
+    target: reader.rest().slice(),
     isKey: (flags & IS_KEY) !== 0,
     from,
     skip,

@@ -9,6 +9,7 @@ import type { Dispatcher } from './dispatcher.ts'
 import { RaftError } from './errors.ts'
 import {
   type Changes,
+  cursorAt,
   decodeChanges,
   decodeKvGot,
   decodeKvList,
@@ -83,7 +84,19 @@ function eventOf(
   previous: KvItem | null,
   isInitial: boolean,
 ): WatchEvent {
-  return { type, ...item, previous, isInitial }
+  const { key, value, revision, createRevision, version, lease, mediaType } = item
+  return {
+    type,
+    key,
+    value,
+    revision,
+    createRevision,
+    version,
+    lease,
+    mediaType,
+    previous,
+    isInitial,
+  }
 }
 
 class Source {
@@ -109,9 +122,9 @@ class Source {
 
   /** The next changes, whole revisions only; none after a few seconds without any. */
   async next(isBrief = false): Promise<readonly KvEvent[]> {
-    const cursor = { ...this.#cursor, isBrief }
+    const cursor = isBrief ? { ...this.#cursor, isBrief } : this.#cursor
     const { from, skip, events } = await this.#persist(() => this.#changes(cursor, ANSWER_MS_MAX))
-    this.#cursor = { ...this.#cursor, from, skip }
+    this.#cursor = cursorAt(this.#cursor, { from, skip })
     const all = [...this.#held, ...events]
     this.#held = all.filter(({ item }) => item.revision >= from)
     return all.filter(({ item }) => item.revision < from)

@@ -504,9 +504,7 @@ class ClientConnection {
     this.#pending.add(pending)
     this.#watches.set(requestId, pending)
     const parts = { service, reader: this.#reader, timeoutMs: limits.requestTimeoutMs }
-    // The bytes outlive the frame they came in.
-    const kept = { ...cursor, target: cursor.target.slice() }
-    cancel = answerWatch(parts, kept, (given) => {
+    cancel = answerWatch(parts, cursor, (given) => {
       if ('code' in given) return this.#endWatch(requestId, given)
       this.#forgetWatch(pending)
       this.send({ type: 'result', requestId, index: 0, body: given.body })

@@ -2,7 +2,7 @@
  * Answers watches of WebSocket and HTTP clients: reads the changes behind a cursor when there is room for them, and waits when there are
  * none. Between two answers a watch costs nothing but its cursor.
  */
-import type { ErrorBody, WatchCursor } from '../../client/protocol.ts'
+import { cursorAt, type ErrorBody, type WatchCursor } from '../../client/protocol.ts'
 import type { Service, WatchRead } from '../service.ts'
 import { errorBody } from './problem.ts'
 import type { Reader } from './read-turns.ts'
@@ -39,8 +39,9 @@ export function answerWatch(
         settle(given)
         return 'code' in given ? 0 : given.scannedBytes + given.body.length
       }
-      const waiting = service.awaitChange({ ...at, from: given.from }, (from) => {
-        read({ ...at, from, skip: from === at.from ? at.skip : 0 }, false)
+      const idle = cursorAt(at, { from: given.from, skip: at.skip })
+      const waiting = service.awaitChange(idle, (from) => {
+        read(cursorAt(at, { from, skip: from === at.from ? at.skip : 0 }), false)
       })
       if (waiting === null) settle(errorBody('overloaded', 'too many watches on this node'))
       else cancel = waiting

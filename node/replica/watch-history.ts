@@ -72,7 +72,8 @@ export class Watches {
     const target = nameOf(cursor)
     const name = `${cursor.from} ${cursor.skip} ${cursor.hasPrevious} ${target}`
     if (this.#last?.name === name && this.#last.revision === revision) {
-      return { ...this.#last.read, scannedBytes: 0 }
+      const { from, body, isIdle } = this.#last.read
+      return { from, body, isIdle, scannedBytes: 0 }
     }
     const { first, revision: turnRevision, byName } = this.#turn
     const isOfTurn = revision === turnRevision && cursor.from >= first

@@ -1,7 +1,7 @@
 /**
  * Plants each bug of the table in a copy of the tree and lets the simulator look for it: the check of the checks. Prints what found
- * it, after how many seeds and how long. `npx tsx test/sim/planted.ts [--seconds S] [--only WORDS,..] [--from SEED] [--share N]`; exit
- * code 1 when one was not found.
+ * it, after how many seeds and how long. `npx tsx test/sim/planted.ts [--seconds S] [--only WORDS,..] [--from SEED] [--share N]
+ * [--draw N]`; `--draw` chooses the share in place of chance. Exit code 1 when one was not found.
  */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -130,9 +130,9 @@ export async function huntAll(
 }
 
 /** Every `share`-th one that is not rare, beginning anywhere: each run of a bounded share looks for others, and says for which. */
-function shareOf(bugs: readonly PlantedBug[], share: number): readonly PlantedBug[] {
+function shareOf(bugs: readonly PlantedBug[], share: number, draw: number): readonly PlantedBug[] {
   if (share <= 1) return bugs
-  const first = randomInt(share)
+  const first = draw % share
   const common = bugs.filter(({ isRare }) => isRare !== true)
   console.log(`every ${share}th of ${common.length} planted bugs, from number ${first + 1} on`)
   return common.filter((_, at) => at % share === first)
@@ -145,11 +145,12 @@ async function main(): Promise<number> {
       only: { type: 'string', default: '' },
       from: { type: 'string', default: '1' },
       share: { type: 'string', default: '1' },
+      draw: { type: 'string', default: String(randomInt(2 ** 32)) },
     },
   })
   const words = values.only.split(',')
   const chosen = PLANTED_BUGS.filter(({ name }) => words.some((word) => name.includes(word)))
-  const bugs = shareOf(chosen, Number(values.share))
+  const bugs = shareOf(chosen, Number(values.share), Number(values.draw))
   const hunts = await huntAll(bugs, {
     seconds: Number(values.seconds),
     from: Number(values.from),

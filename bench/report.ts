@@ -49,6 +49,25 @@ function byCase(results: readonly CaseResult[]): Map<string, Map<ContenderName, 
   return cases
 }
 
+/** What this project wants to reach, as a ratio to another contender of the same run. */
+const TARGETS: Readonly<Record<string, readonly [ratio: number, to: 'etcd' | 'floor']>> = {
+  'put:1000/100': [0.5, 'floor'],
+  'put:256/32': [0.5, 'floor'],
+  'put:64/8': [0.6, 'floor'],
+  'put:1/1': [1.5, 'etcd'],
+  'get:256/32': [6, 'etcd'],
+}
+
+function verdictOf(name: string, of: ReadonlyMap<ContenderName, Figures>): string {
+  const target = TARGETS[name]
+  if (target === undefined) return ''
+  const [ratio, to] = target
+  const [own, other] = [of.get('raft-p2p'), of.get(to)]
+  if (own === undefined || other === undefined) return ''
+  const verdict = own.perSecond >= ratio * other.perSecond ? 'met' : '**missed**'
+  return `${ratio} ${to === 'etcd' ? 'times etcd' : 'of the floor'}: ${verdict}`
+}
+
 /** Rates, and raft-p2p as a ratio to the others. */
 export function markdownTable(results: readonly CaseResult[]): string {
   const rows = [...byCase(results)].map(([name, of]) => {
@@ -61,9 +80,12 @@ export function markdownTable(results: readonly CaseResult[]): string {
       return own === undefined || other === undefined ? '' : (own / other).toFixed(2)
     }
     const cells = [text(rate('raft-p2p')), text(rate('etcd')), ratio('etcd'), ratio('floor')]
-    return `| ${describeCase(name)} | ${cells.join(' | ')} |`
+    return `| ${describeCase(name)} | ${cells.join(' | ')} | ${verdictOf(name, of)} |`
   })
-  const head = ['| | raft-p2p | etcd | times etcd | of the floor |', '|---|---|---|---|---|']
+  const head = [
+    '| | raft-p2p | etcd | times etcd | of the floor | target |',
+    '|---|---|---|---|---|---|',
+  ]
   return [...head, ...rows].join('\n')
 }
 
@@ -73,27 +95,45 @@ const COLOURS: Readonly<Record<ContenderName, string>> = {
   etcd: '#c98a2b',
   floor: '#9aa5ad',
 }
-const WIDTH = 760
+const WIDTH = 820
 const BAR_X = 230
 const BAR_WIDTH_MAX = 400
 const BAR_HEIGHT = 16
 const GAP = 14
 
+export interface BarGroup {
+  readonly title: string
+  readonly bars: readonly {
+    readonly label: string
+    readonly contender: ContenderName
+    readonly perSecond: number
+  }[]
+}
+
 /** Bars of the rates. In each case the fastest contender has the full width. */
 export function chart(results: readonly CaseResult[], caption: string): string {
+  const groups = [...byCase(results)].map(([name, of]) => ({
+    title: describeCase(name),
+    bars: [...of].map(([contender, { perSecond }]) => ({ label: contender, contender, perSecond })),
+  }))
+  return barChart(groups, caption)
+}
+
+/** The longest bar of each group has the full width. */
+export function barChart(groups: readonly BarGroup[], caption: string): string {
   const parts: string[] = []
   const text = (x: number, y: number, content: string) =>
     parts.push(`<text x="${x}" y="${y}">${content}</text>`)
   text(10, 22, caption)
   let y = 40
-  for (const [name, of] of byCase(results)) {
-    const most = Math.max(...[...of.values()].map(({ perSecond }) => perSecond))
-    text(10, y + 12, describeCase(name))
-    for (const [contender, { perSecond }] of of) {
+  for (const { title, bars } of groups) {
+    const most = Math.max(...bars.map(({ perSecond }) => perSecond))
+    text(10, y + 12, title)
+    for (const { label, contender, perSecond } of bars) {
       const width = Math.max(1, Math.round((perSecond / most) * BAR_WIDTH_MAX))
       const size = `width="${width}" height="${BAR_HEIGHT - 2}"`
       parts.push(`<rect x="${BAR_X}" y="${y}" ${size} fill="${COLOURS[contender]}"/>`)
-      text(BAR_X + width + 6, y + 12, `${contender} ${Math.round(perSecond)}/s`)
+      text(BAR_X + width + 6, y + 12, `${label} ${Math.round(perSecond)}/s`)
       y += BAR_HEIGHT
     }
     y += GAP

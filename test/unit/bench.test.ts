@@ -88,9 +88,12 @@ arithmetic('the table has ratios, and nothing where a contender was not there', 
     { case: 'stale:1/1', contender: 'raft-p2p', figures: figures(7, 1) },
   ] as const
   assert.equal(markdownTable(results).split('\n').slice(2), [
-    '| put, 1,000 clients | 50,000/s | 10,000/s | 5.01 |  |',
-    '| stale get, 1 client | 7/s |  |  |  |',
+    '| put, 1,000 clients | 50,000/s | 10,000/s | 5.01 |  |  |',
+    '| stale get, 1 client | 7/s |  |  |  |  |',
   ])
+  const as = (name: string) => results.slice(0, 2).map((result) => ({ ...result, case: name }))
+  assert.match(markdownTable(as('put:1/1')), '| 1.5 times etcd: met |')
+  assert.match(markdownTable(as('get:256/32')), '| 6 times etcd: **missed** |')
   const bars = [...chart(results, '').matchAll(/<rect x="230" .*? width="(\d+)"/g)]
   assert.equal(
     bars.map(([, width]) => width),

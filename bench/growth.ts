@@ -1,0 +1,93 @@
+/**
+ * Puts a second while one thing grows: keys, log, nodes, idle clients, open requests, values. Runs throughput.ts for each, and writes a chart
+ * to docs/benchmarks/. `npm run bench:growth -- [names]`; all of them take about a quarter of an hour.
+ */
+import { execFileSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { ROOT } from '../test/process/harness.ts'
+import { type Case, readCase, SETS } from './cases.ts'
+import { barChart, type CaseResult, lineOf, TITLES } from './report.ts'
+
+interface Axis {
+  readonly title: string
+  /** One cluster for each of these sizes runs all cases, one after the other. */
+  readonly nodes?: readonly number[]
+  readonly cases: readonly string[]
+  readonly label: (point: Case & { readonly nodes: number; readonly at: number }) => string
+}
+
+/** Long enough to hold a snapshot of the standard state. */
+const SECONDS = 8
+const STANDARD = 'put:1000/100'
+const count = (number: number) => number.toLocaleString('en-US')
+
+const AXES: Readonly<Record<string, Axis>> = {
+  keys: {
+    // Five million values of the standard size pass the default of max-state.
+    title: 'keys, with values of 16 B',
+    cases: [1e5, 1e6, 5e6].map((keys) => `${STANDARD}@16#${keys}`),
+    label: ({ keys }) => `${count(keys)} keys`,
+  },
+  log: {
+    title: 'time under full load',
+    cases: Array.from({ length: 5 }, () => STANDARD),
+    label: ({ at }) => `seconds ${at * SECONDS} to ${(at + 1) * SECONDS}`,
+  },
+  nodes: {
+    title: 'nodes, all on this machine',
+    nodes: [3, 5, 7],
+    cases: [STANDARD],
+    label: ({ nodes }) => `${nodes} nodes`,
+  },
+  idle: {
+    title: 'idle clients beside 64 busy ones',
+    cases: ['put:64/64', 'put:64/564', 'put:64/2064'],
+    label: ({ clients, connections }) => `${count(connections - clients)} idle`,
+  },
+  overload: {
+    title: 'open requests',
+    cases: SETS.overload ?? [],
+    label: ({ clients }) => `${count(clients)} open`,
+  },
+  values: {
+    title: 'size of the values',
+    cases: SETS.values ?? [],
+    label: ({ valueBytes }) => `${count(valueBytes)} B`,
+  },
+}
+
+interface Run {
+  readonly machine: { readonly processor: string; readonly processors: number }
+  readonly notes: readonly string[]
+  readonly results: readonly CaseResult[]
+}
+
+function measure(nodes: number, cases: readonly string[]): Run {
+  const flags = { with: 'raft-p2p', rounds: 1, seconds: SECONDS, nodes, cases }
+  const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
+  const script = [...process.execArgv, join(ROOT, 'bench/throughput.ts'), '--json']
+  const run = JSON.parse(String(execFileSync(process.execPath, [...script, ...args]))) as Run
+  console.log([...run.results.map(lineOf), ...run.notes].join('\n'))
+  return run
+}
+
+function draw(name: string, { title, nodes: sizes = [3], cases, label }: Axis): void {
+  console.log(`\n${title}\n${TITLES}`)
+  let caption = ''
+  const bars = sizes.flatMap((nodes) => {
+    const { machine, results } = measure(nodes, cases)
+    caption = `Puts a second; nodes and load share ${machine.processors} x ${machine.processor}, Node ${process.versions.node}`
+    return results.map(({ case: text, contender, figures: { perSecond } }, at) => {
+      return { label: `${label({ nodes, at, ...readCase(text) })}:`, contender, perSecond }
+    })
+  })
+  writeFileSync(join(ROOT, `docs/benchmarks/${name}.svg`), barChart([{ title, bars }], caption))
+}
+
+const wanted = process.argv.slice(2)
+for (const name of wanted.length === 0 ? Object.keys(AXES) : wanted) {
+  const axis = AXES[name]
+  if (axis === undefined) throw new Error(`${name} is none of ${Object.keys(AXES).join(', ')}`)
+  draw(name, axis)
+}

@@ -130,6 +130,8 @@ export interface ConnectOptions extends CallOptions {
   readonly cron?: ((expression: string) => Promise<Ticks>) | undefined
   /** The id of this process, so that a node on the same machine sees its end. In Node, Bun and Deno it is known. */
   readonly pid?: number | undefined
+  /** The name beside this client's locks. Outside a browser the default names the process. */
+  readonly caller?: string | undefined
 }
 
 export interface GrantOptions extends CallOptions {
@@ -200,6 +202,7 @@ export class Client implements OperationMethods {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
   readonly #cron: ConnectOptions['cron']
+  readonly #caller: string | undefined
   readonly #processLeases: ProcessLeases | null
   readonly #abort = () => this.close()
   /** Of the cluster. Null: the key-value store, as far as is known. */
@@ -238,6 +241,7 @@ export class Client implements OperationMethods {
     this.#processLeases =
       pid === undefined ? null : new ProcessLeases(pid, (name, json) => this.#tell(name, json))
     this.#cron = options.cron
+    this.#caller = options.caller
     this.#signal = options.signal
     this.#signal?.addEventListener('abort', this.#abort)
   }
@@ -422,7 +426,7 @@ export class Client implements OperationMethods {
     work: (held: Held) => T | Promise<T>,
     options: LockOptions = {},
   ): Promise<T> {
-    return withPlace(this, { name, places: 1 }, work, options)
+    return this.semaphore(name, 1, work, options)
   }
 
   /** A lock that `places` callers hold at a time. All of them must give the same number. */
@@ -432,7 +436,7 @@ export class Client implements OperationMethods {
     work: (held: Held) => T | Promise<T>,
     options: LockOptions = {},
   ): Promise<T> {
-    return withPlace(this, { name, places }, work, options)
+    return withPlace(this, { name, places }, work, { caller: this.#caller, ...options })
   }
 
   /** Waits until this caller is elected, and shows `value` to all that ask `elected`. It stays so until it resigns or its signal aborts. */

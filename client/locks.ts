@@ -25,6 +25,8 @@ export interface LockOptions {
    * the same machine frees the lock at once. Default false.
    */
   readonly outlivesProcess?: boolean | undefined
+  /** The dashboard shows this name beside a lock or semaphore. Default: that of `connect`. */
+  readonly caller?: string | undefined
   /** Ends the wait. While the lock is held, it aborts the signal of the work, and the lock is free when the work has ended. */
   readonly signal?: AbortSignal | undefined
 }
@@ -77,7 +79,10 @@ export async function withPlace<T>(
   if (!Number.isSafeInteger(places) || places < 1) {
     throw new TypeError(`a semaphore has at least 1 place, not ${places}`)
   }
-  const queue = { prefix: prefixOf('lock', name), places, value: '' }
+  const { caller } = options
+  // Only the dashboard reads this value.
+  const value = places === 1 && caller === undefined ? '' : JSON.stringify({ caller, places })
+  const queue = { prefix: prefixOf('lock', name), places, value }
   const { held, kept } = await waitForLock(db, queue, options, clock)
   try {
     const result = await work(held)

@@ -2,6 +2,7 @@
  * The client library for Node, Bun and Deno: the same as for browsers, with the WebSocket of the package `ws` (Node 20 has no global
  * one), and with links for clients that know the topic.
  */
+import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
 import {
   type Client,
@@ -33,7 +34,7 @@ export async function connect(
   urls: string | readonly string[],
   { topic, role = 'write', tls = {}, ...given }: ConnectOptions = {},
 ): Promise<Client> {
-  const options = { cron: readCron, pid: process.pid, ...given }
+  const options = { cron: readCron, pid: process.pid, caller: callerName(), ...given }
   if (topic === undefined) {
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? webSocketWith(tls) })
   }
@@ -44,6 +45,11 @@ export async function connect(
     typeof topic === 'string' ? linkCapabilityOf(await rootKeyOf(parseTopic(topic), null)) : topic
   const { token: _, ...others } = options
   return connectWith(urls, { ...others, WebSocket: topicWebSocket({ capability, role }) })
+}
+
+function callerName(): string {
+  // Deno would ask the user for the permission to read the name of the host.
+  return 'Deno' in globalThis ? `pid ${process.pid}` : `${hostname()}, pid ${process.pid}`
 }
 
 /** In UTC: the ticks must be the same on all machines. */

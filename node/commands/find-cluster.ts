@@ -87,6 +87,11 @@ export function namesDirectory(wanted: Wanted): boolean {
   return chosen(wanted).data !== null
 }
 
+/** Whether the user gave the addresses, by flag or environment. */
+export function namesAddresses(wanted: Wanted): boolean {
+  return chosen(wanted).connect !== null
+}
+
 /** Any of these flags wins over the environment. A data directory wins over an address, and an address over a topic. */
 function chosen(wanted: Wanted): Readonly<Record<'data' | 'connect' | 'topic', string | null>> {
   const { env } = wanted.io

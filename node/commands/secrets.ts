@@ -4,7 +4,7 @@
 
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
-import { CLIENT_ROLES } from '../../client/node.ts'
+import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
 import { withHint } from '../../client/repl/changes.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../options/topic.ts'
@@ -64,11 +64,7 @@ export const token: Run = async (invocation) => {
   const [action, ...more] = invocation.args
   if (action === 'rotate' && more.length === 0) return rotate(invocation)
   if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
-  const wanted = textFlag(invocation, 'role') ?? 'write'
-  const role = CLIENT_ROLES.find((known) => known === wanted)
-  if (role === undefined) {
-    throw new UsageError(`--role takes ${CLIENT_ROLES.join(', ')}, not ${JSON.stringify(wanted)}`)
-  }
+  const role = roleOf(invocation)
   const named = await topicOf(invocation)
   // A running node knows whether the secret was renewed. Without one, the token is that of a cluster that never renewed it.
   const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
@@ -77,6 +73,15 @@ export const token: Run = async (invocation) => {
       ? (await derive(named, invocation.io.env)).tokens(role, TOKEN_EPOCH_FIRST)
       : (answer as { readonly token: string }).token
   return report(invocation, { role, token: made }, [made])
+}
+
+export function roleOf(invocation: Invocation): ClientRole {
+  const wanted = textFlag(invocation, 'role') ?? 'write'
+  const role = CLIENT_ROLES.find((known) => known === wanted)
+  if (role === undefined) {
+    throw new UsageError(`--role takes ${CLIENT_ROLES.join(', ')}, not ${JSON.stringify(wanted)}`)
+  }
+  return role
 }
 
 async function rotate(invocation: Invocation): Promise<number> {

@@ -312,6 +312,12 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./secrets.ts')).key,
   },
   {
+    usage: 'dashboard',
+    help: 'print a link that opens the dashboard in a browser; the link holds a token',
+    flags: { 'role read|write|admin': 'what the page may do (default: write)', ...CLIENT },
+    load: async () => (await import('./dashboard.ts')).dashboard,
+  },
+  {
     usage: 'token [action]',
     help: 'print a client token, or renew all tokens',
     forms: {

@@ -348,7 +348,7 @@ function operationsWith({
   return {
     ...KEY_WRITES,
     ...VERB_OPERATIONS,
-    'GET /': { summary: 'a line of text', answer: PLAIN },
+    'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
     'GET /healthz': { summary: 'the process lives', answer: PLAIN },
     'GET /readyz': {
       summary: 'the node knows a leader and has caught up',

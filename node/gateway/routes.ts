@@ -7,6 +7,7 @@ import type { Service } from '../service.ts'
 import { type Access, permits } from './access.ts'
 import { ADMIN_VERBS, type AdminVerb, pathOfVerb, runVerb, showConfig } from './admin.ts'
 import { sendBackup } from './backup.ts'
+import { sendDashboard } from './dashboard.ts'
 import type { Exchange } from './exchange.ts'
 import { getKey, KEY_PATH, type KvParts, listKeys, writeKey } from './kv.ts'
 import { openApiOf, type RouteRow } from './openapi.ts'
@@ -62,7 +63,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
   const show = (path: string, role: Route['role'], run: Route['run']): void =>
     add(['GET', 'HEAD'], path, { role, run })
   const { service } = parts
-  show('/', null, answerRoot)
+  show('/', null, sendDashboard)
   show('/healthz', null, (exchange) => answerText(exchange, 'ok'))
   show('/readyz', null, (exchange) => answerReady(service, exchange))
   let document: string | null = null
@@ -73,7 +74,9 @@ export function createDispatch(parts: RouteParts): Dispatch {
   show('/metrics', 'read', (exchange) => {
     exchange.reply({ status: 200, headers: METRICS_HEADERS, body: service.metrics() })
   })
-  show('/v1/status', 'read', (exchange) => exchange.json(service.status()))
+  show('/v1/status', 'read', (exchange) => {
+    exchange.json(service.status(), { headers: { 'raft-role': exchange.caller?.role } })
+  })
   show('/v1/members', 'read', (exchange) => exchange.json(service.status().members))
   show('/v1/leader', 'read', (exchange) => {
     const { leaderId, leaderUrl, term } = service.status()
@@ -189,7 +192,7 @@ function unrouted(
 function corsHeaders(origin: string): Record<string, string> {
   return {
     'access-control-allow-origin': origin,
-    'access-control-expose-headers': 'ETag, Raft-Lag-Ms, Retry-After',
+    'access-control-expose-headers': 'ETag, Raft-Lag-Ms, Raft-Role, Retry-After',
     vary: 'Origin',
   }
 }
@@ -213,10 +216,6 @@ function answerPreflight(exchange: Exchange): void {
 function answerText(exchange: Exchange, text: string): void {
   const headers = { 'content-type': 'text/plain; charset=utf-8' }
   exchange.reply({ status: 200, headers, body: `${text}\n` })
-}
-
-function answerRoot(exchange: Exchange): void {
-  answerText(exchange, 'raft-p2p: keys are at /v1/kv/{key}, the state of the node at /v1/status')
 }
 
 function answerReady(service: Service, exchange: Exchange): void {

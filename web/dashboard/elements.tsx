@@ -1,0 +1,132 @@
+/** Small elements that several views share, and how they write numbers. */
+import type { ComponentChildren } from 'preact'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+
+type Titled = { readonly title: string; readonly children: ComponentChildren }
+
+export function Card({ title, aside, children }: Titled & { aside?: ComponentChildren }) {
+  return (
+    <section class="card stack" aria-label={title}>
+      <div class="row spread">
+        <h2>{title}</h2>
+        {aside && <span class="muted small">{aside}</span>}
+      </div>
+      {children}
+    </section>
+  )
+}
+
+export function Table(props: {
+  heads: readonly string[]
+  /** Undefined while they are read. */
+  rows: readonly (readonly ComponentChildren[])[] | undefined
+  empty: ComponentChildren
+}) {
+  if (props.rows === undefined) return <p class="muted">Reading…</p>
+  if (props.rows.length === 0) return <p class="muted">{props.empty}</p>
+  return (
+    <Scroller>
+      <table>
+        <thead>
+          <tr>
+            {props.heads.map((head) => (
+              <th key={head}>{head}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {props.rows.map((cells, row) => (
+            <tr key={row}>
+              {cells.map((cell, column) => (
+                <td key={column}>{cell}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Scroller>
+  )
+}
+
+export function Scroller({ children }: { children: ComponentChildren }) {
+  return (
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard scrolls what has the focus
+    <div class="scroller" tabIndex={0}>
+      {children}
+    </div>
+  )
+}
+
+export function Problem({ text }: { text: string | null }) {
+  return text === null ? null : (
+    <p class="bad" role="alert">
+      {text}
+    </p>
+  )
+}
+
+/** A browser has a clipboard only for localhost and HTTPS. Elsewhere a click selects the text. */
+export function Command({ text }: { text: string }) {
+  const [copied, setCopied] = useState<string | null>(null)
+  const copy = () => navigator.clipboard.writeText(text).then(() => setCopied(text))
+  return (
+    <span class="command">
+      <code>{text}</code>
+      {isSecureContext && (
+        <button type="button" onClick={copy} onBlur={() => setCopied(null)}>
+          {copied === text ? 'Copied' : 'Copy'}
+        </button>
+      )}
+    </span>
+  )
+}
+
+/** Asks before a change. `onConfirm` null: the change is not possible now. */
+export function Confirmation(
+  props: Titled & { verb: string; onConfirm: (() => void) | null; onClose: () => void },
+) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  useLayoutEffect(() => dialog.current?.showModal(), [])
+  return (
+    <dialog ref={dialog} class="card" aria-label={props.title} onClose={props.onClose}>
+      <div class="stack">
+        <h2>{props.title}</h2>
+        {props.children}
+        <div class="row spread">
+          <button type="button" onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button
+            type="button"
+            class="danger"
+            disabled={props.onConfirm === null}
+            onClick={() => props.onConfirm?.()}
+          >
+            {props.verb}
+          </button>
+        </div>
+      </div>
+    </dialog>
+  )
+}
+
+export function numberText(value: number | null, unit = ''): string {
+  if (value === null) return '–'
+  const maximumFractionDigits = value < 1 ? 2 : value < 10 ? 1 : 0
+  return `${value.toLocaleString('en', { maximumFractionDigits })} ${unit}`.trim()
+}
+
+export function bytesText(bytes: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  return numberText(bytes / 1024 ** power, ['B', 'KiB', 'MiB', 'GiB'][power])
+}
+
+/** In the browser's time zone, with the date unless it is today. */
+export function timeText(time: number | string): string {
+  const date = new Date(time)
+  const isToday = date.toDateString() === new Date().toDateString()
+  return date.toLocaleString('en-GB', {
+    timeStyle: 'medium',
+    ...(!isToday && { dateStyle: 'medium' }),
+  })
+}

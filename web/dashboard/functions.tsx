@@ -1,0 +1,92 @@
+/**
+ * The deployed functions (node/functions/record.ts). Any client with a write token can change
+ * their keys, and the page checks no signature. So a record may hold anything.
+ */
+import { useMemo, useState } from 'preact/hooks'
+import type { Client, ReadOptions } from '../../client/client.ts'
+import { decodeJsonObject } from '../../client/json.ts'
+import { bytesOf } from '../../client/transaction.ts'
+import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
+import { type Store, useReading } from './hooks.ts'
+
+const PREFIX = 'functions/'
+const LINE_FEED = 0x0a
+
+interface Deployed {
+  readonly name: string
+  readonly revision: number
+  readonly record: Readonly<Record<string, unknown>> | null
+}
+
+export function Functions({ store }: { store: Store }) {
+  const known = useMemo(() => new Map<string, Deployed>(), [])
+  const { value, problem } = useReading(store, (options) => readAll(store.client, known, options))
+  const [chosen, setChosen] = useState<string | null>(null)
+  const opened = value?.find(({ name }) => name === chosen)
+  const rows = value?.map(({ name, record }) => [
+    <button key="name" type="button" aria-pressed={name === chosen} onClick={() => setChosen(name)}>
+      {name}
+    </button>,
+    fieldText(record?.version),
+    typeof record?.deployedAt === 'string' ? timeText(record.deployedAt) : '–',
+    fieldText(record?.cron),
+    fieldText(record?.watch),
+  ])
+  return (
+    <>
+      <Card
+        title="Functions"
+        aside={
+          <>
+            as stored; <code>raft-p2p functions</code> checks their signatures
+          </>
+        }
+      >
+        <Problem text={problem} />
+        <Table
+          heads={['Name', 'Version', 'Deployed', 'Schedule', 'Watches']}
+          rows={rows}
+          empty={
+            <>
+              None. Deploy one with <Command text="raft-p2p deploy hello hello.js" />
+            </>
+          }
+        />
+      </Card>
+      {opened !== undefined && (
+        <Card title={`Code of ${opened.name}`}>
+          <Scroller>
+            <pre>{fieldText(opened.record?.code)}</pre>
+          </Scroller>
+          <p class="muted">
+            Back to the version before:{' '}
+            <Command text={`raft-p2p functions rollback ${opened.name}`} />
+          </p>
+        </Card>
+      )}
+    </>
+  )
+}
+
+/** A record holds its code, so it is read again only when its revision has changed. */
+async function readAll(client: Client, known: Map<string, Deployed>, options: ReadOptions) {
+  const all: Deployed[] = []
+  for await (const { key, revision } of client.list(PREFIX, { ...options, keysOnly: true })) {
+    const name = key.slice(PREFIX.length)
+    // The name becomes part of a command that a person copies into a shell.
+    if (!/^[a-z0-9][a-z0-9-]*$/.test(name)) continue
+    let deployed = known.get(name)
+    if (deployed?.revision !== revision) {
+      const sealed = (await client.getBytes(key, options)) ?? bytesOf('')
+      const record = decodeJsonObject(sealed.subarray(sealed.indexOf(LINE_FEED) + 1))
+      deployed = { name, revision, record }
+      known.set(name, deployed)
+    }
+    all.push(deployed)
+  }
+  return all
+}
+
+function fieldText(field: unknown): string {
+  return typeof field === 'string' || typeof field === 'number' ? String(field) : '–'
+}

@@ -1,0 +1,91 @@
+/** How views read from the cluster. Each read ends when its view goes. */
+import { useEffect, useState } from 'preact/hooks'
+import { type Client, RaftError, type ReadOptions, type WatchEvent } from '../../client/client.ts'
+import type { ClientRole } from '../../client/secure/client-hello.ts'
+import { labelOf, previewOf } from './values.ts'
+
+const READ_EVERY_MS = 2000
+const DRAW_EVERY_MS = 200
+export const CHANGES_MAX = 100
+
+/** What the views of keys need. */
+export interface Store {
+  readonly client: Client
+  readonly role: ClientRole
+  /** Without a leader, reads are stale, and the page says so. */
+  readonly hasLeader: boolean
+}
+
+export interface Reading<T> {
+  /** Undefined until the first answer. It stays when a later read fails. */
+  readonly value?: T
+  readonly problem: string | null
+}
+
+/** Reads now, when one of `inputs` changes, and every few seconds while the tab is visible. */
+export function useReading<T>(
+  { client, hasLeader }: Store,
+  read: (options: ReadOptions) => Promise<T>,
+  inputs: readonly unknown[] = [],
+): Reading<T> {
+  const [reading, setReading] = useState<Reading<T>>({ problem: null })
+  useEffect(() => {
+    const ended = new AbortController()
+    const { signal } = ended
+    const again = async (): Promise<void> => {
+      if (signal.aborted) return
+      if (!document.hidden) {
+        const next = await read({ signal, consistency: hasLeader ? 'linearizable' : 'stale' }).then(
+          (value) => ({ value, problem: null }),
+          (error) => ({ problem: problemOf(error) }),
+        )
+        if (!signal.aborted) setReading((before) => ({ ...before, ...next }))
+      }
+      setTimeout(again, READ_EVERY_MS)
+    }
+    void again()
+    return () => ended.abort()
+  }, [client, hasLeader, ...inputs])
+  return reading
+}
+
+export interface Change {
+  readonly revision: number
+  readonly key: string
+  /** Null: the key was deleted. */
+  readonly preview: string | null
+}
+
+/** The last changes of a watch, the newest first. It begins anew when one of `inputs` changes. */
+export function useChanges(
+  watch: (signal: AbortSignal) => AsyncIterable<WatchEvent>,
+  inputs: readonly unknown[],
+): Required<Reading<readonly Change[]>> {
+  const [value, setValue] = useState<readonly Change[]>([])
+  const [problem, setProblem] = useState<string | null>(null)
+  useEffect(() => {
+    const ended = new AbortController()
+    let changes: readonly Change[] = []
+    // A cluster changes keys faster than a browser draws them.
+    const timer = setInterval(() => setValue(changes), DRAW_EVERY_MS)
+    const follow = async (): Promise<void> => {
+      for await (const { type, key, value, revision } of watch(ended.signal)) {
+        const preview = type === 'put' ? previewOf(value) : null
+        changes = [{ revision, key: labelOf(key), preview }, ...changes.slice(0, CHANGES_MAX - 1)]
+      }
+    }
+    setProblem(null)
+    follow().catch((error) => ended.signal.aborted || setProblem(problemOf(error)))
+    return () => {
+      ended.abort()
+      clearInterval(timer)
+    }
+  }, inputs)
+  return { value, problem }
+}
+
+export function problemOf(error: unknown): string {
+  const message = error instanceof Error ? error.message : String(error)
+  const isUnsure = error instanceof RaftError && error.maybeApplied
+  return isUnsure ? `${message}. The change may have been made, or may still be made.` : message
+}

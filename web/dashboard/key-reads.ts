@@ -1,0 +1,72 @@
+/** Reads that take several requests: one level of the tree of keys, and the history of a key. */
+import { compareBytes } from '../../client/bytes.ts'
+import { type Client, RaftError, type ReadOptions, type WatchEvent } from '../../client/client.ts'
+
+const SLASH = 0x2f
+const PAGE = 100
+
+export interface Branch {
+  /** A whole key, or what all keys of a folder begin with. */
+  readonly path: Uint8Array
+  readonly isFolder: boolean
+}
+
+/** The first keys and folders below `prefix`. A folder of a million keys costs one request. */
+export async function readLevel(
+  client: Client,
+  prefix: Uint8Array,
+  { limit, ...options }: ReadOptions & { readonly limit: number },
+): Promise<{ readonly branches: readonly Branch[]; readonly more: boolean }> {
+  const branches: Branch[] = []
+  let after: Uint8Array | undefined
+  for (;;) {
+    const page = await client.listBytes(prefix, { ...options, after, limit: PAGE, keysOnly: true })
+    for (const { key } of page.items) {
+      const slash = key.indexOf(SLASH, prefix.length)
+      const path = slash === -1 ? key : key.slice(0, slash + 1)
+      const folderEnd = Uint8Array.of(...path, 0xff)
+      after = path.length < key.length && compareBytes(folderEnd, key) > 0 ? folderEnd : key
+      const last = branches.at(-1)
+      if (last !== undefined && compareBytes(last.path, path) === 0) continue
+      if (branches.length === limit) return { branches, more: true }
+      branches.push({ path, isFolder: slash !== -1 })
+    }
+    if (!page.more) return { branches, more: false }
+  }
+}
+
+/** The changes of a key that the cluster remembers, and then each new one. */
+export async function* historyOf(
+  client: Client,
+  { key, revision }: { readonly key: Uint8Array; readonly revision: number },
+  signal: AbortSignal,
+): AsyncGenerator<WatchEvent> {
+  // A busy cluster may forget the oldest revision before the watch begins.
+  for (const from of [await oldestRemembered(client, revision, signal), revision]) {
+    try {
+      yield* client.watch({ key }, { from, signal })
+    } catch (error) {
+      if (!isCompacted(error)) throw error
+    }
+  }
+  yield* client.watch({ key }, { initial: true, signal })
+}
+
+/** Searches up to `newest`, a revision that exists. Each revision has at least one change. */
+async function oldestRemembered(client: Client, newest: number, signal: AbortSignal) {
+  let [low, high] = [1, newest]
+  for (let from = 1; low < high; from = Math.floor((low + high) / 2)) {
+    try {
+      await client.watch('', { from, signal }).next()
+      high = from
+    } catch (error) {
+      if (!isCompacted(error)) throw error
+      low = from + 1
+    }
+  }
+  return low
+}
+
+function isCompacted(error: unknown): boolean {
+  return error instanceof RaftError && error.code === 'compacted'
+}

@@ -1,0 +1,185 @@
+/**
+ * Asks each allowed node for its status and its metrics, again and again. Each node has a loop of
+ * its own, so a frozen node holds up no other. No question here needs a leader.
+ */
+import { batch, computed, signal } from '@preact/signals'
+import { Client, type NodeStatus } from '../../client/client.ts'
+import type { ClientRole } from '../../client/secure/client-hello.ts'
+import { addressOf, type Credentials, storeCredentials } from './credentials.ts'
+import { type Point, Rates } from './rates.ts'
+import { bestInformed, changesBetween } from './statuses.ts'
+
+const STATUS_EVERY_MS = 500
+const METRICS_EVERY_MS = 1000
+const ANSWER_MS_MAX = 3000
+/** The last status of a frozen node must not hide what the other nodes say now. */
+const OVERDUE_MS = 750
+const POINTS_MAX = 300
+const EVENTS_MAX = 100
+
+export interface ClusterEvent {
+  readonly atMs: number
+  readonly text: string
+}
+
+export class LiveCluster {
+  /** The last status from the best informed node. It stays when no node answers. */
+  readonly status = signal<NodeStatus | null>(null)
+  readonly role = signal<ClientRole>('read')
+  /** Null while a node answers. */
+  readonly silentSinceMs = signal<number | null>(null)
+  /** No node answers, and the node of this page refuses the credentials. */
+  readonly isRefused = signal(false)
+  readonly points = signal<readonly Point[]>([])
+  /** The newest first. */
+  readonly events = signal<readonly ClusterEvent[]>([])
+  /** For keys and changes. Made at the first answer, and anew when there are more addresses. */
+  readonly client = signal<Client | null>(null)
+  /** By address. Null: the node does not answer. */
+  readonly #answers = signal<ReadonlyMap<string, NodeStatus | null>>(new Map())
+  /** Statuses that came late, or whose nodes are late with the next one. */
+  readonly #overdue = new WeakSet<NodeStatus>()
+  readonly #rates = new Rates()
+  readonly #closed = new AbortController()
+  #credentials: Credentials
+
+  /** One for each node that answers, though a node may have two addresses. */
+  readonly statuses = computed(() => {
+    const all = [...this.#answers.value.values()].filter((status) => status !== null)
+    return [...new Map(all.map((status) => [status.nodeId, status])).values()]
+  })
+
+  /** The nodes that have ever answered. */
+  readonly #nodeIds = new Set<string>()
+
+  /** The addresses of members that the page does not ask. */
+  readonly unasked = computed(() => {
+    const answers = this.#answers.value
+    return (this.status.value?.members ?? [])
+      .filter(({ nodeId }) => !this.#nodeIds.has(nodeId))
+      .flatMap(({ url }) => addressOf(url) ?? [])
+      .filter((address) => !answers.has(address))
+  })
+
+  /** `home`: the address of the node that served the page. */
+  constructor(home: string, credentials: Credentials) {
+    this.#credentials = credentials
+    storeCredentials(credentials)
+    this.#follow(home)
+    void this.#repeat(METRICS_EVERY_MS, () => {
+      const point = this.#rates.point(Date.now())
+      this.points.value = [...this.points.value, point].slice(-POINTS_MAX)
+    })
+  }
+
+  get hasToken(): boolean {
+    return this.#credentials.token !== null
+  }
+
+  /** The node has answered the page before, and does not now. */
+  isSilent(nodeId: string): boolean {
+    return this.#nodeIds.has(nodeId) && !this.statuses.value.some((one) => one.nodeId === nodeId)
+  }
+
+  /** The person agrees that the token goes to these addresses. */
+  allow(addresses: readonly string[]): void {
+    const { token, addresses: before } = this.#credentials
+    this.#credentials = { token, addresses: [...before, ...addresses] }
+    storeCredentials(this.#credentials)
+    this.#followAllowed()
+  }
+
+  close(): void {
+    this.#closed.abort()
+    this.client.value?.close()
+  }
+
+  /** As in the library, the token goes to an address that only a node has named over TLS only. */
+  #followAllowed(): void {
+    const { token, addresses } = this.#credentials
+    const secure = this.unasked.value.filter((address) => address.startsWith('https:'))
+    const allowed = new Set(token === null ? [] : [...addresses, ...secure])
+    const added = [...allowed].filter((address) => !this.#answers.value.has(address))
+    if (added.length === 0 && this.client.value !== null) return
+    for (const address of added) this.#follow(address)
+    this.client.value?.close()
+    this.client.value = new Client([...this.#answers.value.keys()], {
+      token: token ?? undefined,
+      clusterId: this.status.value?.clusterId ?? undefined,
+      followLeader: false,
+    })
+  }
+
+  #follow(address: string): void {
+    const isHome = this.#answers.value.size === 0
+    this.#answers.value = new Map(this.#answers.value).set(address, null)
+    void this.#repeat(STATUS_EVERY_MS, () => this.#askStatus(address, isHome))
+    void this.#repeat(METRICS_EVERY_MS, async () => {
+      if (!this.#answers.value.get(address)) return
+      const answer = await this.#get(`${address}/metrics`)
+      const text = answer?.ok ? await answer.text().catch(() => null) : null
+      if (text !== null) this.#rates.add(text, Date.now())
+    })
+  }
+
+  async #askStatus(address: string, isHome: boolean): Promise<void> {
+    const askedMs = performance.now()
+    const last = this.#answers.value.get(address)
+    if (last) setTimeout(() => this.#overdue.add(last), OVERDUE_MS)
+    const answer = await this.#get(`${address}/v1/status`)
+    const given: NodeStatus | null = answer?.ok ? await answer.json().catch(() => null) : null
+    if (this.#closed.signal.aborted) return
+    const status = Array.isArray(given?.members) ? given : null
+    if (status !== null && performance.now() - askedMs > OVERDUE_MS) this.#overdue.add(status)
+    batch(() => {
+      // The node of this page decides which cluster it shows, after `recover` too.
+      const clusterId = (isHome && status?.clusterId) || this.status.value?.clusterId
+      const answers = new Map(this.#answers.value).set(address, status)
+      for (const [other, one] of answers) {
+        if (clusterId && one?.clusterId && one.clusterId !== clusterId) answers.set(other, null)
+      }
+      this.#answers.value = answers
+      if (status !== null) {
+        this.#nodeIds.add(status.nodeId)
+        this.role.value = (answer?.headers.get('raft-role') ?? this.role.value) as ClientRole
+      }
+      this.#choose()
+      const isRefusal = answer?.status === 401 || answer?.status === 403
+      if (isHome) this.isRefused.value = isRefusal && this.statuses.value.length === 0
+    })
+  }
+
+  #choose(): void {
+    const [before, all] = [this.status.value, this.statuses.value]
+    const best = bestInformed(all.filter((one) => !this.#overdue.has(one))) ?? bestInformed(all)
+    const atMs = Date.now()
+    this.silentSinceMs.value = best === null ? (this.silentSinceMs.value ?? atMs) : null
+    if (best === null) return
+    const events = changesBetween(before, best).map((text) => ({ atMs, text }))
+    if (events.length > 0) {
+      this.events.value = [...events.reverse(), ...this.events.value].slice(0, EVENTS_MAX)
+    }
+    this.status.value = best
+    if (before?.clusterId !== best.clusterId) {
+      this.client.value?.close()
+      this.client.value = null
+    }
+    this.#followAllowed()
+  }
+
+  #get(url: string): Promise<Response | null> {
+    const { token } = this.#credentials
+    return fetch(url, {
+      headers: token === null ? {} : { authorization: `Bearer ${token}` },
+      redirect: 'error',
+      signal: AbortSignal.timeout(ANSWER_MS_MAX),
+    }).catch(() => null)
+  }
+
+  async #repeat(pauseMs: number, work: () => unknown): Promise<void> {
+    while (!this.#closed.signal.aborted) {
+      await work()
+      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    }
+  }
+}

@@ -1,0 +1,95 @@
+/** The dashboard (docs/dashboard.md): signs in, and shows the view that the address names. */
+import '../theme.css'
+import './dashboard.css'
+import { signal } from '@preact/signals'
+import { render } from 'preact'
+import type { NodeStatus } from '../../client/status.ts'
+import {
+  type Credentials,
+  NO_CREDENTIALS,
+  storedCredentials,
+  takeLinkCredentials,
+} from './credentials.ts'
+import { Functions } from './functions.tsx'
+import { Health, Reach } from './health.tsx'
+import { Keys } from './keys.tsx'
+import { LiveCluster } from './live-cluster.ts'
+import { Locks } from './locks.tsx'
+import { Members } from './members.tsx'
+import { Overview } from './overview.tsx'
+import { SignIn } from './sign-in.tsx'
+import { Watch } from './watch.tsx'
+
+const CLUSTER_VIEWS = ['Overview', 'Members'] as const
+const STORE_VIEWS = { Keys, Locks, Watch, Functions }
+type View = (typeof CLUSTER_VIEWS)[number] | keyof typeof STORE_VIEWS
+
+const home = new URL('.', location.href).href.replace(/\/$/, '')
+const live = signal(new LiveCluster(home, takeLinkCredentials() ?? storedCredentials()))
+const hash = signal(location.hash)
+
+function signIn(credentials: Credentials): void {
+  live.value.close()
+  live.value = new LiveCluster(home, credentials)
+}
+
+function Dashboard() {
+  const cluster = live.value
+  const status = cluster.status.value
+  if (cluster.isRefused.value) return <SignIn hadToken={cluster.hasToken} onSignIn={signIn} />
+  // Another state machine than the key-value store has no keys.
+  const storeViews = status?.machine === null ? (Object.keys(STORE_VIEWS) as View[]) : []
+  const views = [...CLUSTER_VIEWS, ...storeViews]
+  const view = views.find((name) => hash.value === `#${name.toLowerCase()}`) ?? 'Overview'
+  return (
+    <>
+      <header class="row">
+        <h1>raft-p2p</h1>
+        <nav class="row">
+          {views.map((name) => (
+            <a key={name} href={`#${name.toLowerCase()}`} aria-current={name === view && 'page'}>
+              {name}
+            </a>
+          ))}
+        </nav>
+        {status !== null && <span class="muted small">Role: {cluster.role.value}</span>}
+        {cluster.hasToken && (
+          <button type="button" onClick={() => signIn(NO_CREDENTIALS)}>
+            Sign out
+          </button>
+        )}
+      </header>
+      <main class="stack">
+        <Health cluster={cluster} showsFindings={view === 'Overview'} />
+        <Reach cluster={cluster} />
+        <div class="stack" data-outdated={cluster.silentSinceMs.value !== null}>
+          {status !== null && <Content {...{ cluster, status, view }} />}
+        </div>
+      </main>
+    </>
+  )
+}
+
+function Content(props: { cluster: LiveCluster; status: NodeStatus; view: View }) {
+  const { cluster, status, view } = props
+  const client = cluster.client.value
+  if (view === 'Overview' || client === null) return <Overview cluster={cluster} status={status} />
+  const store = { client, role: cluster.role.value, hasLeader: status.leaderId !== null }
+  if (view === 'Members') return <Members store={store} status={status} />
+  const StoreView = STORE_VIEWS[view]
+  return (
+    <>
+      {!store.hasLeader && (
+        <p class="warn">There is no leader. This is the copy of one node, and it may be behind.</p>
+      )}
+      <StoreView store={store} />
+    </>
+  )
+}
+
+addEventListener('hashchange', () => {
+  const credentials = takeLinkCredentials()
+  if (credentials !== null) signIn(credentials)
+  hash.value = location.hash
+})
+render(<Dashboard />, document.getElementById('page') as HTMLElement)

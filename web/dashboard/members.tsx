@@ -1,0 +1,137 @@
+/** The members and their actions. Each action is a dry run first. */
+import type { ComponentChildren } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
+import { Card, Command, Confirmation, numberText, Problem, Table } from './elements.tsx'
+import { problemOf, type Store } from './hooks.ts'
+import { membersByName } from './statuses.ts'
+
+const VERBS = {
+  'Make leader': 'leader.transfer',
+  Admit: 'members.add',
+  Promote: 'members.promote',
+  Replace: 'members.replace',
+  Remove: 'members.remove',
+} as const
+
+interface Action {
+  readonly label: keyof typeof VERBS
+  readonly id: string
+  readonly name: string
+}
+
+type Columns = Readonly<Record<string, (member: MemberStatus) => ComponentChildren>>
+
+export function MemberTable({ status, more }: { status: NodeStatus; more?: Columns }) {
+  const columns: Columns = {
+    Member: ({ name }) => <b>{name}</b>,
+    Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
+    Link: ({ link }) => <span class={link === 'down' ? 'tag bad' : ''}>{link}</span>,
+    'Round trip': ({ rttMs }) => numberText(rttMs, 'ms'),
+    'Entries behind': ({ lag }) => numberText(lag),
+    ...more,
+  }
+  const rows = membersByName(status).map((member) =>
+    Object.values(columns).map((cell) => cell(member)),
+  )
+  return <Table heads={Object.keys(columns)} rows={rows} empty="This node has no cluster yet." />
+}
+
+export function Members({ store, status }: { store: Store; status: NodeStatus }) {
+  const [action, setAction] = useState<Action | null>(null)
+  const [done, setDone] = useState<readonly string[]>([])
+  const button = (one: Action) => (
+    <button
+      key={one.label}
+      type="button"
+      aria-label={`${one.label}: ${one.name}`}
+      disabled={store.role !== 'admin' || !store.hasLeader}
+      onClick={() => setAction(one)}
+    >
+      {one.label}
+    </button>
+  )
+  const more: Columns = {
+    Id: ({ memberId }) => memberId,
+    Address: ({ url }) => <code>{url}</code>,
+    Actions: (member) => <div class="actions">{actionsFor(member, status).map(button)}</div>,
+  }
+  const end = (changes: readonly string[]): void => {
+    setAction(null)
+    setDone(changes)
+  }
+  return (
+    <Card title="Members" aside="each action shows a dry run first">
+      <MemberTable status={status} more={more} />
+      <p class="good" role="status">
+        {done.length > 0 && `Accepted: ${done.join('; ')}`}
+      </p>
+      {!store.hasLeader && <p class="warn">Members cannot change without a leader.</p>}
+      {store.role !== 'admin' && (
+        <p class="muted">
+          To change members, open the link from <Command text="raft-p2p dashboard --role admin" />
+        </p>
+      )}
+      {action !== null && <DryRun client={store.client} action={action} onEnd={end} />}
+    </Card>
+  )
+}
+
+function actionsFor(member: MemberStatus, { members }: NodeStatus): Action[] {
+  const labels: Action['label'][] = []
+  if (member.role === 'learner') labels.push('Promote')
+  else {
+    if (!member.isLeader) labels.push('Make leader')
+    if (members.some(({ role }) => role === 'learner')) labels.push('Replace')
+  }
+  labels.push('Remove')
+  return labels.map((label) => ({ label, id: String(member.memberId), name: member.name }))
+}
+
+function DryRun(props: {
+  client: Client
+  action: Action
+  onEnd: (changes: readonly string[]) => void
+}) {
+  const { label, id, name } = props.action
+  const [plan, setPlan] = useState<ChangeResult | null>(null)
+  const [problem, setProblem] = useState<string | null>(null)
+  const ask = (options: object, answered: (result: ChangeResult) => void): void => {
+    const member = label === 'Make leader' ? { to: id } : { id }
+    setPlan(null)
+    props.client.admin(VERBS[label], { ...member, ...options }).then(
+      (result) => answered(result as ChangeResult),
+      (error) => setProblem(problemOf(error)),
+    )
+  }
+  useEffect(() => ask({ dryRun: true }, setPlan), [])
+  // With `ifConfig` the leader refuses if the members have changed since the dry run.
+  const confirm =
+    plan && (() => ask({ ifConfig: plan.configIndex }, ({ changes }) => props.onEnd(changes)))
+  return (
+    <Confirmation
+      title={`${label}: ${name}`}
+      verb={label}
+      onConfirm={confirm}
+      onClose={() => props.onEnd([])}
+    >
+      <div role="status">
+        {plan === null && problem === null && <p class="muted">Asking the leader…</p>}
+        {plan !== null && (
+          <>
+            <p>Dry run: nothing has changed yet. This would happen:</p>
+            <ul>
+              {plan.changes.map((change) => (
+                <li key={change}>{change}</li>
+              ))}
+            </ul>
+            <p class="muted">
+              Voters then: {plan.voters.length}. Stand-bys: {plan.learners.length}.
+            </p>
+          </>
+        )}
+      </div>
+      <Problem text={problem} />
+    </Confirmation>
+  )
+}

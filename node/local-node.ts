@@ -198,6 +198,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         keyBytesMax: options.maxKeyBytes,
         valueBytesMax: options.maxValueBytes,
         stepsMax: options.maxSteps,
+        watchesMax: options.maxWatches,
         ...connectionPlaces(options.maxClients, descriptorLimit()),
       },
       keyValue: machine === null,

@@ -55,6 +55,8 @@ export interface Service {
   onLeaderChange(changed: (leader: LeaderInfo) => void): () => void
   /** How old a local read may be, in ms: this node has applied all that the leader had committed so long ago. Null: it does not know. */
   lagMs(): number | null
+  /** Of the last change of keys that this node has applied. */
+  revision(): number
   /** How often log time has moved in what this node has applied: a keyed command is accepted with it (client/protocol.ts). */
   timeMoves(): number
   /**

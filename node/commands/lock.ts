@@ -2,7 +2,7 @@
 import type { Held, LockOptions } from '../../client/client.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../client/protocol.ts'
 import { showElected, standForElection, watchElected } from '../../client/repl/election.ts'
-import { type Invocation, type Run, switchFlag, UsageError } from './command.ts'
+import { type Invocation, type Run, report, switchFlag, UsageError } from './command.ts'
 import { runHeldCommand } from './held-command.ts'
 import { onEndingSignal } from './signals.ts'
 import { durationOf, withClient } from './with-client.ts'
@@ -12,13 +12,28 @@ const TTL_MS_DEFAULT = 10_000
 export const lock: Run = async (invocation) => {
   const [name = '', ...command] = invocation.args
   const options = optionsOf(invocation)
-  const { ttlMs } = options
+  const { ttlMs, signal } = options
   const tokenVariable = 'RAFT_P2P_LOCK_TOKEN'
   return withClient(invocation, 'write', (client) => {
+    if (command.length === 0) {
+      return client.lock(name, (held) => holdUntilEnd(invocation, held, signal), options)
+    }
     const work = (held: Held) =>
       runHeldCommand(invocation, { client, command, held, ttlMs, tokenVariable })
     return client.lock(name, work, { ...options, outlivesProcess: true })
   })
+}
+
+async function holdUntilEnd(invocation: Invocation, held: Held, end: AbortSignal): Promise<number> {
+  const { token } = held
+  const code = await report(invocation, { token }, [`OK locked  (token ${token})`])
+  await new Promise((resolve) => {
+    for (const signal of [held.signal, end]) {
+      if (signal.aborted) resolve(null)
+      signal.addEventListener('abort', resolve)
+    }
+  })
+  return code
 }
 
 export const elect: Run = async (invocation) => {

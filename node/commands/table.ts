@@ -192,10 +192,11 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./keys.ts')).lease,
   },
   {
-    usage: 'lock <name> <command...>',
+    usage: 'lock <name> [command...]',
     help: 'run a command while no other process holds the lock, and end it when the lock is lost',
     forms: {
       'lock <name> -- <command> <args...>': 'the command finds its token in RAFT_P2P_LOCK_TOKEN',
+      'lock <name>': 'print the token, and hold the lock until this process ends',
     },
     flags: { ...HOLDING, ...CLIENT },
     load: async () => (await import('./lock.ts')).lock,

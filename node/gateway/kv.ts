@@ -97,9 +97,9 @@ export async function listKeys(parts: KvParts, exchange: Exchange): Promise<void
   requireBound(after, limits)
   const limit = limitOf(exchange, limits)
   const list: KvQuery = { type: 'list', prefix, after, limit, keysOnly: false }
-  const { body } = await ask(parts, exchange, list)
+  const { body, revision } = await ask(parts, exchange, list)
   const { items, more } = decodeKvList(body)
-  exchange.json({ items: items.map(itemJson), more })
+  exchange.json({ items: items.map(itemJson), revision, more })
 }
 
 function keyOf({ limits }: KvParts, exchange: Exchange): Uint8Array {
@@ -134,7 +134,7 @@ export async function ask(
   { service, limits }: KvParts,
   exchange: Exchange,
   query: KvQuery,
-): Promise<ServiceAnswer & { ok: true }> {
+): Promise<ServiceAnswer & { ok: true; revision: number }> {
   const consistency = consistencyOf(exchange)
   const { requestTimeoutMs: timeoutMs } = limits
   const encoded = encodeKvQuery(query)
@@ -143,7 +143,9 @@ export async function ask(
     service.request({ type: 'query', query: encoded, consistency, timeoutMs, isDeferred }, done),
   )
   if (!answer.ok) throw new Refusal(answer.error)
-  const given = answer.read === undefined ? answer : await exchange.whenRoom(answer.read, bytesOf)
+  // Both in one step: a watch that begins behind this revision must miss no change.
+  const read = () => ({ revision: service.revision(), ...(answer.read?.() ?? answer) })
+  const given = await exchange.whenRoom(read, bytesOf)
   if (!given.ok) throw new Refusal(given.error)
   if (consistency === 'stale') {
     const lagMs = service.lagMs()

@@ -82,7 +82,7 @@ function bytes(name: string): Json {
 }
 
 const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
-const ITEMS = object({ items: list(ref('Item')), more: FLAG })
+const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
 const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
 
 const STEPS: Readonly<Record<string, Json>> = {

@@ -263,6 +263,12 @@ const OPTIONS = {
     help: 'most comparisons and steps of one transaction',
     default: '128',
   },
+  maxWatches: {
+    flag: 'max-watches',
+    ...wholeNumber(1, 4000),
+    help: 'most watches of one client at a time',
+    default: '1000',
+  },
   maxClients: {
     flag: 'max-clients',
     ...wholeNumber(1, 1_000_000),

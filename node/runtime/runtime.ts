@@ -284,7 +284,8 @@ export class Runtime implements Service, TransportEvents {
   linkUp(link: Link): void {
     const { hello } = link
     const { nodeKey, clusterId, name } = hello
-    this.#parts.log('info', 'link.up', { peer: nodeKey.slice(0, 8), name, clusterId })
+    const peer = nodeKey.slice(0, 8)
+    this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: 'direct' })
     this.#alarms.refusals.linked(nodeKey)
     const news = this.#peers.linkUp(link)
     this.#leaderSeen = null
@@ -452,6 +453,10 @@ export class Runtime implements Service, TransportEvents {
   lagMs(): number | null {
     const ticks = this.#replica?.lagTicks ?? null
     return ticks === null ? null : ticks * this.tickMs
+  }
+
+  revision(): number {
+    return this.#replica?.keyHistory?.revision ?? 0
   }
 
   timeMoves(): number {

@@ -23,8 +23,8 @@ import {
   raft,
   temporaryDirectory,
 } from './harness.ts'
+import { install } from './installed.ts'
 
-const INSTALL_MS_MAX = 120_000
 const BROWSERS = ['chromium', 'chromium-browser', 'google-chrome']
 const browser = BROWSERS.find((name) => spawnSync(name, ['--version']).status === 0)
 
@@ -52,26 +52,15 @@ let url = ''
 const packaged = suite('installed package')
 packaged.after(cleanUp)
 
-async function npm(...args: readonly string[]): Promise<string> {
-  const running = new Running({ command: ['npm', ...args], cwd: folder })
-  const { code } = await running.ended(INSTALL_MS_MAX)
-  assert.is(code, 0, running.tail())
-  return running.stdout.trim()
-}
-
 packaged.before(async () => {
   const { devDependencies, dependencies } = JSON.parse(
     readFileSync(join(ROOT, 'package.json'), 'utf8'),
   )
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-  // dist/ is built, and other tests use it.
-  const file = await npm('pack', ROOT, '--ignore-scripts')
   const versions = { ...dependencies, ...devDependencies }
   const others = ['croner', 'keyv', 'unstorage'].map((name) => `${name}@${versions[name]}`)
   // Keyv needs it in a page.
   others.push('buffer@6.0.3')
-  const flags = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
-  await npm('install', `./${file}`, ...others, ...flags)
+  await install(folder, others)
   copyFileSync(join(ROOT, 'test/fixtures/every-part.js'), join(folder, 'every-part.js'))
   const node = new NodeProcess({
     cli: join(folder, 'node_modules/raft-p2p/dist/node/cli.js'),

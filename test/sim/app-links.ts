@@ -284,6 +284,7 @@ function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
     readChanges: (cursor) => runtime.readChanges(cursor),
     awaitChange: (cursor, wake) => runtime.awaitChange(cursor, entered(wake)),
     status: () => runtime.status(),
+    revision: () => runtime.revision(),
     metrics: () => runtime.metrics(),
     readiness: () => runtime.readiness(),
     leader: () => runtime.leader(),

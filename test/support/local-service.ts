@@ -180,6 +180,10 @@ export class LocalService implements Service {
     }
   }
 
+  revision(): number {
+    return this.machine.revision
+  }
+
   metrics(): string {
     return 'raft_p2p_server_has_leader 1\n'
   }

@@ -98,6 +98,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'max-value': '1KiB',
     'max-steps': '64',
     'history-size': '64MiB',
+    'max-watches': '10',
     'max-clients': '10',
     'machine-timeout': '2s',
     functions: '127.0.0.1:7790',

@@ -21,7 +21,7 @@ kv('a value is put, read, listed and deleted', async () => {
   const head = await http(lab, '/v1/kv/a', { method: 'HEAD' })
   assert.equal([head.status, head.text, head.headers['content-length']], [200, '', '3'])
   const list = await http(lab, '/v1/kv')
-  const expected = { items: [{ key: 'a', value: 'one', revision }], more: false }
+  const expected = { items: [{ key: 'a', value: 'one', revision }], revision, more: false }
   assert.equal(list.json, expected)
   const deleted = await http(lab, '/v1/kv/a', { method: 'DELETE' })
   assert.is(deleted.json.deleted, true)

@@ -1,0 +1,21 @@
+/** Packs the product and installs it without scripts, as a user would. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import * as assert from 'uvu/assert'
+import { ROOT, Running } from './harness.ts'
+
+const INSTALL_MS_MAX = 120_000
+
+/** Into an empty folder, with `others` beside it. */
+export async function install(folder: string, others: readonly string[] = []): Promise<void> {
+  const npm = async (...args: readonly string[]): Promise<string> => {
+    const running = new Running({ command: ['npm', ...args, '--ignore-scripts'], cwd: folder })
+    const { code } = await running.ended(INSTALL_MS_MAX)
+    assert.is(code, 0, running.tail())
+    return running.stdout.trim()
+  }
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+  // dist/ is built, and other tests use it.
+  const file = await npm('pack', ROOT)
+  await npm('install', `./${file}`, ...others, '--prefer-offline', '--no-audit', '--no-fund')
+}

@@ -25,6 +25,7 @@ async function buildPage(name: string): Promise<void> {
     minify: true,
     format: 'esm',
     target: 'es2022',
+    alias: { 'node:crypto': './node-built-ins.ts', 'node:zlib': './node-built-ins.ts' },
     legalComments: 'none',
   })
   const output = (ending: string): string =>

@@ -1,6 +1,6 @@
 /**
  * A cluster as a ring: nodes with role, term and votes, the links between them, and messages on
- * their way. It draws its props and knows no cluster. A screen reader gets the same facts as a list.
+ * their way. It draws its props and knows no cluster. A screen reader gets the facts as a list.
  */
 import type { NodeStatus } from '../client/status.ts'
 import './ring.css'
@@ -16,6 +16,8 @@ export interface RingNode {
   readonly votedFor?: string | null
   /** A few words beside the role: `frozen`, `lag 12`. */
   readonly note?: string | null
+  /** The process stands still. */
+  readonly isFrozen?: boolean
 }
 
 export interface RingLink {
@@ -156,6 +158,7 @@ function Node({ node, place, ring }: { node: RingNode; place: Point; ring: RingP
     <li
       class="ring-node"
       data-role={node.role}
+      data-frozen={node.isFrozen}
       data-above={place.y < 45}
       style={{ left: `${place.x}%`, top: `${place.y}%` }}
     >

@@ -116,6 +116,18 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./demo.ts')).demo,
   },
   {
+    usage: 'simulate [link]',
+    help: 'a simulated cluster to break, in a web page; with a link, replay that run here',
+    forms: {
+      simulate: 'print the address of the page',
+      "simulate 'seed=4&cut=leader@2s'": 'the leader loses power after two seconds',
+      "simulate 'story=figure-8'": 'tell a figure of the Raft paper',
+    },
+    notes: ['Exit code 1: a check of the run failed. docs/simulator.md lists all parts of a link.'],
+    flags: COMMON,
+    load: async () => (await import('./simulate.ts')).simulate,
+  },
+  {
     usage: 'repl [topic]',
     alias: 'client',
     help: 'the interactive shell; without a terminal it runs the commands on stdin',

@@ -59,6 +59,13 @@ export interface NetworkHooks {
   /** Passes what is sent through the codec of production, or not. */
   readonly recode: Recoder | null
   readonly sent?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
+  /** The frames are on their way. They arrive at `dueUs`, unless the way is cut by then. */
+  readonly carried?: (
+    from: EndpointOwner,
+    to: EndpointOwner,
+    frames: readonly PeerFrame[],
+    dueUs: number,
+  ) => void
   readonly arrived?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
   readonly fault?: (kind: string) => void
   /**
@@ -85,6 +92,8 @@ export class SimNetwork {
   readonly #dice: Dice
   readonly #hooks: NetworkHooks
   weather: Weather
+  /** The round trip that new links report. Null: they have measured none. */
+  rttMs: number | null = null
   /** By place of the machine: the transport of its running process. */
   readonly #endpoints = new Map<number, SimTransport>()
   readonly #ways = new Map<number, Way>()
@@ -275,6 +284,7 @@ export class SimNetwork {
           if (wire.closed) return
           const peer = end === wire.a ? wire.b : wire.a
           end.link = new SimLink(this.#nextLinkId++, peer.owner.hello, wire)
+          end.link.rttMs = this.rttMs
           end.heardUs = this.#timeline.nowUs
           end.endpoint.show(peer.owner.index, end)
         }),
@@ -403,6 +413,7 @@ export class SimNetwork {
       atUs = way.lastArrivalUs = Math.max(atUs, way.lastArrivalUs)
     }
     way.inFlight++
+    this.#hooks.carried?.(from.owner, to.owner, frames, atUs)
     const arrive = (): void => this.#arrive({ wire, from, to, clusterId, frames })
     this.#timeline.after(atUs - nowUs, () => {
       way.inFlight--

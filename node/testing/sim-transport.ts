@@ -42,7 +42,7 @@ export interface Wire {
 
 export class SimLink implements Link {
   readonly linkId: number
-  readonly rttMs = null
+  rttMs: number | null = null
   hello: Hello
   readonly wire: Wire
 

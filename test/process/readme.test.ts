@@ -110,6 +110,7 @@ function save(line: string): Promise<string> {
 /** What a line prints, or null where it is enough that it succeeds. */
 const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegExp | null])[] = [
   [/^npm ci && npx raft-p2p demo$/, demo, null],
+  [/^npx raft-p2p simulate$/, shell, /^file:.*simulator\.html\n$/],
   [/^npm pack$/, pack, null],
   [/^npm install -g \.\/raft-p2p-.*\.tgz$/, install, null],
   [/^npx raft-p2p topic > topic\.txt$/, makeTopic, null],

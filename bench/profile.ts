@@ -1,10 +1,12 @@
 /** Where the processor time of a process went, from a profile that `profiler.mjs` wrote. */
 import { readFileSync } from 'node:fs'
+import { SourceMap } from 'node:module'
 
 interface Frame {
   readonly functionName: string
   readonly url: string
   readonly lineNumber: number
+  readonly columnNumber?: number
 }
 
 interface Profile {
@@ -41,7 +43,7 @@ function filesOf(nodes: Profile['nodes']): Map<number, string> {
     const own = callFrame.url.includes('/dist/') ? fileOf(callFrame.url) : undefined
     const file = own ?? files.get(id) ?? nameOf(callFrame)
     files.set(id, file)
-    for (const child of own === undefined && !file.includes('.js') ? [] : children) {
+    for (const child of own === undefined && !/\.[jt]s/.test(file) ? [] : children) {
       files.set(child, file)
     }
   }
@@ -82,8 +84,25 @@ function largest(times: Map<number, number>, names: Map<number, string>, shown: 
     .map(([name, us]) => `${((us / total) * 100).toFixed(1).padStart(5)} %  ${name}`)
 }
 
+/** The executable is one bundle. Its source map tells the file and the line of each function. */
+function unbundled(profile: Profile): Profile {
+  const bundle = profile.nodes.find((node) => node.callFrame.url.endsWith('/cli.cjs'))?.callFrame
+    .url
+  if (bundle === undefined) return profile
+  const map = new SourceMap(JSON.parse(readFileSync(new URL(`${bundle}.map`), 'utf8')))
+  const nodes = profile.nodes.map((node) => {
+    const { url, functionName, lineNumber, columnNumber = 0 } = node.callFrame
+    if (url !== bundle) return node
+    const entry = map.findEntry(lineNumber, columnNumber)
+    if (!('originalSource' in entry)) return node
+    const file = entry.originalSource.replace('../../', '/dist/')
+    return { ...node, callFrame: { functionName, url: file, lineNumber: entry.originalLine } }
+  })
+  return { ...profile, nodes }
+}
+
 export function summariseFile(path: string): string {
-  const { functions, files } = summarise(JSON.parse(readFileSync(path, 'utf8')) as Profile)
+  const { functions, files } = summarise(unbundled(JSON.parse(readFileSync(path, 'utf8'))))
   return [...functions, '', 'by file, with the libraries and system calls it uses', ...files].join(
     '\n',
   )

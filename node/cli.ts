@@ -19,13 +19,26 @@ import { VERSION } from './options/version.ts'
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
 const io: Io = {
-  stdin: process.stdin,
+  // Node makes this stream at its first use, and most commands never read it.
+  get stdin() {
+    return process.stdin
+  },
   stdout: process.stdout,
   stderr: process.stderr,
   env: process.env,
 }
 
-function buildProgram(json: boolean, done: (code: number) => void): Command {
+/** Setting up the flags of all commands takes time, and a line that names one needs only that one. */
+function commandsFor([first]: readonly string[]): readonly CommandSpec[] {
+  const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === first)
+  return named.length > 0 ? named : COMMANDS
+}
+
+function buildProgram(
+  specs: readonly CommandSpec[],
+  json: boolean,
+  done: (code: number) => void,
+): Command {
   const program = new Command('raft-p2p')
     .description(
       'Jobs that run once, locks, elections and a strongly consistent store, on a few machines that share one secret',
@@ -44,7 +57,7 @@ function buildProgram(json: boolean, done: (code: number) => void): Command {
       throw plannedCommand(name)
     })
   }
-  for (const spec of COMMANDS) {
+  for (const spec of specs) {
     const words = spec.usage.split(' ')
     const name = words[words.length > 1 && !/^[<[]/.test(words[1] ?? '') ? 1 : 0] ?? ''
     const group = name === words[0] ? '' : (words[0] ?? '')
@@ -109,7 +122,7 @@ async function main(argv: readonly string[]): Promise<number> {
   // The reader of the output may end early, as `head` does.
   io.stdout.on('error', () => process.exit(EXIT.ok))
   let code: number = EXIT.ok
-  const program = buildProgram(json, (result) => {
+  const program = buildProgram(commandsFor(argv), json, (result) => {
     code = result
   })
   try {

@@ -21,8 +21,16 @@ const JOBS_MORE = 2 * JOBS
 const IDLE_WATCH_MS = 500
 const IS_SHORT_RUN = process.argv.includes('--short')
 /** Compiled into dist, so that a change of one of them makes dist stale. */
-const SOURCES = ['node', 'discovery', 'client', 'web', 'tsconfig.build.json', 'tsconfig.base.json']
-const BUILT = 'dist/node/cli.js'
+const SOURCES = [
+  'node',
+  'discovery',
+  'client',
+  'web',
+  'scripts',
+  'tsconfig.build.json',
+  'tsconfig.base.json',
+]
+const BUILT = 'dist/node/cli.cjs'
 /** Below the packages, where the bundles of the test files find them. */
 const CACHE = join(ROOT, 'node_modules/.cache')
 

@@ -4,7 +4,6 @@ import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../cl
 import { CommandError, EXIT, UsageError } from '../command-error.ts'
 import { bytesJson, itemJson } from '../kv-json.ts'
 import type { KvOperation } from '../protocol.ts'
-import { tableText } from './tables.ts'
 import type { Action, View } from './types.ts'
 import { shown, wordFor } from './words.ts'
 
@@ -136,7 +135,7 @@ export const list: Action<ListArguments> = async (client, range, view) => {
     if (after === undefined) break
   }
   if (view.json) await view.print(jsonLine({ items: kept.map(itemJson), more: hasMore }))
-  else if (isTable) await view.print(itemTable(view, kept, { prefix, hasMore }))
+  else if (isTable) await view.print(await itemTable(view, kept, { prefix, hasMore }))
   return EXIT.ok
 }
 
@@ -176,11 +175,11 @@ export function linesOf(items: readonly KvItem[], { isTerminal }: View): string 
   return Buffer.concat(items.flatMap(({ key, value }) => [key, TAB, value, NEWLINE]))
 }
 
-function itemTable(
+async function itemTable(
   view: View,
   items: readonly KvItem[],
   { prefix, hasMore }: { readonly prefix: BytesLike; readonly hasMore: boolean },
-): string {
+): Promise<string> {
   if (items.length === 0) {
     const isAll = prefix.length === 0
     return isAll ? 'There are no keys.\n' : `No key begins with ${wordFor(bytesOf(prefix))}.\n`
@@ -190,6 +189,8 @@ function itemTable(
     shown(value),
     String(revision),
   ])
+  // Loaded late: `put` and `get` start without the package that draws tables.
+  const { tableText } = await import('./tables.ts')
   const table = tableText(view, ['KEY', 'VALUE', 'REVISION'], rows)
   const { dim } = pc.createColors(view.color)
   return hasMore ? `${table}${dim('There are more; LIMIT n shows up to n of them.')}\n` : table

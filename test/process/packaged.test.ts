@@ -5,10 +5,10 @@
  * Deno, and a page of a browser.
  */
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { build } from 'esbuild'
 import { suite } from 'uvu'
@@ -68,6 +68,17 @@ packaged.before(async () => {
     data: temporaryDirectory(),
   })
   url = (await node.ready()).replace('http', 'ws')
+})
+
+packaged('source maps find their sources in the package', () => {
+  const dist = join(folder, 'node_modules/raft-p2p/dist')
+  for (const map of ['client/client.js.map', 'node/node.js.map', 'node/cli.cjs.map']) {
+    const { sources } = JSON.parse(readFileSync(join(dist, map), 'utf8')) as { sources: string[] }
+    // `package:` marks a line that the bundler makes.
+    for (const source of sources.filter((name) => !name.startsWith('package:'))) {
+      assert.ok(existsSync(join(dist, dirname(map), source)), `${map}: ${source}`)
+    }
+  }
 })
 
 const COMMANDS: Readonly<Record<RuntimeName, readonly string[]>> = {

@@ -3,29 +3,15 @@
  * the next failure does. Pure. The terminal and the dashboard show the same findings. The texts
  * hold names from other machines: the caller escapes them.
  */
+import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './findings/alarms.ts'
+import { type Finding, finding, JOIN, listed, type Severity, step } from './findings/finding.ts'
+import { linkFindings, missingLink } from './findings/links.ts'
+import { machineFindings, storesNothing } from './findings/machines.ts'
 import type { NodeStatus } from './status.ts'
 
-/** `critical`: writes fail, or data is in danger. `warning`: act soon. `notice`: no fault. */
-export type Severity = 'critical' | 'warning' | 'notice'
-
-export interface Step {
-  /** What to do and where, as a sentence without its final mark. */
-  readonly text: string
-  readonly command: string | null
-}
-
-export interface Finding {
-  /** A stable name, such as `disk-full`. Several findings may have the same kind. */
-  readonly kind: string
-  readonly severity: Severity
-  /** The names of the members at fault; empty when it is the whole cluster. */
-  readonly members: readonly string[]
-  readonly problem: string
-  /** In the order in which to try them. */
-  readonly steps: readonly Step[]
-  /** ISO 8601, UTC; null when it is unknown. */
-  readonly since: string | null
-}
+export type { Finding, Severity, Step } from './findings/finding.ts'
+export { durationText, shellWord, sizeText, step } from './findings/finding.ts'
+export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './findings/machines.ts'
 
 export interface Diagnosis {
   /** `waiting`: for founders, for admission or for an election. `down`: writes fail here. */
@@ -36,37 +22,87 @@ export interface Diagnosis {
   readonly findings: readonly Finding[]
 }
 
+const ORDER: readonly Severity[] = ['critical', 'warning', 'notice']
+
 export function diagnose(status: NodeStatus): Diagnosis {
-  const findings = status.alarms.map(({ kind, detail, since }): Finding => {
-    const severity = kind === 'no-quorum' || kind === 'no-leader' ? 'critical' : 'warning'
-    return { kind, severity, members: [], problem: detail, steps: [], since }
-  })
-  for (const { name } of status.members.filter(({ link }) => link === 'down')) {
-    findings.push({
-      kind: 'member-down',
-      severity: 'warning',
-      members: [name],
-      problem: `${status.name} has no link to ${name}.`,
-      steps: [{ text: `Start the node on ${name} as before`, command: 'raft-p2p join <topic>' }],
-      since: null,
-    })
-  }
-  findings.sort((a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'))
+  const findings = [alarmFindings, linkFindings, machineFindings, startFindings]
+    .flatMap((find) => find(status))
+    .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity))
   return { health: healthOf(status, findings), nextFailure: nextFailure(status), findings }
 }
 
-function healthOf({ leaderId }: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
-  if (findings.some(({ severity }) => severity === 'critical')) return 'down'
-  if (leaderId === null) return 'waiting'
-  return findings.length === 0 ? 'healthy' : 'degraded'
+/** The node is bound to a cluster that has not admitted it yet. */
+export function awaitsAdmission({ clusterId, memberId, members, snapshot }: NodeStatus): boolean {
+  const isLoading = snapshot?.state === 'loading'
+  return clusterId !== null && memberId === null && members.length === 0 && !isLoading
 }
 
-function nextFailure({ members, quorum }: NodeStatus): string {
+function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
+  if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
+  if (status.leaderId === null) return 'waiting'
+  // The leader stays in office while its followers answer, even if they store nothing.
+  const isStarved = status.reports?.some(storesNothing) && votesAlive(status) < status.quorum.needed
+  if (isStarved) return 'down'
+  return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
+}
+
+/** The voters that the leader reaches and that can store a write. */
+function votesAlive(status: NodeStatus): number {
+  const { members, reports = [], quorum, leaderId } = status
+  const able = members.filter((to) => {
+    const report = reports.find(({ memberId }) => memberId === to.memberId)
+    if (to.role !== 'voter' || (report !== undefined && storesNothing(report))) return false
+    const lack = missingLink(status, { from: { memberId: leaderId }, to })
+    return lack === undefined ? to.link !== 'down' : lack === null
+  })
+  return Math.min(quorum.alive, able.length)
+}
+
+function nextFailure(status: NodeStatus): string {
+  const { members, quorum, leaderId, snapshot } = status
   const voters = members.filter(({ role }) => role === 'voter').length
+  if (voters === 0 && snapshot?.state === 'loading') return 'this node loads its snapshot'
   if (voters === 0) return 'this node is no member of a cluster yet'
-  const alive = `${quorum.alive} of ${voters} votes alive`
-  const spare = quorum.alive - quorum.needed
+  const count = votesAlive(status)
+  const alive = `${count} of ${voters} votes alive`
+  const spare = count - quorum.needed
   if (spare < 0) return `${alive}, ${quorum.needed} needed: writes have stopped`
+  if (leaderId === null) return `${alive}: writes wait for a leader`
   if (spare === 0) return `${alive}: one more failure stops writes`
   return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
+}
+
+/** A cluster that is not complete yet. */
+function startFindings(status: NodeStatus): Finding[] {
+  const { founding, members, name, nodeId } = status
+  if (founding !== null) return [notFounded(founding)]
+  if (awaitsAdmission(status)) {
+    const text = 'The leader admits it by itself. With --admit approve, run on a member'
+    const steps = [step(text, `raft-p2p members add ${nodeId.slice(0, 8)}`)]
+    const problem = `${name} waits for admission.`
+    return [finding('awaits-admission', { severity: 'notice', members: [name], problem, steps })]
+  }
+  if (members.filter(({ role }) => role === 'voter').length !== 1) return []
+  const problem = 'One machine has the only vote. Three machines survive the loss of one.'
+  return [finding('single-voter', { severity: 'notice', problem, steps: ADD_VOTER })]
+}
+
+function notFounded({ have, need, missing }: NonNullable<NodeStatus['founding']>): Finding {
+  const names = missing.length === 0 ? '' : ` Missing: ${listed(missing)}.`
+  return finding('not-founded', {
+    severity: 'notice',
+    problem: `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`,
+    steps: [
+      step('Start the missing nodes with the same topic', JOIN),
+      step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`),
+      ...(missing.length === 0 || have === 0
+        ? []
+        : [
+            step(
+              'If a founder is destroyed, stop the others, and run on each',
+              'raft-p2p founding abandon',
+            ),
+          ]),
+    ],
+  })
 }

@@ -38,8 +38,55 @@ export interface NodeStatus {
   } | null
   readonly members: readonly MemberStatus[]
   readonly alarms: readonly Alarm[]
+  /** Of this node and of each member that it has a link to. Absent on a simulated node. */
+  readonly reports?: readonly MemberReport[]
   readonly uptimeMs: number
 }
+
+/** What a member said of itself, about a second ago. */
+export interface MemberReport extends Load {
+  readonly memberId: number
+  /** Its time of day minus that of the node that shows the status. Null in the first seconds. */
+  readonly clockOffsetMs: number | null
+  readonly leaderId: number | null
+  readonly appliedIndex: number
+  /** How long it has applied nothing, although its leader has committed more. */
+  readonly stalledMs: number
+  readonly missingLinks: readonly MissingLink[]
+  readonly alarms: readonly Alarm[]
+  /** Its data directory, and the room that is left there; null when the system does not tell. */
+  readonly directory: string
+  readonly freeBytes: number | null
+  readonly clients: number
+}
+
+/** Writes, reads and commits are those of the member's own clients. Null: there was none. */
+export interface Load {
+  readonly writesPerSecond: number
+  readonly readsPerSecond: number
+  readonly fsync: Durations | null
+  readonly commit: Durations | null
+}
+
+/** Of about the last ten seconds. `p99Ms` is rounded up to a power of two. */
+export interface Durations {
+  readonly count: number
+  readonly meanMs: number
+  readonly p99Ms: number
+}
+
+export interface MissingLink {
+  readonly memberId: number
+  readonly forMs: number
+  /** How the last attempt to connect failed; null when that is unknown. */
+  readonly dial: DialFailure | null
+}
+
+/**
+ * `refused`: the machine answers, and no program listens on the port. `silent`: the port accepts
+ * the connection, and the program does not answer. `unreachable`: the machine does not answer.
+ */
+export type DialFailure = 'refused' | 'silent' | 'unreachable'
 
 /** What the node does with a snapshot. `index`: what the snapshot covers, null while idle. `sizeBytes`: null while it is unknown. */
 export interface SnapshotStatus {

@@ -110,6 +110,8 @@ export const PEER_FRAMES = {
   },
   /** To the leader: a hash that the sender noted. From it: the one that a quorum has there, and the receiver has not. */
   stateHash: { code: 26, fields: { index: u64, hashVersion: u32, hash: hex(8) } },
+  /** How the sender is, for the status of the receiver; JSON (member-reports.ts). */
+  report: { code: 28, fields: { body: rest } },
 }
 
 export type PeerFrame =

@@ -14,6 +14,7 @@ import { connectionPlaces, descriptorLimit } from './gateway/descriptors.ts'
 import { Gateway } from './gateway/gateway.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
+import { RecentLoad } from './metrics/recent-load.ts'
 import { reportMetrics } from './metrics/report.ts'
 import { clientTokens, epochOfClient, type Tokens } from './options/client-tokens.ts'
 import { LIMITS, type NodeOptions, overruledFlags, seedSettings } from './options/config.ts'
@@ -27,6 +28,7 @@ import { runtimeName, VERSION } from './options/version.ts'
 import { fromHex, toHex } from './raft/hex.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts'
 import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
+import type { Gauges } from './runtime/member-reports.ts'
 import { REMOVED, Runtime } from './runtime/runtime.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
 import { KvMachine } from './state/kv.ts'
@@ -41,6 +43,7 @@ import {
   takeDirectory,
   writeTopic,
 } from './storage/directory.ts'
+import { FreeSpace } from './storage/free-space.ts'
 import { type Identity, openIdentity } from './storage/identity.ts'
 import { nodeDisk } from './storage/node-disk.ts'
 import { storageIn } from './storage/open-storage.ts'
@@ -476,10 +479,25 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) => this.#admin(name, args),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
+      gauges: this.#makeGauges(),
       meter: this.#meter,
       report: (readings) =>
         reportMetrics(this.#meter, { ...readings, clients: this.#gateway.clientCount }),
     })
+  }
+
+  #makeGauges(): Gauges {
+    const load = new RecentLoad(this.#meter)
+    const space = new FreeSpace(this.directory)
+    return {
+      sample: () => ({
+        ...load.sample(performance.now()),
+        directory: this.directory,
+        freeBytes: space.sample(performance.now()),
+        clients: this.#gateway.clientCount,
+      }),
+      dialFailure: (url, withinMs) => this.#transport.dialFailure(url, withinMs),
+    }
   }
 
   #renewTokens(): void {

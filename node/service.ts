@@ -10,7 +10,9 @@ import type { WatchRead } from './replica/watch-history.ts'
 
 export type {
   Alarm,
+  DialFailure,
   LeaderInfo,
+  MemberReport,
   MemberStatus,
   NodeStatus,
   SnapshotStatus,

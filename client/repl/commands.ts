@@ -157,7 +157,7 @@ export const COMMANDS: Readonly<Record<string, ShellCommand>> = {
   STATUS: {
     usage: 'STATUS',
     help: 'the cluster on one screen',
-    read: alone((client, view) => showStatus(client, {}, view)),
+    read: alone(showStatus),
   },
   MEMBERS: {
     usage: 'MEMBERS [ADD|REMOVE|PROMOTE|REPLACE id] [--dry-run]',

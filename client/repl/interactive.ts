@@ -5,7 +5,7 @@ import { EXIT } from '../command-error.ts'
 import { complete } from './completion.ts'
 import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'
-import { leaderName } from './status.ts'
+import { leaderName } from './status-screen.ts'
 import type { ShellOptions } from './types.ts'
 import { harmless } from './words.ts'
 

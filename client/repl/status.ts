@@ -1,28 +1,18 @@
 /** status, members and leader: what the connected node knows of its cluster. */
 import type { NodeStatus } from '../client.ts'
 import { CommandError, EXIT } from '../command-error.ts'
+import { awaitsAdmission, diagnose } from '../diagnosis.ts'
 import { jsonLine } from './keys.ts'
+import { leaderName, statusScreen } from './status-screen.ts'
 import { tableText } from './tables.ts'
 import type { ShellClient, View } from './types.ts'
 import { harmless } from './words.ts'
 
-type Alarms = NodeStatus['alarms']
-
-/** The cluster on one screen. `alarmsElsewhere`: what another node reports. The exit code tells whether the cluster can write. */
-export async function showStatus(
-  client: ShellClient,
-  { alarmsElsewhere }: { readonly alarmsElsewhere?: (status: NodeStatus) => Promise<Alarms> } = {},
-  view: View,
-): Promise<number> {
+/** The cluster on one screen. The exit code tells whether the cluster can write. */
+export async function showStatus(client: ShellClient, view: View): Promise<number> {
   const status = await client.status({ signal: view.signal })
-  if (view.json) await view.print(jsonLine(status))
-  else {
-    const others = (await alarmsElsewhere?.(status)) ?? []
-    const alarms = withoutRepeats([...status.alarms, ...others])
-    await view.print(statusText({ ...status, alarms }, view))
-  }
-  const isDown = status.alarms.some(({ kind }) => kind === 'no-quorum' || kind === 'no-leader')
-  return isDown ? EXIT.unavailable : EXIT.ok
+  await view.print(view.json ? jsonLine(status) : statusScreen(status, view))
+  return diagnose(status).health === 'down' ? EXIT.unavailable : EXIT.ok
 }
 
 export async function showMembers(client: ShellClient, view: View): Promise<number> {
@@ -53,12 +43,6 @@ export async function printLeader(status: NodeStatus, view: View): Promise<numbe
   return EXIT.ok
 }
 
-/** The leader's name, or null when there is no leader. */
-export function leaderName({ leaderId, members }: NodeStatus): string | null {
-  if (leaderId === null) return null
-  return members.find((member) => member.memberId === leaderId)?.name ?? `member ${leaderId}`
-}
-
 /** Throws `not-founded` when the node is in no cluster yet: it knows neither members nor leader. */
 function refuseOutsider(status: NodeStatus): void {
   const { clusterId, founding } = status
@@ -66,61 +50,13 @@ function refuseOutsider(status: NodeStatus): void {
     const here = founding === null ? '' : `: ${founding.have} of ${founding.need} nodes are here`
     throw new CommandError('not-founded', `the cluster is not founded yet${here}`)
   }
-  if (!isWaiting(status)) return
+  if (!awaitsAdmission(status)) return
   const hint = 'It knows no members yet: ask another node with --data DIR or --connect URL'
   throw new CommandError('not-founded', waitingText(status), hint)
 }
 
-/** The node is bound to a cluster that has not admitted it yet. */
-function isWaiting({ clusterId, memberId, members, snapshot }: NodeStatus): boolean {
-  return (
-    clusterId !== null && memberId === null && members.length === 0 && snapshot?.state !== 'loading'
-  )
-}
-
 function waitingText({ name }: NodeStatus): string {
   return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: raft-p2p members add ${name}`
-}
-
-function withoutRepeats(alarms: Alarms): Alarms {
-  return alarms.filter(
-    ({ kind, detail }, at) =>
-      alarms.findIndex((one) => one.kind === kind && one.detail === detail) === at,
-  )
-}
-
-function statusText(status: NodeStatus, view: View): string {
-  const { quorum, founding, alarms, stateHash, leaderUrl, term } = status
-  const role = status.role === 'learner' ? 'stand-by' : status.role
-  const part = isWaiting(status) ? 'waits for admission' : role
-  const address = leaderUrl === null ? '' : ` at ${leaderUrl}`
-  const hash =
-    stateHash === null ? '' : `, state ${stateHash.hash.slice(0, 16)} at ${stateHash.index}`
-  const lines = [
-    `cluster  ${status.clusterId ?? 'not founded yet'}`,
-    `topic    ${status.topic}`,
-    `node     ${status.name} (${part}), ${status.runtime}, raft-p2p ${status.version}`,
-    `leader   ${leaderName(status) ?? 'none'}${address}, term ${term}`,
-    ...(isWaiting(status) ? [] : [`quorum   ${quorum.needed} needed, ${quorum.alive} alive`]),
-    `log      ${status.firstIndex}..${status.lastIndex}, committed ${status.commitIndex}, applied ${status.appliedIndex}${hash}`,
-  ]
-  if (founding !== null) {
-    const { have, need, missing } = founding
-    const names = missing.length === 0 ? '' : `, missing: ${missing.join(', ')}`
-    lines.push('', `waiting to found the cluster: ${have} of ${need} nodes are here${names}`)
-  }
-  if (isWaiting(status)) lines.push('', waitingText(status))
-  const members = status.members.length === 0 ? '' : `\n${membersText(status, view)}`
-  const alarmLines = alarms.map(({ kind, detail, since }) => `${kind}  ${since}  ${detail}`)
-  return [
-    textOf(lines),
-    members,
-    alarms.length === 0 ? '' : textOf(['', 'ALARMS', ...alarmLines]),
-  ].join('')
-}
-
-function textOf(lines: readonly string[]): string {
-  return lines.map((line) => `${harmless(line)}\n`).join('')
 }
 
 function membersText({ members }: NodeStatus, view: View): string {

@@ -3,52 +3,23 @@
  * client/repl/changes.ts.
  */
 import type { ChangeOptions } from '../../client/admin.ts'
-import type { NodeStatus } from '../../client/client.ts'
 import * as changes from '../../client/repl/changes.ts'
 import { showLeader, showMembers, showStatus } from '../../client/repl/status.ts'
 import { wholeNumber } from '../../client/repl/words.ts'
 import { SETTING_FLAGS, settingOf } from '../options/settings.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from './command.ts'
-import { findCluster } from './find-cluster.ts'
-import {
-  type ClientTarget,
-  namedByNode,
-  timeoutOf,
-  viewOf,
-  withClient,
-  withClientAt,
-} from './with-client.ts'
+import { timeoutOf, withClient } from './with-client.ts'
 
-/** The leader is in the same cluster, and usually near. */
-const LEADER_MS_MAX = 1000
 /** A question to exactly the node that was named. */
 const HERE = { followLeader: false }
 
 export const status: Run = async (invocation) => {
-  const target: ClientTarget = {
-    ...(await findCluster(invocation)),
-    ...{ role: 'read', timeoutMs: timeoutOf(invocation), followLeader: false },
+  if (switchFlag(invocation, 'watch'))
+    return (await import('./live-screen.ts')).watchStatus(invocation)
+  if ((textFlag(invocation, 'interval') ?? textFlag(invocation, 'limit')) !== null) {
+    throw new UsageError('--interval and --limit are for status --watch')
   }
-  const alarmsElsewhere = (here: NodeStatus) => leadersAlarms(target, here)
-  return withClientAt(target, (client) =>
-    showStatus(client, { alarmsElsewhere }, viewOf(invocation)),
-  )
-}
-
-/** Only the leader knows what is wrong with the whole cluster. None when this node leads or the leader does not answer at once. */
-async function leadersAlarms(
-  target: ClientTarget,
-  { leaderUrl, leaderId, memberId }: NodeStatus,
-): Promise<NodeStatus['alarms']> {
-  if (leaderUrl === null || leaderId === memberId) return []
-  try {
-    const there = await namedByNode(target, leaderUrl)
-    if (there === null) return []
-    const timeoutMs = Math.min(LEADER_MS_MAX, target.timeoutMs)
-    return (await withClientAt({ ...there, timeoutMs }, (client) => client.status())).alarms
-  } catch {
-    return []
-  }
+  return withClient(invocation, 'read', showStatus, HERE)
 }
 
 export const members: Run = async (invocation) => {

@@ -47,6 +47,10 @@ const CHANGE: Flags = {
   'dry-run': 'print what would be done, and change nothing',
   'if-config N': 'change nothing unless the present configuration has the log index N',
 }
+const REPEATING: Flags = {
+  'interval D': 'time between two screens (default: 1s)',
+  'limit N': 'print N screens one below the other, and end (default: no end)',
+}
 const YES: Flags = { yes: 'do not ask for confirmation' }
 const STALE: Flags = { stale: 'read the state of the connected node, which may be behind' }
 
@@ -258,9 +262,22 @@ export const COMMANDS: readonly CommandSpec[] = [
   },
   {
     usage: 'status',
-    help: 'the cluster on one screen',
-    flags: CLIENT,
+    help: 'the cluster on one screen: what is wrong, what to run, what the next failure does',
+    flags: { watch: 'show it again and again; q ends', ...REPEATING, ...CLIENT },
     load: async () => (await import('./cluster.ts')).status,
+  },
+  {
+    usage: 'top',
+    help: 'writes, reads and latencies of each member, live; q ends',
+    flags: { ...REPEATING, ...CLIENT },
+    load: async () => (await import('./live-screen.ts')).top,
+  },
+  {
+    usage: 'doctor',
+    help: 'check this machine and its cluster: runtime, network, disk, clocks, founders',
+    flags: CLIENT,
+    notes: ['Exit code 1: a check failed. A warning (!) is no failure.'],
+    load: async () => (await import('./doctor.ts')).doctor,
   },
   {
     usage: 'members [action] [ids...]',
@@ -370,6 +387,17 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./recover.ts')).recover,
   },
   {
+    usage: 'founding abandon',
+    help: 'on a stopped node that waits for a founder that is lost for good: start over',
+    flags: {
+      ...DATA,
+      'confirm DIGITS': 'confirm with the first 8 digits of the promised clusterId',
+      ...TOPIC,
+      ...COMMON,
+    },
+    load: async () => (await import('./founding-abandon.ts')).abandon,
+  },
+  {
     usage: 'snapshot save <file>',
     help: 'back up the whole state into a file, while writes go on',
     flags: CLIENT,
@@ -404,6 +432,7 @@ export const COMMANDS: readonly CommandSpec[] = [
 
 /** Describes the first word of the commands of two words. */
 export const GROUPS: Readonly<Record<string, string>> = {
+  founding: 'give up a founding that cannot end',
   snapshot: 'save the whole state in a file, or begin a new cluster from one',
   wal: 'print a log directory',
 }

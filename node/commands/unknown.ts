@@ -2,7 +2,7 @@
 import { CommandError } from './command.ts'
 
 /** Planned, and not built in this version. */
-export const PLANNED: readonly string[] = ['founding', 'doctor', 'bench', 'completion']
+export const PLANNED: readonly string[] = ['bench', 'completion']
 
 /** Users type what is suggested. These commands remove data or a member, or stop a node. */
 const NEVER_SUGGESTED = new Set(['del', 'leave', 'recover', 'rejoin', 'restore', 'stop'])

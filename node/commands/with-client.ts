@@ -31,18 +31,6 @@ export async function openClient(target: ClientTarget): Promise<Client> {
 }
 
 /**
- * The same target at an address that only a node has named. If the topic is known, client and node prove it to each other. Otherwise
- * the token goes only to a verified certificate, encrypted. Null when neither is possible.
- */
-export async function namedByNode(target: ClientTarget, url: string): Promise<ClientTarget | null> {
-  const there = { ...target, urls: [url] }
-  if (target.token === null || target.urls.includes(url)) return there
-  const topic = (await target.proof?.()) ?? null
-  if (topic !== null) return { ...there, token: null }
-  return url.startsWith('wss://') ? there : null
-}
-
-/**
  * A connection to exactly the node of this data directory. Containers that share a volume see each other's directories and have
  * the same loopback address. So the node is asked for its key first, and no other node is stopped in its place.
  */
@@ -131,7 +119,7 @@ export function viewOf(invocation: Invocation): View {
     json,
     isShell: false,
     isTerminal: io.stdout.isTTY === true,
-    color: false,
+    color: io.stdout.isTTY === true && !io.env.NO_COLOR,
     width: () => io.stdout.columns,
     print: (text) => new Promise((resolve) => io.stdout.write(text, () => resolve())),
     confirm: isAsked(invocation)

@@ -38,7 +38,7 @@ export function pledgeConditions(
   const text =
     `Founding waits for ${list(described)}. ${list(pledged.map(({ name }) => printable(name)))} ` +
     `${have} promised to found ${short(pledge.clusterId)} with ${them}. Start ${names} with ` +
-    `${owners}. If that directory is lost, run raft-p2p rejoin on every other founder.`
+    `${owners}. If that directory is lost, run raft-p2p founding abandon on every other founder.`
   const topic = [pledge.clusterId, ...missing.map((one) => `${one.nodeKey}${isElsewhere(one)}`)]
   return [{ level: 'warn', kind: 'waiting-for-founder', text, topic: topic.join() }]
 }

@@ -12,7 +12,7 @@ import {
   RELATIONS,
 } from '../../client/protocol.ts'
 import type { ClientRole } from '../../client/secure/client-hello.ts'
-import type { MemberStatus, NodeStatus } from '../service.ts'
+import type { MemberReport, MemberStatus, NodeStatus } from '../service.ts'
 import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
 import { IDEMPOTENCY_KEY_CHARS_MAX } from './idempotent-writes.ts'
 import type { GatewayLimits } from './limits.ts'
@@ -95,6 +95,8 @@ const STEPS: Readonly<Record<string, Json>> = {
   list: { ...bytes('prefix'), ...bytes('after'), limit: COUNT },
 }
 
+const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
+const DURATIONS = object({ count: COUNT, meanMs: { type: 'number' }, p99Ms: { type: 'number' } })
 const STATE_HASH = object({ index: WHOLE, hash: TEXT })
 
 const SCHEMAS: Readonly<Record<string, Json>> = {
@@ -123,6 +125,28 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     link: oneOfWords('direct', 'down', 'self'),
     rttMs: orNull({ type: 'number' }),
   } satisfies Record<keyof MemberStatus, Json>),
+  Report: object({
+    memberId: COUNT,
+    clockOffsetMs: orNull(ANY_WHOLE),
+    leaderId: orNull(COUNT),
+    appliedIndex: WHOLE,
+    stalledMs: WHOLE,
+    missingLinks: list(
+      object({
+        memberId: COUNT,
+        forMs: WHOLE,
+        dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
+      }),
+    ),
+    alarms: ALARMS,
+    directory: TEXT,
+    freeBytes: orNull(WHOLE),
+    clients: WHOLE,
+    writesPerSecond: WHOLE,
+    readsPerSecond: WHOLE,
+    fsync: orNull(DURATIONS),
+    commit: orNull(DURATIONS),
+  } satisfies Record<keyof MemberReport, Json>),
   Status: object({
     version: TEXT,
     clusterId: orNull(TEXT),
@@ -156,7 +180,8 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     quorum: object({ needed: WHOLE, alive: WHOLE }),
     founding: orNull(object({ have: WHOLE, need: WHOLE, missing: list(TEXT) })),
     members: list(ref('Member')),
-    alarms: list(object({ kind: TEXT, detail: TEXT, since: TEXT })),
+    alarms: ALARMS,
+    reports: list(ref('Report')),
     uptimeMs: { type: 'number' },
   } satisfies Record<keyof NodeStatus, Json>),
   Change: object({

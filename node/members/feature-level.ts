@@ -91,6 +91,7 @@ const LEVELS: Readonly<Record<FrameName, number>> = {
   memberProof: 1,
   reach: 1,
   removed: 1,
+  report: 1,
   snapshotChunk: 1,
   snapshotPull: 1,
   stateHash: 1,

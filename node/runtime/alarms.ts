@@ -14,6 +14,8 @@ export class Alarms {
   readonly #raised = new Map<string, Alarm>()
   readonly #announce: (alarm: Alarm) => void
   readonly #now: () => Date
+  /** The memberId that the alarm `restored-copy` names. */
+  #regressed: unknown = null
 
   constructor(parts: { announce: (alarm: Alarm) => void; now: () => Date }) {
     this.#announce = parts.announce
@@ -25,6 +27,15 @@ export class Alarms {
     this.refusals.tick(parts.nowMs())
     this.show('certificate', parts.certificateProblem?.() ?? null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
+    if (!this.#raised.has('restored-copy')) return
+    const members = replica?.raft.tracker.configuration.members ?? []
+    if (!members.some(({ memberId }) => memberId === this.#regressed)) this.clear('restored-copy')
+  }
+
+  /** For the event `member.regressed`. The alarm stands until that member is removed. */
+  regressed(fields: Readonly<Record<string, unknown>>): void {
+    this.#regressed = fields.member
+    this.raise('restored-copy', restoredCopy(fields))
   }
 
   get list(): readonly Alarm[] {
@@ -65,7 +76,7 @@ export class Alarms {
 }
 
 /** The alarm text for the event `member.regressed`; takes the fields of that event. */
-export function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): string {
+function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): string {
   return (
     `Member ${member} (${name}) has lost entries that it had acknowledged: an older copy of its disk was put back, and it ` +
     'may break promises it does not know of. Stop it and run `raft-p2p rejoin` there.'

@@ -54,6 +54,8 @@ export class FoundingDriver {
   /** The last message sent, and the last one of each peer. Messages repeat far more often than they change, and parsing one is slow. */
   #lastSent: KnownMessage | null = null
   readonly #lastReceived = new Map<string, KnownMessage>()
+  /** The kinds of the alarms that founding has raised. They end when the node is bound. */
+  readonly #alarmKinds = new Set<string>()
   #shownWaiting = ''
   /** The log line `cluster.waiting` may have to be written again. */
   #hasNews = true
@@ -127,8 +129,10 @@ export class FoundingDriver {
       if (peer !== null) transport.send(peer, [{ type: 'founding', body }])
     }
     for (const { level, kind, text } of effects.notices) {
-      if (level === 'alarm') alarms.raise(kind, text)
-      else log(level, `founding.${kind}`, { text })
+      if (level === 'alarm') {
+        this.#alarmKinds.add(kind)
+        alarms.raise(kind, text)
+      } else log(level, `founding.${kind}`, { text })
     }
     if (effects.save !== null) this.#save(effects.save)
     const { outcome } = effects
@@ -151,6 +155,7 @@ export class FoundingDriver {
     this.#hasNews = true
     this.#founding.recordSaved(record.seq)
     if (clusterId === null) return
+    for (const kind of this.#alarmKinds) this.#parts.alarms.clear(kind)
     transport.setClusterId(clusterId)
     if (record.bound?.how !== 'founded') {
       log('info', 'cluster.joined', { admitted: false })

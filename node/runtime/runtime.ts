@@ -55,8 +55,9 @@ import { type LogStorage, StorageError } from '../storage/storage.ts'
 import type { MemberStreams } from '../transport/member-streams.ts'
 import type { Link, PeerFrame, Transport, TransportEvents } from '../transport/transport.ts'
 import { Admission } from './admission.ts'
-import { Alarms, restoredCopy } from './alarms.ts'
+import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
+import { type Gauges, MemberReports } from './member-reports.ts'
 import { MemberVerbs } from './member-verbs.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
 import { QuorumWatch } from './quorum-watch.ts'
@@ -108,6 +109,8 @@ export interface RuntimeParts {
   /** Both are absent in the simulator, which measures nothing. */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
+  /** Absent: this node neither sends nor keeps reports. */
+  readonly gauges?: Gauges
 }
 
 /** Requests that came together. */
@@ -137,6 +140,7 @@ export class Runtime implements Service, TransportEvents {
   #leaderSeen: { readonly peer: PeerId | null; readonly term: Term } | null = null
   readonly #leaderListeners = new Set<(leader: LeaderInfo) => void>()
   readonly #quorum: QuorumWatch
+  readonly #reports: MemberReports | null
   readonly #startedMs: number
   readonly #limits: RuntimeLimits
   #replica: Replica | null = null
@@ -165,6 +169,7 @@ export class Runtime implements Service, TransportEvents {
     })
     this.#leaderAlarms = new Alarms({ announce: () => {}, now: parts.wallClock })
     this.#quorum = new QuorumWatch(parts, { alarms: this.#alarms, peers: this.#peers })
+    this.#reports = this.#makeReports()
     this.#founding = new FoundingDriver({
       identity,
       transport: parts.transport,
@@ -270,6 +275,7 @@ export class Runtime implements Service, TransportEvents {
     this.#alarms.tick(this.#parts, this.#replica)
     if (this.#replica !== null) raiseFeatureLevel(this.#replica, this.#peers)
     this.#quorum.tick(this.#replica)
+    if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
     // No change can come: the clients go to another node.
     if (this.#replica !== null && this.#replica.quorumLost !== null) this.#watches.wakeAll()
@@ -322,6 +328,8 @@ export class Runtime implements Service, TransportEvents {
       this.#snapshots?.receive(peer, frame)
     } else if (frame.type === 'stream') {
       this.#parts.streams?.receive(link.hello, frame)
+    } else if (frame.type === 'report') {
+      return this.#reports?.hear(this.#replica?.memberOf(peer) ?? null, frame.body)
     } else this.#replica?.receive(peer, frame)
     this.#wake()
   }
@@ -415,7 +423,8 @@ export class Runtime implements Service, TransportEvents {
   }
 
   status(): NodeStatus {
-    return buildStatus(this.#statusParts())
+    const status = buildStatus(this.#statusParts())
+    return this.#reports === null ? status : Object.assign(status, { reports: this.#reports.list })
   }
 
   metrics(): string {
@@ -535,7 +544,7 @@ export class Runtime implements Service, TransportEvents {
     for (const { event, level, fields } of events) {
       this.#parts.log(this.#quorum.levelOf(event, fields, level), event, fields)
       if (event === 'config.changed') this.#configurationChanged()
-      if (event === 'member.regressed') this.#alarms.raise('restored-copy', restoredCopy(fields))
+      if (event === 'member.regressed') this.#alarms.regressed(fields)
     }
     for (const { requestId, position, answer } of answers) {
       const asked = this.#answers.get(requestId)
@@ -665,6 +674,20 @@ export class Runtime implements Service, TransportEvents {
     this.#leaderSeen = null
     this.#members.remember(record)
     this.#admission.configurationChanged()
+  }
+
+  #makeReports(): MemberReports | null {
+    const { gauges, nowMs, wallClock } = this.#parts
+    if (gauges === undefined) return null
+    return new MemberReports({
+      gauges,
+      nowMs,
+      wallClock,
+      peers: this.#peers,
+      alarms: this.#alarms,
+      snapshotBytes: () => this.#snapshots?.progress.bytes ?? 0,
+      send: (to, frames) => this.#sendTo(to, frames),
+    })
   }
 
   #statusParts(): StatusParts {

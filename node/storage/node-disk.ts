@@ -165,6 +165,17 @@ export const nodeDisk: HostDisk = {
   },
 }
 
+/** What this user may still write to the disk of `target`. Null when the system does not tell. */
+export async function freeBytesAt(target: string): Promise<number | null> {
+  try {
+    const { bavail, bsize } = await fs.promises.statfs(target)
+    // Some network file systems claim 8 EiB.
+    return bavail >= 0 && bsize > 0 ? Math.min(bavail * bsize, Number.MAX_SAFE_INTEGER) : null
+  } catch {
+    return null
+  }
+}
+
 function openFile(fd: number, target: string): DiskFile {
   return {
     path: target,

@@ -133,7 +133,7 @@ export class LinkTable {
     const { nodeKey, bootId } = link.hello
     if (nodeKey === this.#options.nodeKey) {
       if (bootId !== this.#options.bootId) {
-        return link.refuse('clone', 'another process has the key of this node')
+        return link.refuse('clone', `a second process${at(link)} has the key of this node`)
       }
       link.reportDial('self')
       return this.close(link, 'closed-by-us')
@@ -148,7 +148,8 @@ export class LinkTable {
     const own = this.#options.clusterId()
     const { clusterId, name } = link.hello
     if (own === null || clusterId === null || clusterId === own) return true
-    link.refuse('wrong-cluster', `this node belongs to cluster ${own}, ${name} to ${clusterId}`)
+    const detail = `${name}${at(link)} belongs to cluster ${clusterId}, this node to ${own}`
+    link.refuse('wrong-cluster', detail)
     return false
   }
 
@@ -213,7 +214,7 @@ export class LinkTable {
     const seen = this.#boots.get(peerIdOf(hello))
     if (seen !== undefined && seen.bootId !== hello.bootId) {
       if (hello.bootCounter <= seen.bootCounter) {
-        const detail = `a copy of the data directory of ${hello.name} was started: ${hello.nodeKey}`
+        const detail = `a copy of the data directory of ${hello.name} was started${at(link)}`
         link.refuse('clone', detail)
         return false
       }
@@ -231,7 +232,7 @@ export class LinkTable {
       if (!link.isUp) return
       if (this.linkTo(nodeKey) === other) {
         if (alive) {
-          return link.refuse('clone', `two processes have the key of ${name}: ${nodeKey}`)
+          return link.refuse('clone', `a second process${at(link)} has the key of ${name}`)
         }
         for (const old of [...links]) this.close(old, 'replaced')
       }
@@ -327,12 +328,17 @@ export class LinkTable {
   }
 }
 
+/** Where the operator finds a refused peer. Only printable characters: the text goes into logs. */
+function at({ hello: { urls } }: Link): string {
+  return urls[0] === undefined ? '' : ` at ${urls[0].replace(/[^!-~]/g, '?')}`
+}
+
 function sameProcess(a: Link['hello'], b: Link['hello']): boolean {
   return a.storageId === b.storageId && a.bootId === b.bootId
 }
 
 /** A Map keeps the order of insertion: the first is the oldest. */
-function dropOldest<K, V>(map: Map<K, V>, max: number): void {
+export function dropOldest<K, V>(map: Map<K, V>, max: number): void {
   for (const key of map.keys()) {
     if (map.size <= max) return
     map.delete(key)

@@ -447,6 +447,7 @@ export class PeerLink implements Link {
       case 'ping':
       case 'pong':
       case 'leaderView':
+      case 'report':
         return this.#urgent
       case 'raft':
         return frame.message.type === 'append' ? this.#bulk : this.#urgent

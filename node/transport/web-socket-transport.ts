@@ -14,9 +14,12 @@ import {
   MESSAGE_BYTES_MAX,
   WebSocketByteStream,
 } from '../../client/secure/web-socket-byte-stream.ts'
+import type { DialFailure } from '../../client/status.ts'
 import { isAddressHere } from '../../discovery/hint-rules.ts'
+import { parsePeerUrl } from '../options/config.ts'
 import { systemClock } from './clock.ts'
 import type { DialTarget } from './dialer.ts'
+import { dropOldest } from './link-table.ts'
 import {
   type Network,
   PeerTransport,
@@ -29,10 +32,18 @@ export type { TransportLimits, TransportOptions } from './peer-transport.ts'
 
 /** How long closing waits for the system to report the end of every socket. */
 const CLOSE_MS_MAX = 1000
+const FAILURES_REMEMBERED_MAX = 1024
+const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
+  ECONNREFUSED: 'refused',
+  EHOSTUNREACH: 'unreachable',
+  ENETUNREACH: 'unreachable',
+}
 
 export interface WebSocketTransport extends Transport {
   /** For upgrades of the HTTP server on PEER_PATH. `proved` is called when the peer has proved the topic, or the key of a member. */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
+  /** How the last dial of this address failed. Null: it did not, or earlier, or in another way. */
+  dialFailure(url: string, withinMs: number): DialFailure | null
 }
 
 export function createTransport(options: TransportOptions): WebSocketTransport {
@@ -40,6 +51,7 @@ export function createTransport(options: TransportOptions): WebSocketTransport {
   const sockets = new WebSocketNetwork(options.keyPair, handshakeMs)
   const transport = new PeerTransport(options, sockets)
   return Object.assign(transport, {
+    dialFailure: (url: string, withinMs: number) => sockets.dialFailure(url, withinMs),
     handleUpgrade(
       request: IncomingMessage,
       socket: Duplex,
@@ -66,6 +78,7 @@ class WebSocketNetwork implements Network {
     maxPayload: MESSAGE_BYTES_MAX,
   })
   readonly #open = new Set<WebSocket>()
+  readonly #failures = new Map<string, { readonly failure: DialFailure; readonly atMs: number }>()
   #allClosed: (() => void) | null = null
 
   constructor(keyPair: KeyPair, handshakeMs: number) {
@@ -91,15 +104,22 @@ class WebSocketNetwork implements Network {
   ): () => void {
     let socket: WebSocket | null = null
     let ended = false
+    let failure: DialFailure | null = null
+    /** What it means if the time runs out now. Bun does not show its sockets: it stays null. */
+    let ifLate: DialFailure | null = null
     const end = (channel: Channel | null): void => {
       if (ended) return
       ended = true
       cancel()
+      this.#noteDial(url, failure)
       if (channel === null) socket?.terminate()
       connected(channel)
     }
     // Its own timer, because the one of ws is missing on Bun.
-    const cancel = this.clock.later(this.#handshakeMs, () => end(null))
+    const cancel = this.clock.later(this.#handshakeMs, () => {
+      failure = ifLate
+      end(null)
+    })
     try {
       socket = new WebSocket(`${url}${PEER_PATH}`, {
         perMessageDeflate: false,
@@ -110,6 +130,15 @@ class WebSocketNetwork implements Network {
         ...(isTrusted ? {} : { lookup: lookupElsewhere }),
         // A zero mask costs nothing. Masks keep scripts from writing chosen bytes to the wire; these bytes are encrypted.
         generateMask: () => {},
+        finishRequest: (request) => {
+          request.on('socket', (tcp) => {
+            ifLate = 'unreachable'
+            tcp.once('connect', () => {
+              ifLate = 'silent'
+            })
+          })
+          request.end()
+        },
       })
     } catch {
       // This runtime cannot dial the address.
@@ -121,7 +150,9 @@ class WebSocketNetwork implements Network {
     dialled.on('open', () => {
       if (!ended) end(this.#channel(dialled, true))
     })
-    dialled.on('error', () => {})
+    dialled.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
+      failure = FAILURE_OF_CODE[code] ?? null
+    })
     dialled.on('close', () => end(null))
     return () => end(null)
   }
@@ -136,6 +167,17 @@ class WebSocketNetwork implements Network {
         resolve()
       }
     })
+  }
+
+  dialFailure(url: string, withinMs: number): DialFailure | null {
+    const last = this.#failures.get(parsePeerUrl(url) ?? url)
+    return last !== undefined && this.clock.nowMs() - last.atMs <= withinMs ? last.failure : null
+  }
+
+  #noteDial(url: string, failure: DialFailure | null): void {
+    this.#failures.delete(url)
+    if (failure !== null) this.#failures.set(url, { failure, atMs: this.clock.nowMs() })
+    dropOldest(this.#failures, FAILURES_REMEMBERED_MAX)
   }
 
   #channel(socket: WebSocket, isInitiator: boolean): Channel {

@@ -39,6 +39,7 @@ import { decodeReach, encodeReach } from '../../node/replica/autopilot-driver.ts
 import { isLeaderView, type LeaderView } from '../../node/replica/leader-view.ts'
 import { Alarms } from '../../node/runtime/alarms.ts'
 import { FoundingDriver, type FoundingDriverParts } from '../../node/runtime/founding-driver.ts'
+import { decodeReport, type SentReport } from '../../node/runtime/member-reports.ts'
 import { PeerBook } from '../../node/runtime/peer-book.ts'
 import {
   type Batch,
@@ -301,6 +302,21 @@ const LINKS: readonly AnyRow[] = [
     encode: encodeReach,
     decode: orNull(decodeReach),
     sound: (ids) => assert.ok(ids.length <= 64 && ids.every((id) => Number.isSafeInteger(id))),
+  }),
+  row<Uint8Array, SentReport>({
+    name: 'report of a member',
+    covers: ['node/runtime/member-reports.ts#decodeReport'],
+    kind: 'bytes',
+    inner: 'json',
+    values: fc.tuple(u64, memberIds, fc.string()).map(([count, ids, text]) => ({
+      ...{ timeMs: count, leaderId: ids[0] ?? null, appliedIndex: count, stalledMs: 0 },
+      missingLinks: ids.map((memberId) => ({ memberId, forMs: count, dial: 'refused' as const })),
+      alarms: [{ kind: text, detail: text, since: text }],
+      ...{ directory: text, freeBytes: count, clients: 1, writesPerSecond: 2, readsPerSecond: 3 },
+      ...{ fsync: { count: 1, meanMs: 0.25, p99Ms: 0.5 }, commit: null },
+    })),
+    encode: encodeAsciiJson,
+    decode: orNull(decodeReport),
   }),
   row<Uint8Array, ChangeRequest>({
     name: 'request for a change of the members',

@@ -44,6 +44,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/machines/watchdog.ts': 'the address of its own file',
   'node/commands/own-command.ts': 'the address of its own file',
   // They look something up, or ask the system; nothing is decoded.
+  'client/findings/finding.ts#finding': 'fills in the usual fields of a finding',
   'discovery/addresses.ts#isLoopback': 'compares one text with a pattern',
   'discovery/internet-hosts.ts': "this node's own addresses, which its options have read",
   'discovery/addresses.ts#isWildcard': 'compares one text with three others',

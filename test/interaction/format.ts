@@ -191,6 +191,7 @@ export function frameText(words: Words, frame: PeerFrame): string {
     case 'founding':
     case 'reach':
     case 'removed':
+    case 'report':
     case 'memberProof':
     case 'invitation':
     case 'snapshotPull':

@@ -223,7 +223,7 @@ cli('a node that waits for admission says so, and never that there is nobody', a
   service.status = () => ({ ...status, role: 'learner' })
   const shown = await run(lab, ['status'])
   assert.match(shown.stdout, /^node {5}n1 \(waits for admission\)/m)
-  assert.match(shown.stdout, /^n1 waits for admission: .*members add n1$/m)
+  assert.match(shown.stdout, /n1 waits for admission\.\n.*\n +raft-p2p members add \w{8}$/m)
   assert.not.match(shown.stdout, 'quorum')
   for (const command of ['members', 'leader']) {
     const { code, stderr } = await run(lab, [command])
@@ -232,34 +232,6 @@ cli('a node that waits for admission says so, and never that there is nobody', a
   }
   service.status = () => ({ ...status, memberId: 4, role: 'learner' })
   assert.match((await run(lab, ['status'])).stdout, /^node {5}n1 \(stand-by\)/m)
-})
-
-cli('status on any node shows what only the leader knows to be wrong', async () => {
-  const [lab, leader] = [await openLab(), await openLab()]
-  const since = '2026-01-02T03:04:05.000Z'
-  const own = { kind: 'disk-full', detail: 'no room', since }
-  const cluster = { kind: 'even-voters', detail: 'start another node', since }
-  const leading = leader.service.status()
-  leader.service.status = () => ({
-    ...leading,
-    leaderId: 2,
-    memberId: 2,
-    alarms: [own, cluster],
-  })
-  const following = { ...lab.service.status(), leaderId: 2, alarms: [own] }
-  lab.service.status = () => ({ ...following, leaderUrl: `ws://127.0.0.1:${leader.port}` })
-  const alarms = async (named: readonly Lab[]): Promise<string[]> => {
-    const urls = named.map(({ port }) => `ws://127.0.0.1:${port}`).join()
-    const { stdout } = await raft(['status', '--connect', urls, '--token', TOKENS.admin], { env })
-    const lines = stdout.trimEnd().split('\n')
-    return lines.slice(lines.indexOf('ALARMS') + 1).map((line) => line.split(' ')[0] ?? '')
-  }
-  assert.equal(await alarms([lab, leader]), ['disk-full', 'even-voters'])
-  const asked = leader.service.statusCalls
-  assert.equal(await alarms([lab]), ['disk-full'], 'the token stays away from what a node names')
-  assert.is(leader.service.statusCalls, asked)
-  lab.service.status = () => ({ ...following, leaderUrl: 'ws://127.0.0.1:1' })
-  assert.equal(await alarms([lab]), ['disk-full'], 'a leader out of reach is no failure')
 })
 
 cli('what cannot be meant is exit 2 and asks nobody', async () => {

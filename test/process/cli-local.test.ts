@@ -82,7 +82,7 @@ cli('what destroys is never suggested, and what is planned says so', async () =>
     assert.is(stderr, `raft-p2p: there is no command ${typo}\n  See: raft-p2p --help\n`)
   }
   assert.not.match((await raft(['snapshot', 'restor'])).stderr, /Did you mean/)
-  for (const args of [['bench'], ['bench', 'a', '--ttl', '5s'], ['doctor', '--help']]) {
+  for (const args of [['bench'], ['bench', 'a', '--ttl', '5s'], ['bench', '--help']]) {
     const { code, stderr } = await raft(args)
     assert.is(code, 2)
     const sentence = `the command ${args[0]} is planned and not built in this version`

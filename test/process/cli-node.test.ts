@@ -215,7 +215,7 @@ cli('on a terminal a value ends in a newline and cannot drive it', async () => {
 cli('status, members, token, key and invite tell of the one node', async () => {
   const status = await raft(['status'], { env })
   assert.match(status.stdout, /^leader {3}\S+ at ws:/m)
-  assert.match(status.stdout, /^quorum {3}1 needed, 1 alive$/m)
+  assert.match(status.stdout, /^quorum {3}1 needed, 1 answering$/m)
   assert.not.match(status.stdout, 'only one', 'the topic is masked')
   const shown = await json(['status'])
   assert.is(shown.role, 'leader')

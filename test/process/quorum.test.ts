@@ -62,7 +62,7 @@ lost('the survivor says who is missing, and answers everything at once', async (
   const where = ['--connect', url]
   const shown = await raft(['status', ...where], { env })
   assert.is(shown.code, 4, 'a script sees it too')
-  assert.match(shown.stdout, /^no-quorum .*Missing/m)
+  assert.match(shown.stdout, /^CRITICAL no-quorum .*\n.*Missing/m)
   assert.is((await raft(['status', '--json', ...where], { env })).code, 4)
 
   const token = await raft(['token', '--role', 'admin', '--topic', 'demo'], { env })

@@ -17,6 +17,7 @@ export function describeFrame(frame: PeerFrame): string {
         })
         .join(', ')
     case 'removed':
+    case 'report':
     case 'invitation':
       return frame.type
     case 'memberProof':

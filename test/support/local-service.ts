@@ -176,6 +176,7 @@ export class LocalService implements Service {
       founding: null,
       members: [],
       alarms: [],
+      reports: [],
       uptimeMs: 1,
     }
   }

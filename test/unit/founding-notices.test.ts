@@ -44,7 +44,7 @@ notices('the founder that all wait for, by name, after 10 s', () => {
   bench.wait(60_000)
   assert.equal(bench.said('waiting-for-founder'), [
     'Founding waits for n3 (0303.., last seen 7 s ago at ws://127.0.0.1:7702). n1 and n2 have promised to ' +
-      'found 0000.. with it. Start n3 with its data directory. If that directory is lost, run raft-p2p rejoin on every other founder.',
+      'found 0000.. with it. Start n3 with its data directory. If that directory is lost, run raft-p2p founding abandon on every other founder.',
   ])
   assert.equal(bench.founding.status, { have: 2, need: 3, missing: ['n3'] })
   bench.link(disk(2, 1))

@@ -271,7 +271,7 @@ shell('status, members and leader', async () => {
   const lab = await openShellLab()
   const { out, code } = await batch(lab, 'status\nleader\n')
   assert.is(code, 0)
-  assert.match(out, /^cluster {2}c{32}\n/)
+  assert.match(out, /^cluster {2}c{32}, /m)
   assert.match(out, /\nleader {3}member 1 at ws:\S+, term 3\n/)
   assert.match(out, /\nmember 1 \(member 1\) at ws:\/\/127.0.0.1:7700, term 3\n$/)
   lab.service.info = { leaderId: null, leaderUrl: null, term: 4 }

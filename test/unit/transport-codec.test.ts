@@ -161,6 +161,7 @@ const frame: fc.Arbitrary<WireFrame> = fc.oneof(
     hashVersion: u32,
     hash: hex(16),
   }),
+  fc.record({ type: fc.constant('report' as const), body }),
   fc.record({ type: fc.constant('reach' as const), term, body }),
   fc.record({ type: fc.constant('removed' as const) }),
   fc.record({
@@ -214,7 +215,7 @@ codec('a batch comes back as it was', () => {
     }),
     { numRuns: 500 },
   )
-  assert.is(seen.size, 25, `every kind of frame was tried: ${[...seen]}`)
+  assert.is(seen.size, 26, `every kind of frame was tried: ${[...seen]}`)
 })
 
 codec('a decoded batch stands at any offset of its buffer', () => {

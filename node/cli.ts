@@ -89,7 +89,9 @@ function termOf(command: Command): string {
 /** A list may be one flag with commas, or the flag several times. */
 function addFlag(command: Command, flag: string, help: string): void {
   const [name, takes] = flag.split(' ')
-  const option = new Option(takes === undefined ? `--${name}` : `--${name} <${takes}>`, help)
+  const names = name === 'follow' ? '-f, --follow' : `--${name}`
+  const value = takes?.startsWith('[') ? takes : `<${takes}>`
+  const option = new Option(takes === undefined ? names : `${names} ${value}`, help)
   if (takes?.endsWith(',...')) {
     option.argParser((text: string, before: string[] = []) => [...before, text])
   }

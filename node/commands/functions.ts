@@ -1,16 +1,16 @@
 /** `raft-p2p deploy`, `functions` and `serve`: code that runs on the machines of the cluster (node/functions/). */
-import type { Client } from '../../client/client.ts'
+import { text as readAll } from 'node:stream/consumers'
+import { harmless } from '../../client/repl/words.ts'
+import { type Access, accessOf } from '../functions/access.ts'
+import { hostsOf } from '../functions/presence.ts'
 import {
   CODE_BYTES_MAX,
-  FUNCTIONS_PREFIX,
   type FunctionRecord,
   isFunctionName,
   keyOf,
-  keyOfVersion,
-  nameIn,
-  openRecord,
-  sealRecord,
+  NOT_ON_BUN,
 } from '../functions/record.ts'
+import { addVersion, earlierCode, functionNames, recordAt } from '../functions/versions.ts'
 import { parseHostPort } from '../options/config.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import {
@@ -19,167 +19,198 @@ import {
   type Invocation,
   type Run,
   report,
+  switchFlag,
   textFlag,
   UsageError,
 } from './command.ts'
 import { findCluster } from './find-cluster.ts'
+import { logs, NO_HOST } from './function-logs.ts'
 import { onEndingSignal } from './signals.ts'
-import { timeoutOf, withClient, withClientAt } from './with-client.ts'
+import { openClient, timeoutOf, withClient } from './with-client.ts'
 
-const VERSIONS_KEPT = 5
 /** `--cron none` ends the schedule of the version before. */
 const NONE = 'none'
-const ACTIONS = ['list', 'remove', 'rollback'] as const
+/** Upper case keeps them apart from `kv`, `lock` and `once`. */
+const VARIABLE = /^[A-Z][A-Z0-9_]{0,63}$/
+const VARIABLES_BYTES_MAX = 32_000
+
+type Action = (invocation: Invocation, access: Access, name: string) => Promise<number>
+
+/** Each action of `functions`, and its arguments. */
+const ACTIONS = new Map<string, readonly [Action, ...string[]]>([
+  ['list', [list]],
+  ['logs', [logs, '<name>']],
+  ['rollback', [rollBack, '<name>']],
+  ['remove', [remove, '<name>']],
+  ['set', [setVariable, '<name>', '<KEY>', '<value>']],
+  ['secret', [setVariable, '<name>', '<KEY>']],
+  ['unset', [setVariable, '<name>', '<KEY>']],
+])
 
 export const deploy: Run = async (invocation) => {
-  const [name = '', file = ''] = invocation.args
+  const [name = '', file] = invocation.args
   checkName(name)
+  if (switchFlag(invocation, 'rollback') !== (file === undefined)) {
+    throw new UsageError('deploy takes a name and a file, or a name and --rollback')
+  }
+  if (file === undefined) return functions({ ...invocation, args: ['rollback', name] })
   const code = readCode(file)
-  const given = { cron: textFlag(invocation, 'cron'), watch: textFlag(invocation, 'watch') }
-  if (given.cron !== null && given.cron !== NONE) await checkCron(given.cron)
+  const chosen = (flag: 'cron' | 'watch', present: FunctionRecord | null): string | null => {
+    const value = textFlag(invocation, flag) ?? present?.[flag] ?? null
+    return value === NONE ? null : value
+  }
+  const given = { cron: chosen('cron', null), watch: chosen('watch', null) }
+  if (given.cron !== null) await checkCron(given.cron)
   await checkModule(code, file, given)
   return withClient(invocation, 'admin', async (client) => {
-    const before = await recordOf(client, name)
-    const kept = (flag: 'cron' | 'watch') => {
-      const value = given[flag] ?? before?.[flag] ?? null
-      return value === NONE ? null : value
-    }
-    const record = await store(client, name, { code, cron: kept('cron'), watch: kept('watch') })
-    return report(invocation, shown(record), [`deployed ${name}, version ${record.version}`])
-  })
-}
-
-export const functions: Run = async (invocation) => {
-  const [action = 'list', name = ''] = invocation.args
-  const known = ACTIONS.find((one) => one === action)
-  if (known === undefined)
-    throw new UsageError(`functions takes ${ACTIONS.join(', ')}, not ${action}`)
-  if (known !== 'list') checkName(name)
-  return withClient(invocation, 'admin', async (client) => {
-    if (known === 'list') return list(invocation, client)
-    if (known === 'remove') return remove(invocation, client, name)
-    const record = await rollBack(client, name)
-    return report(invocation, shown(record), [
-      `${name} is as it was, now version ${record.version}`,
+    const access = await accessOf(client)
+    const record = await addVersion(access, name, (present) => ({
+      code,
+      cron: chosen('cron', present),
+      watch: chosen('watch', present),
+      ...variablesOf(present),
+    }))
+    const urls = (await hostsOf(access)).map(({ url }) => `${url}/fn/${name}/`)
+    return report(invocation, { ...shown(record), urls }, [
+      `deployed ${name}, version ${record.version}`,
+      ...(urls.length === 0 ? [NO_HOST] : urls.map((url) => `  ${url}`)),
     ])
   })
 }
 
+export const functions: Run = async (invocation) => {
+  const [word = 'list', ...args] = invocation.args
+  const [action, ...wanted] = ACTIONS.get(word) ?? []
+  if (action === undefined) {
+    throw new UsageError(`functions takes ${[...ACTIONS.keys()].join(', ')}, not ${word}`)
+  }
+  if (args.length !== wanted.length) {
+    const input = word === 'secret' ? ' < FILE' : ''
+    throw new UsageError(`write it so: raft-p2p functions ${[word, ...wanted].join(' ')}${input}`)
+  }
+  const [name] = args
+  if (name !== undefined) checkName(name)
+  return withClient(invocation, 'admin', async (client) => {
+    const access = await accessOf(client)
+    // A rollback also brings back a function whose key was deleted.
+    if (name !== undefined && word !== 'rollback' && (await client.get(keyOf(name))) === null) {
+      throw new CommandError('not-found', `there is no function ${name}`)
+    }
+    return action(invocation, access, name ?? '')
+  })
+}
+
 export const serve: Run = async (invocation) => {
-  const text = textFlag(invocation, 'listen') ?? '127.0.0.1:7790'
-  const listen = parseHostPort(text, null)
-  if (listen === null) throw new UsageError(`--listen takes HOST:PORT, not "${text}"`)
+  if ('Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
+  const text = textFlag(invocation, 'listen') ?? '127.0.0.1'
+  const hasPort = /(^|:)\d+$/.test(text)
+  const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
+  if (listen === null) throw new UsageError(`--listen takes HOST or HOST:PORT, not "${text}"`)
   const { FunctionHost } = await import('../functions/host.ts')
-  const target = await findCluster(invocation)
+  const { urls, tls = {} } = await findCluster(invocation)
   const { io } = invocation
-  const log = (name: string, line: string): void => void io.stdout.write(`${name}: ${line}\n`)
-  return withClientAt(
-    { ...target, role: 'admin', timeoutMs: timeoutOf(invocation) },
-    async (client) => {
-      const host = new FunctionHost({ client, urls: target.urls, tls: target.tls ?? {}, log })
-      const port = await host.start(listen)
-      io.stdout.write(`functions are served at http://${listen.host}:${port}/fn/<name>/\n`)
-      await new Promise<void>((resolve) => {
-        onEndingSignal(() => resolve())
-        // The node that has started this process has ended, perhaps by kill -9.
-        process.once('disconnect', resolve)
-      })
-      await host.close()
-      return EXIT.ok
-    },
-  )
-}
-
-// --- the store ----------------------------------------------------------------------------------------------------
-
-async function store(
-  client: Client,
-  name: string,
-  what: Pick<FunctionRecord, 'code' | 'cron' | 'watch'> & { readonly codeOf?: number },
-): Promise<FunctionRecord> {
-  const token = await adminTokenOf(client)
-  const before = await client.getItem(keyOf(name))
-  const versions = await versionsOf(client, name)
-  const version = Math.max(0, ...versions) + 1
-  const deployedAt = new Date().toISOString()
-  const record = { codeOf: version, ...what, name, version, deployedAt }
-  const sealed = sealRecord(record, token)
-  const kept = keyOfVersion(name, version)
-  await client.put(kept, sealed)
-  const expected = before === null ? null : { revision: before.revision }
-  const { succeeded } = await client.cas(keyOf(name), expected, sealed)
-  if (!succeeded)
-    throw new CommandError(
-      'compare-failed',
-      `${name} was deployed by another client at this moment`,
-    )
-  for (const old of versions) {
-    if (old <= version - VERSIONS_KEPT) await client.delete(keyOfVersion(name, old))
+  const log = (name: string, line: string): void => {
+    io.stdout.write(`${name}: ${harmless(line, 'layout')}\n`)
   }
-  return record
-}
-
-/** Deploys the code before the present one again. After another rollback that is one step further back. */
-async function rollBack(client: Client, name: string): Promise<FunctionRecord> {
-  const present = (await recordOf(client, name))?.codeOf ?? Number.POSITIVE_INFINITY
-  const earlier = (await versionsOf(client, name)).filter((version) => version < present)
-  for (const version of earlier.sort((a, b) => b - a)) {
-    const before = await recordOf(client, name, version)
-    if (before !== null && before.codeOf === version) return store(client, name, before)
+  const how = { role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false } as const
+  const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })
+  const host = new FunctionHost({ connect, urls, tls, log })
+  try {
+    const url = await host.start({ host: listen.host, port: hasPort ? listen.port : null })
+    io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)
+    await new Promise<void>((resolve) => {
+      onEndingSignal(() => resolve())
+      // The node that has started this process has ended, perhaps by kill -9.
+      process.once('disconnect', resolve)
+      if (process.send !== undefined && !process.connected) resolve()
+    })
+    return EXIT.ok
+  } finally {
+    await host.close()
   }
-  throw new CommandError('not-found', `there is no earlier version of ${name}`)
 }
 
-/** Null also for one that no administrator has signed: a client with a write token may have changed it, and a rollback would sign it. */
-async function recordOf(
-  client: Client,
-  name: string,
-  version?: number,
-): Promise<FunctionRecord | null> {
-  const sealed = await client.get(version === undefined ? keyOf(name) : keyOfVersion(name, version))
-  return sealed === null ? null : openRecord(name, sealed, await adminTokenOf(client))
-}
+// --- actions -------------------------------------------------------------------------------------
 
-async function versionsOf(client: Client, name: string): Promise<number[]> {
-  const prefix = keyOfVersion(name, 0).slice(0, -1)
-  const { items } = await client.listBytes(prefix)
-  return items.map(({ key }) => Number(new TextDecoder().decode(key).slice(prefix.length)))
-}
-
-async function list(invocation: Invocation, client: Client): Promise<number> {
-  const token = await adminTokenOf(client)
-  const { items } = await client.listBytes(FUNCTIONS_PREFIX)
-  const records = items.flatMap(({ key, value }) => {
-    const name = nameIn(new TextDecoder().decode(key))
-    if (name === null) return []
-    const record = openRecord(name, new TextDecoder().decode(value), token)
-    return [record === null ? { name, version: null } : shown(record)]
+/** Deploys the code before the present one. After another rollback that is one step further back. */
+async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const record = await addVersion(access, name, async (present) => {
+    const earlier = await earlierCode(access, name, present?.codeOf ?? Number.POSITIVE_INFINITY)
+    if (earlier !== null) return { ...earlier, ...variablesOf(present) }
+    throw new CommandError('not-found', `there is no earlier version of ${name}`)
   })
-  const lines = records.map((one) => {
-    if (one.version === null) return `${one.name}  not signed by an administrator: deploy it again`
-    const { cron, watch } = one as ReturnType<typeof shown>
-    const events = [cron && `at ${cron}`, watch && `on changes of ${watch}`].filter(Boolean)
-    return [one.name, `version ${one.version}`, ...events].join('  ')
+  return report(invocation, shown(record), [`${name} is as it was, now version ${record.version}`])
+}
+
+async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const [word, , key = '', value = ''] = invocation.args
+  // The message leaves the key out: it may be a secret in the wrong place.
+  if (!VARIABLE.test(key)) throw new UsageError('a KEY has upper-case letters, digits and "_"')
+  const secret = word === 'secret' ? await readSecret(invocation) : null
+  const record = await addVersion(access, name, (present) => {
+    if (present === null) throw new CommandError('not-found', `deploy ${name} again first`)
+    const { [key]: oldSetting, ...settings } = { ...present.settings }
+    const { [key]: oldSecret, ...secrets } = { ...present.secrets }
+    if (secret !== null) secrets[key] = secret
+    else if (word === 'set') settings[key] = value
+    else if ((oldSetting ?? oldSecret) === undefined) {
+      throw new CommandError('not-found', `${name} has no ${key}`)
+    }
+    if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
+      throw new UsageError(`settings and secrets have at most ${VARIABLES_BYTES_MAX} bytes in all`)
+    }
+    return { ...present, settings, secrets }
   })
+  const has = word === 'unset' ? 'has no' : 'has'
+  return report(invocation, shown(record), [
+    `${name} ${has} env.${key}, now version ${record.version}`,
+  ])
+}
+
+/** Never an argument: the process list and the history of the shell would show it. */
+async function readSecret({ io }: Invocation): Promise<string> {
+  const secret = io.stdin.isTTY ? '' : (await readAll(io.stdin)).replace(/\r?\n$/, '')
+  if (secret !== '') return secret
+  throw new UsageError('give the secret on stdin: raft-p2p functions secret <name> <KEY> < FILE')
+}
+
+async function list(invocation: Invocation, access: Access): Promise<number> {
+  const records: unknown[] = []
+  const lines: string[] = []
+  for (const name of await functionNames(access)) {
+    const record = await recordAt(access, name)
+    records.push(record === null ? { name, version: null } : shown(record))
+    lines.push(`${name}  ${summaryOf(record)}`)
+  }
   return report(invocation, records, lines)
 }
 
-async function remove(invocation: Invocation, client: Client, name: string): Promise<number> {
-  if ((await client.get(keyOf(name))) === null) {
-    throw new CommandError('not-found', `there is no function ${name}`)
-  }
+function summaryOf(record: FunctionRecord | null): string {
+  if (record === null) return 'not signed by an administrator: deploy it again'
+  const { version, cron, watch, settings, secrets } = record
+  const parts = [
+    `version ${version}`,
+    cron && `at ${cron}`,
+    watch && `on changes of ${watch}`,
+    ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
+    ...Object.keys(secrets).map((key) => `${key}=[secret]`),
+  ]
+  return parts.filter(Boolean).join('  ')
+}
+
+async function remove(invocation: Invocation, { client }: Access, name: string): Promise<number> {
   await client.delete(keyOf(name))
   await client.deleteRange({ prefix: `${keyOf(name)}/` })
   await client.delete(`schedule/${encodeURIComponent(keyOf(name))}`)
   return report(invocation, { name }, [`removed ${name}`])
 }
 
-function shown({ code: _, ...record }: FunctionRecord): Omit<FunctionRecord, 'code'> {
-  return record
+function variablesOf(record: FunctionRecord | null): Pick<FunctionRecord, 'settings' | 'secrets'> {
+  return { settings: record?.settings ?? {}, secrets: record?.secrets ?? {} }
 }
 
-async function adminTokenOf(client: Client): Promise<string> {
-  return ((await client.admin('token', { role: 'admin' })) as { readonly token: string }).token
+function shown({ code: _, secrets, ...record }: FunctionRecord): object {
+  return { ...record, secrets: Object.keys(secrets) }
 }
 
 // --- the module ---------------------------------------------------------------------------------------------------

@@ -2,6 +2,8 @@
  * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr, and stdout stays empty. Here are the options, the
  * signals and the end of the process; the node itself is node.ts.
  */
+
+import { NOT_ON_BUN } from '../functions/record.ts'
 import {
   gatherOptions,
   LIMITS,
@@ -49,6 +51,7 @@ export const join: Run = async (invocation) => {
       `a node runs on Linux and macOS, on Windows inside WSL, but not on ${process.platform}`,
     )
   }
+  if (options.functions && 'Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
   // The reader of the log may end. The node continues.
   io.stderr.on('error', () => {})
   const log = createLog({
@@ -141,8 +144,9 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     return node.code
   }
   ending.attach(() => node.stop())
-  if (options.functions !== null) {
-    node.beforeStop = serveBeside({ directory: node.directory, listen: options.functions, log })
+  if (options.functions) {
+    const listen = options.functions === true ? { host: options.listen.host } : options.functions
+    node.beforeStop = serveBeside({ directory: node.directory, listen, log })
   }
   if (options.repl) void shellOn(invocation, node.url).then(() => ending.end('the shell was left'))
   const { code, reason } = await Promise.race([node.stopped, ending.ended])

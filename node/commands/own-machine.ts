@@ -17,7 +17,7 @@ const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as con
 /** Null: the key-value store. */
 export async function ownMachine(options: NodeOptions, log: Log): Promise<StateMachine | null> {
   const { machineExec: command, machineTimeoutMs: timeoutMs } = options
-  if ([command, options.machine, options.functions].filter((given) => given !== null).length > 1) {
+  if ([command, options.machine, options.functions].filter(Boolean).length > 1) {
     throw new UsageError('a node takes only one of --machine, --machine-exec and --functions')
   }
   if (command !== null) return startProgram({ command, timeoutMs, log })

@@ -12,13 +12,14 @@ const RESTART_MS = 1000
 export interface Beside {
   /** The data directory of the node. */
   readonly directory: string
-  readonly listen: { readonly host: string; readonly port: number }
+  readonly listen: { readonly host: string; readonly port?: number }
   readonly log: Log
 }
 
 /** Returns what ends it. That resolves when another machine can do its work. */
 export function serveBeside({ directory, listen, log }: Beside): () => Promise<void> {
-  const address = `${listen.host}:${listen.port}`
+  const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
+  const address = listen.port === undefined ? host : `${host}:${listen.port}`
   let isOver = false
   let end = async (): Promise<void> => {}
   const start = (): void => {

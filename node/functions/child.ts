@@ -9,7 +9,7 @@ import { pipeline } from 'node:stream/promises'
 import { type Client, connect } from '../../client/node.ts'
 import type { FromFunction, ToFunction } from './function-process.ts'
 
-/** What a module gets beside the request or event. */
+/** What a module gets beside the request or event, with its settings and secrets. */
 interface Env {
   readonly kv: Client
   readonly lock: Client['lock']
@@ -27,11 +27,12 @@ const started = new Promise<ToFunction & { type: 'start' }>((resolve) => {
 process.on('disconnect', () => process.exit(0))
 process.on('message', (message: ToFunction) => {
   if (message.type === 'start') start(message)
-  else if (message.type === 'ping') tell({ type: 'pong' })
+  else if (message.type === 'ping')
+    tell({ type: 'pong', memoryMb: process.memoryUsage().rss / 2 ** 20 })
   else void run(message)
 })
 
-const { code, urls, token, tls } = await started
+const { code, urls, token, tls, settings, secrets } = await started
 const module = await load(code)
 const exports = Object.keys(module)
 if (urls.length === 0) {
@@ -39,7 +40,13 @@ if (urls.length === 0) {
   await new Promise(() => {})
 }
 const db = await connect(urls, { token, tls })
-const env: Env = { kv: db, lock: db.lock.bind(db), once: db.once.bind(db) }
+const increment = db.increment.bind(db)
+// In a text or a sum, the result stands for its value.
+db.increment = async (...args) => {
+  const result = await increment(...args)
+  return Object.defineProperty(result, Symbol.toPrimitive, { value: () => result.value })
+}
+const env: Env = { ...settings, ...secrets, kv: db, lock: db.lock.bind(db), once: db.once.bind(db) }
 const server = createServer((request, response) => {
   serve(request, response).catch((error) => {
     console.error(error)

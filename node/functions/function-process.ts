@@ -10,6 +10,7 @@ import { createInterface } from 'node:readline'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
 import type { TlsTrust } from '../../client/node.ts'
+import { NOT_ON_BUN, type Variables } from './record.ts'
 
 export type ToFunction =
   | {
@@ -19,6 +20,8 @@ export type ToFunction =
       readonly urls: readonly string[]
       readonly token: string
       readonly tls: TlsTrust
+      readonly settings: Variables
+      readonly secrets: Variables
     }
   | { readonly type: 'ping' }
   | {
@@ -29,7 +32,7 @@ export type ToFunction =
     }
 export type FromFunction =
   | { readonly type: 'ready'; readonly port: number; readonly exports: readonly string[] }
-  | { readonly type: 'pong' }
+  | { readonly type: 'pong'; readonly memoryMb: number }
   | { readonly type: 'done'; readonly id: number; readonly error: string | null }
 
 export interface FunctionProcessParts {
@@ -38,12 +41,17 @@ export interface FunctionProcessParts {
   readonly printed: (line: string) => void
 }
 
-const MEMORY_MB_MAX = 256
+const HEAP_MB_MAX = 256
+/** Buffers lie outside of the heap. */
+const MEMORY_MB_MAX = 512
 const START_MS_MAX = 15_000
+/** A secret in JSON has lines such as `}`, which other text has too. */
+const HIDDEN_CHARS_MIN = 4
 const PING_MS = 1000
 /** An endless loop answers no ping. */
 const SILENT_MS_MAX = 10_000
 const ANSWER_MS_MAX = 30_000
+const EVENT_MS_MAX = 15 * 60_000
 const RETIRE_MS_MAX = 30_000
 
 export class FunctionProcess {
@@ -61,8 +69,13 @@ export class FunctionProcess {
   #open = 0
   #isRetired = false
   #problem = ''
+  readonly #secretLines: readonly string[]
 
   constructor({ start, printed }: FunctionProcessParts) {
+    this.#secretLines = Object.values(start.secrets)
+      .flatMap((secret) => secret.split(/[\r\n]/).map((line) => line.trim()))
+      .filter((line) => line.length >= HIDDEN_CHARS_MIN)
+      .sort((a, b) => b.length - a.length)
     const [file, ...args] = commandLine()
     this.#child = spawn(file as string, args, {
       // No secret of this process is for the function.
@@ -72,8 +85,9 @@ export class FunctionProcess {
     })
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       if (stream === null) continue
-      createInterface({ input: stream }).on('line', (line) => {
-        if (/^\w*Error/.test(line)) this.#problem ||= line
+      createInterface({ input: stream }).on('line', (raw) => {
+        const line = this.#withoutSecrets(raw)
+        if (this.#port === 0 && /^(error: .*)?\w*Error/.test(line)) this.#problem ||= line
         // Its address holds all of its code.
         printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))
       })
@@ -122,9 +136,11 @@ export class FunctionProcess {
     const id = ++this.#lastId
     const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
     this.#tell({ type: 'event', id, event, about })
+    const late = setTimeout(() => this.kill(`${event} did not end in time`), EVENT_MS_MAX)
     try {
       return await Promise.race([done, this.ended])
     } finally {
+      clearTimeout(late)
       this.#events.delete(id)
       this.#open--
       this.#endIfIdle()
@@ -156,7 +172,13 @@ export class FunctionProcess {
 
   #hear(message: Exclude<FromFunction, { type: 'ready' }>): void {
     this.#heardMs = performance.now()
-    if (message.type === 'done') this.#events.get(message.id)?.(message.error)
+    if (message.type === 'done') {
+      this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
+    } else if (message.memoryMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB`)
+  }
+
+  #withoutSecrets(text: string): string {
+    return this.#secretLines.reduce((rest, secret) => rest.replaceAll(secret, '[secret]'), text)
   }
 
   #watch(): void {
@@ -178,7 +200,15 @@ export class FunctionProcess {
 
 /** Loads the module as a host would. Resolves with what it has, and rejects with the reason why it cannot be loaded. */
 export async function exportsOf(code: string): Promise<readonly string[]> {
-  const start = { type: 'start', code, urls: [], token: '', tls: {} } as const
+  const start = {
+    type: 'start',
+    code,
+    urls: [],
+    token: '',
+    tls: {},
+    settings: {},
+    secrets: {},
+  } as const
   const process = new FunctionProcess({ start, printed: () => {} })
   await process.ready
   process.kill()
@@ -192,10 +222,9 @@ function commandLine(): string[] {
   const { resolve } = createRequire(import.meta.url)
   const packages = ['ws', 'croner'].map((name) => dirname(resolve(`${name}/package.json`)))
   const readable = [own, `${dirname(own)}/package.json`, ...packages]
-  if ('Bun' in globalThis)
-    throw new Error('Bun cannot limit what a function may do: use Node or Deno')
+  if ('Bun' in globalThis) throw new Error(NOT_ON_BUN)
   if ('Deno' in globalThis) {
-    const heap = `--v8-flags=--max-old-space-size=${MEMORY_MB_MAX}`
+    const heap = `--v8-flags=--max-old-space-size=${HEAP_MB_MAX}`
     return [
       process.execPath,
       'run',
@@ -211,7 +240,7 @@ function commandLine(): string[] {
     process.execPath,
     isStable ? '--permission' : '--experimental-permission',
     ...readable.map((path) => `--allow-fs-read=${path.endsWith('.json') ? path : `${path}/*`}`),
-    `--max-old-space-size=${MEMORY_MB_MAX}`,
+    `--max-old-space-size=${HEAP_MB_MAX}`,
     '--no-warnings',
     child,
   ]

@@ -2,44 +2,45 @@
  * Runs the functions of the cluster on this machine: one process each, always of the newest version. It is a program beside the node and uses the
  * client library alone, so that what functions do cannot hold up heartbeats.
  */
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { hostname } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Client, TlsTrust, WatchEvent } from '../../client/node.ts'
-import { FunctionProcess } from './function-process.ts'
-import {
-  FUNCTIONS_PREFIX,
-  type FunctionRecord,
-  keyOf,
-  nameIn,
-  openRecord,
-  sealRecord,
-} from './record.ts'
+import type { Client, WatchEvent } from '../../client/node.ts'
+import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
+import { DeployedFunction, type FunctionParts } from './deployed-function.ts'
+import { FunctionLogs, READERS_PREFIX } from './logs.ts'
+import { announce, type Presence } from './presence.ts'
+import { FUNCTIONS_PREFIX, keyOf, nameIn, openRecord, sealRecord, textOf } from './record.ts'
+import { functionNames } from './versions.ts'
 
-export interface HostParts {
-  /** With the rights of an administrator. */
-  readonly client: Client
-  /** How functions reach the cluster. */
-  readonly urls: readonly string[]
-  readonly tls: TlsTrust
-  /** What functions print, and what happens to them. */
-  readonly log: (name: string, line: string) => void
+export interface HostParts extends FunctionParts {
+  /** As an administrator. After `token rotate` only a new connection has that role. */
+  readonly connect: () => Promise<Client>
 }
 
-/** A function that has just been deployed, or whose process has just ended, is waited for. */
-const READY_MS_MAX = 10_000
-const RESTART_MS_MIN = 500
-const RESTART_MS_MAX = 30_000
 /** How soon a renewal of the tokens is noticed. */
-const TOKENS_MS = 10_000
+const TOKENS_MS = 2000
+const RECONNECT_MS = 500
 const CLOSE_MS_MAX = 2000
+/** So long after the start, a request waits until the host knows the functions. */
+const LOAD_MS_MAX = 10_000
+const PORT_DEFAULT = 7790
 
 export class FunctionHost {
   readonly #parts: HostParts
   readonly #functions = new Map<string, DeployedFunction>()
+  readonly #logs = new FunctionLogs()
   readonly #server: Server
   readonly #stop = new AbortController()
-  #adminToken = ''
+  #client: Client | null = null
+  #lease: number | null = null
+  #markLoaded = (): void => {}
+  readonly #loaded = new Promise<void>((resolve) => {
+    this.#markLoaded = resolve
+    setTimeout(resolve, LOAD_MS_MAX).unref()
+  })
 
   constructor(parts: HostParts) {
     this.#parts = parts
@@ -51,15 +52,23 @@ export class FunctionHost {
     })
   }
 
-  /** Resolves with the port when requests are answered. */
-  async start({ host, port }: { readonly host: string; readonly port: number }): Promise<number> {
-    await this.#readTokens()
-    void this.#follow()
-    void this.#followTokens()
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject).listen(port, host, resolve)
-    })
-    return (this.#server.address() as AddressInfo).port
+  /** Resolves with its URL when it listens. Port null: the default one, or any if that is in use. */
+  async start({
+    host,
+    port,
+  }: {
+    readonly host: string
+    readonly port: number | null
+  }): Promise<string> {
+    const { client } = await this.#connect()
+    const { name: node } = await client.status()
+    const listen = (at: number) => once(this.#server.listen(at, host), 'listening')
+    await (port === null ? listen(PORT_DEFAULT).catch(() => listen(0)) : listen(port))
+    const shown = host === '0.0.0.0' || host === '::' ? hostname() : host
+    const taken = (this.#server.address() as AddressInfo).port
+    const url = `http://${shown.includes(':') ? `[${shown}]` : shown}:${taken}`
+    void this.#followAlways({ node, url })
+    return url
   }
 
   async close(): Promise<void> {
@@ -67,13 +76,16 @@ export class FunctionHost {
     const closed = new Promise((resolve) => this.#server.close(resolve))
     this.#server.closeIdleConnections()
     const ended = [...this.#functions.values()].map((one) => one.end())
-    await Promise.race([Promise.all([closed, ...ended]), pause(CLOSE_MS_MAX)])
+    const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
+    await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
     this.#server.closeAllConnections()
+    this.#client?.close()
   }
 
   /** `/fn/hello/...` is a request to the function `hello`. */
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const name = /^\/fn\/([^/?]+)/.exec(request.url ?? '')?.[1] ?? ''
+    await this.#loaded
     const found = this.#functions.get(name)
     if (found === undefined) {
       response.writeHead(404).end('there is no function at this path\n')
@@ -82,199 +94,100 @@ export class FunctionHost {
     await (await found.process()).answer(request, response)
   }
 
-  /** The watch goes on by itself through failures; it ends only for good. */
-  async #follow(): Promise<void> {
-    const { signal } = this.#stop
-    while (!signal.aborted) {
+  async #connect(): Promise<Access> {
+    const client = await this.#parts.connect()
+    this.#client?.close()
+    this.#client = client
+    return accessOf(client)
+  }
+
+  /** One round for each connection. The functions go on answering between two rounds. */
+  async #followAlways(presence: Presence): Promise<void> {
+    while (!this.#stop.signal.aborted) {
+      const round = new AbortController()
+      const signal = AbortSignal.any([round.signal, this.#stop.signal])
       try {
-        const changes = this.#parts.client.watch(FUNCTIONS_PREFIX, { initial: true, signal })
-        for await (const event of changes) this.#changed(event)
+        const access = await this.#connect()
+        await this.#signAnew(access)
+        this.#lease = await grantLease(access.client)
+        await Promise.all([
+          this.#follow(access, presence, this.#lease, signal),
+          keepLease(access.client, this.#lease, signal),
+          confirmAlways(access, signal),
+        ])
       } catch (error) {
-        if (signal.aborted) return
-        this.#parts.log('functions', `${error}`)
-        await pause(1000)
+        if (!signal.aborted)
+          this.#parts.log('functions', `connecting again: ${(error as Error).message}`)
       }
+      round.abort()
+      this.#logs.dropReaders()
+      await pause(RECONNECT_MS)
     }
   }
 
-  #changed({ type, key, value, revision }: WatchEvent): void {
-    const name = nameIn(new TextDecoder().decode(key))
-    if (name === null) return
-    const sealed = new TextDecoder().decode(value)
-    const record = type === 'put' ? openRecord(name, sealed, this.#adminToken) : null
+  /** After a renewal of the tokens. It signs only what this host accepted before the renewal. */
+  async #signAnew({ client, adminToken }: Access): Promise<void> {
+    for (const { deployment } of this.#functions.values()) {
+      const { record, revision, access } = deployment
+      if (access.adminToken === adminToken) continue
+      await client.cas(keyOf(record.name), { revision }, sealRecord(record, adminToken))
+    }
+  }
+
+  async #follow(access: Access, presence: Presence, lease: number, signal: AbortSignal): Promise<void> {
+    const { client } = access
+    const revision = await announce(access, presence, lease)
+    for (const name of new Set([...this.#functions.keys(), ...(await functionNames(access))])) {
+      await this.#load(name, access, signal)
+    }
+    this.#markLoaded()
+    await Promise.all([
+      each(client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal }), async ({ key }) => {
+        const name = nameIn(textOf(key))
+        if (name !== null) await this.#load(name, access, signal)
+      }),
+      each(client.watch(READERS_PREFIX, { initial: true, signal }), (event) => {
+        this.#logs.changed(event, access, presence.node)
+      }),
+    ])
+  }
+
+  /** Starts, replaces or ends the function, as its key says now. */
+  async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
+    const item = await access.client.getItem(keyOf(name))
+    await confirmAccess(access)
+    signal.throwIfAborted()
+    const record = item && openRecord(name, textOf(item.value), access.adminToken)
     const present = this.#functions.get(name)
-    if (record === null) {
-      if (type === 'put') this.#parts.log(name, 'not run: no administrator has signed this version')
+    if (item === null || record === null) {
+      if (item !== null) this.#parts.log(name, 'not run: no administrator has signed this version')
       void present?.end()
       this.#functions.delete(name)
-    } else if (present === undefined) {
-      this.#functions.set(name, new DeployedFunction(record, revision, this.#parts))
-    } else present.renew(record, revision)
-  }
-
-  async #readTokens(): Promise<void> {
-    const answer = await this.#parts.client.admin('token', { role: 'admin' })
-    this.#adminToken = (answer as { readonly token: string }).token
-  }
-
-  /** After a renewal the functions that run here are signed anew. Otherwise the next start would refuse them. */
-  async #followTokens(): Promise<void> {
-    const { client } = this.#parts
-    while (!this.#stop.signal.aborted) {
-      await pause(TOKENS_MS)
-      const before = this.#adminToken
-      await this.#readTokens().catch(() => {})
-      if (this.#adminToken === before) continue
-      for (const { record, revision } of this.#functions.values()) {
-        const sealed = sealRecord(record, this.#adminToken)
-        await client.cas(keyOf(record.name), { revision }, sealed).catch(() => {})
-      }
+      this.#logs.forget(name)
+      return
     }
+    const deployment = { record, revision: item.revision, access }
+    const before = present?.deployment
+    if (before?.revision === item.revision && before.access === access) return
+    if (present !== undefined) return present.renew(deployment)
+    const log = (of: string, line: string): void => {
+      this.#parts.log(of, line)
+      this.#logs.add(of, line)
+    }
+    this.#functions.set(name, new DeployedFunction(deployment, { ...this.#parts, log }))
   }
 }
 
-/** One function on this machine: its process, its schedule and the changes that it hears of. */
-class DeployedFunction {
-  record: FunctionRecord
-  revision: number
-  readonly #parts: HostParts
-  #process: Promise<FunctionProcess>
-  #events = new AbortController()
-  #isOver = false
-  /** Ends when another machine may hear of the changes. */
-  #following: Promise<void> = Promise.resolve()
-
-  constructor(record: FunctionRecord, revision: number, parts: HostParts) {
-    this.record = record
-    this.revision = revision
-    this.#parts = parts
-    this.#process = this.#started()
-    this.#listen()
+async function confirmAlways(access: Access, signal: AbortSignal): Promise<never> {
+  for (;;) {
+    await pause(TOKENS_MS, null, { signal })
+    await confirmAccess(access)
   }
+}
 
-  /** Rejects when none becomes ready in time. */
-  process(): Promise<FunctionProcess> {
-    const late = pause(READY_MS_MAX, null, { ref: false }).then(() => {
-      throw new Error(`the function ${this.record.name} does not run`)
-    })
-    return Promise.race([this.#process, late])
-  }
-
-  /** The process of the version before answers until the new one is ready, and stays if the new one cannot start. */
-  renew(record: FunctionRecord, revision: number): void {
-    const isSame = record.version === this.record.version
-    this.record = record
-    this.revision = revision
-    if (isSame) return
-    const before = this.#process
-    const next = this.#started()
-    void next.then((process) => {
-      if (this.record !== record || this.#isOver) return process.kill()
-      this.#process = next
-      void before.then((old) => old.retire())
-    })
-    this.#events.abort()
-    this.#events = new AbortController()
-    this.#listen()
-  }
-
-  async end(): Promise<void> {
-    this.#isOver = true
-    this.#events.abort()
-    void this.#process.then((process) => process.retire())
-    await this.#following
-  }
-
-  /** Tries again until one is ready. It is replaced when it ends. */
-  async #started(): Promise<FunctionProcess> {
-    const { client, urls, tls, log } = this.#parts
-    const { record } = this
-    const { name, code } = record
-    for (let waitMs = RESTART_MS_MIN; ; waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
-      try {
-        const { token } = (await client.admin('token', { role: 'write' })) as { token: string }
-        const started = new FunctionProcess({
-          start: { type: 'start', code, urls, token, tls },
-          printed: (line) => log(name, line),
-        })
-        await started.ready
-        log(name, `version ${record.version} is ready`)
-        void started.ended.then((reason) => this.#ended(started, reason))
-        return started
-      } catch (error) {
-        log(name, `version ${record.version} does not start: ${(error as Error).message}`)
-      }
-      await pause(waitMs)
-      // Another version has come: it has a process of its own.
-      if (this.#isOver || this.record !== record) return new Promise(() => {})
-    }
-  }
-
-  async #ended(process: FunctionProcess, reason: string): Promise<void> {
-    if (this.#isOver || process !== (await this.#process)) return
-    this.#parts.log(this.record.name, `the process ended: ${reason}`)
-    this.#process = this.#started()
-  }
-
-  // --- events -------------------------------------------------------------------------------------------------------
-
-  #listen(): void {
-    const { signal } = this.#events
-    const { cron, watch, name } = this.record
-    const { client, log } = this.#parts
-    const failed = (error: unknown): void => {
-      if (!signal.aborted) log(name, `${error}`)
-    }
-    if (cron !== null) {
-      const run = ({ at }: { readonly at: Date }) => this.#run('scheduled', { cron, at })
-      client.schedule(keyOf(name), cron, run, { signal, onError: failed }).catch(failed)
-    }
-    if (watch !== null) this.#following = this.#followChanges(watch, signal, failed)
-  }
-
-  /** On one machine at a time, from where the last one has stopped. */
-  async #followChanges(
-    prefix: string,
-    signal: AbortSignal,
-    failed: (error: unknown) => void,
-  ): Promise<void> {
-    const { client } = this.#parts
-    const { name } = this.record
-    const place = `${keyOf(name)}/place`
-    while (!signal.aborted) {
-      try {
-        await client.lock(
-          `${keyOf(name)}/changes`,
-          async (held) => {
-            const stored = (await client.get(place)) ?? `${this.revision + 1} 0`
-            let [revision, done] = stored.split(' ').map(Number) as [number, number]
-            let skip = done
-            const until = AbortSignal.any([signal, held.signal])
-            for await (const event of client.watch(prefix, { from: revision, signal: until })) {
-              const key = new TextDecoder().decode(event.key)
-              if (event.revision === revision && skip-- > 0) continue
-              done = event.revision === revision ? done + 1 : 1
-              revision = event.revision
-              if (key.startsWith(FUNCTIONS_PREFIX)) continue
-              const value = event.type === 'put' ? new TextDecoder().decode(event.value) : null
-              await this.#run('changed', { type: event.type, key, value, revision })
-              await client.put(place, `${revision} ${done}`)
-            }
-          },
-          { signal },
-        )
-      } catch (error) {
-        failed(error)
-        // The history was too short for the time without a host: go on from now.
-        if ((error as { code?: string }).code === 'compacted')
-          await client.delete(place).catch(failed)
-        if (!signal.aborted) await pause(1000)
-      }
-    }
-  }
-
-  async #run(event: 'scheduled' | 'changed', about: unknown): Promise<void> {
-    const error = await (await this.process()).run(event, about)
-    if (error !== null) this.#parts.log(this.record.name, `${event} failed: ${error}`)
-  }
+async function each(
+  events: AsyncIterable<WatchEvent>,
+  take: (event: WatchEvent) => unknown,
+): Promise<void> {
+  for await (const event of events) await take(event)
 }

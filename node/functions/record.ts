@@ -4,11 +4,14 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../client/json.ts'
+import { decrypt, encrypt } from './cipher.ts'
+
+export type Variables = Readonly<Record<string, string>>
 
 export interface FunctionRecord {
   readonly name: string
   readonly version: number
-  /** Whose code this is, after a rollback; otherwise the version itself. */
+  /** The version that brought this code: an earlier one after a rollback or a new setting. */
   readonly codeOf: number
   /** One ES module. */
   readonly code: string
@@ -16,6 +19,9 @@ export interface FunctionRecord {
   readonly cron: string | null
   /** Of which keys `changed` hears; null: of none. */
   readonly watch: string | null
+  readonly settings: Variables
+  /** Encrypted in the store. */
+  readonly secrets: Variables
   readonly deployedAt: string
 }
 
@@ -23,6 +29,7 @@ export interface FunctionRecord {
 export const FUNCTIONS_PREFIX = 'functions/'
 /** Leaves room for the record in a value of 1 MiB. */
 export const CODE_BYTES_MAX = 900_000
+export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
 const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/
 
 export function isFunctionName(name: string): boolean {
@@ -46,7 +53,8 @@ export function nameIn(key: string): string | null {
 
 /** `adminToken`: the present one of the cluster. */
 export function sealRecord(record: FunctionRecord, adminToken: string): string {
-  const json = JSON.stringify(record)
+  const secrets = encrypt(record.secrets, keyOf(record.name), adminToken)
+  const json = JSON.stringify({ ...record, secrets })
   return `${signatureOf(json, adminToken)}\n${json}`
 }
 
@@ -62,7 +70,13 @@ export function openRecord(
   const given = Buffer.from(signature)
   if (given.length !== expected.length || !timingSafeEqual(given, expected)) return null
   const record = decodeJsonObject(new TextEncoder().encode(json))
-  return record?.name === name ? (record as unknown as FunctionRecord) : null
+  if (record?.name !== name) return null
+  const secrets = decrypt(`${record.secrets}`, keyOf(name), adminToken)
+  return secrets === undefined ? null : ({ ...record, secrets } as unknown as FunctionRecord)
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return new TextDecoder().decode(bytes)
 }
 
 function signatureOf(json: string, adminToken: string): string {

@@ -293,11 +293,11 @@ const OPTIONS = {
   },
   functions: {
     flag: 'functions',
-    takes: 'HOST:PORT',
-    wanted: 'HOST:PORT',
-    read: (address: string) => parseHostPort(address, '0.0.0.0'),
-    absent: null,
-    help: 'run the deployed functions on this machine, and serve them at this address',
+    takes: '[HOST:PORT]',
+    wanted: 'HOST:PORT, or nothing',
+    read: (given: string) => readSwitch(given) ?? parseHostPort(given, '0.0.0.0'),
+    absent: false,
+    help: "run the deployed functions, and serve them here, or at the node's host and port 7790",
   },
   topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
   /** For nodes that share a disk. */

@@ -37,7 +37,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'client/repl/shell.ts': 'a stream of chunks: line-stream.test.ts',
   'node/transport/member-streams.ts': 'frames in any order: member-streams.test.ts',
   'node/functions/record.ts#isFunctionName': 'compares a text with a pattern',
-  'node/functions/host.ts': 'what record.ts opens: function-record.test.ts',
+  'node/functions/record.ts': 'changed and random records: function-record.test.ts',
   'node/commands/functions.ts': 'what record.ts opens: function-record.test.ts',
   'node/functions/child.ts': 'requests that the runtime has read',
   'node/functions/function-process.ts': 'the address of its own file',

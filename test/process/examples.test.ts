@@ -164,8 +164,8 @@ test('http.js', async () => {
 })
 
 test('each example has its test', () => {
-  // Of files.test.ts, machine-exec.test.ts and own-machine.test.ts.
-  const others = ['README.md', 'files', 'votes.js', 'machines', 'sqlite']
+  // Of files.test.ts, functions.test.ts, machine-exec.test.ts and own-machine.test.ts.
+  const others = ['README.md', 'files', 'hello.js', 'votes.js', 'machines', 'sqlite']
   assert.equal([...started, ...others].sort(), readdirSync(join(ROOT, 'examples')).sort())
 })
 

@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { decrypt, encrypt } from '../../node/functions/cipher.ts'
 import { nameIn, openRecord, sealRecord } from '../../node/functions/record.ts'
 
 const TOKEN = 'the admin token'
@@ -12,6 +13,8 @@ const record = {
   code: 'export default {}\n',
   cron: null,
   watch: 'a/',
+  settings: { COLOUR: 'green' },
+  secrets: { PASSWORD: 'open sesame' },
   deployedAt: '2026-12-22T00:00:00.000Z',
 }
 
@@ -42,6 +45,19 @@ records('a key names a function only as a whole', () => {
   for (const key of ['hello', 'functions/', 'functions/a/versions/1', 'functions/../x']) {
     assert.is(nameIn(key), null, key)
   }
+})
+
+records('a secret shows neither itself, nor its length, nor that it is the same as before', () => {
+  assert.not.match(sealRecord(record, TOKEN), 'sesame')
+  const hidden = encrypt('open sesame', 'here', TOKEN)
+  assert.not.ok(Buffer.from(hidden, 'base64').includes('sesame'))
+  assert.is.not(encrypt('open sesame', 'here', TOKEN), hidden)
+  assert.is(encrypt('x', 'here', TOKEN).length, hidden.length)
+  assert.is(decrypt(hidden, 'here', TOKEN), 'open sesame')
+  assert.is(decrypt(hidden, 'there', TOKEN), undefined)
+  assert.is(decrypt(hidden, 'here', 'the write token'), undefined)
+  const texts = fc.base64String({ maxLength: 400, size: 'max' })
+  fc.assert(fc.property(texts, (text) => decrypt(text, 'here', TOKEN) === undefined))
 })
 
 records.run()

@@ -1,0 +1,46 @@
+/** An administrator's connection, with the tokens that were valid when it was opened. */
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Client } from '../../client/node.ts'
+
+export interface Access {
+  readonly client: Client
+  /** Signs and encrypts. */
+  readonly adminToken: string
+  /** For the functions themselves. */
+  readonly writeToken: string
+}
+
+const LEASE_MS = 30_000
+
+export async function accessOf(client: Client): Promise<Access> {
+  const adminToken = await tokenOf(client, 'admin')
+  return { client, adminToken, writeToken: await tokenOf(client, 'write') }
+}
+
+/** Rejects after `token rotate`: a signature of the earlier token must count no longer. */
+export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
+  if ((await tokenOf(client, 'admin')) !== adminToken) throw new Error('the tokens were renewed')
+}
+
+/** For keys that must not outlive this process. */
+export async function grantLease(client: Client): Promise<number> {
+  return (await client.grantLease(LEASE_MS, { endsWithProcess: true })).lease
+}
+
+/** Rejects when the signal aborts or the lease has ended. It outlasts a time without a leader. */
+export async function keepLease(
+  client: Client,
+  lease: number,
+  signal: AbortSignal,
+): Promise<never> {
+  for (;;) {
+    await pause(LEASE_MS / 3, null, { signal })
+    await client.keepLease(lease, { signal }).catch((error) => {
+      if (error.code === 'not-found') throw error
+    })
+  }
+}
+
+async function tokenOf(client: Client, role: 'admin' | 'write'): Promise<string> {
+  return ((await client.admin('token', { role })) as { readonly token: string }).token
+}

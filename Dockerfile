@@ -24,7 +24,10 @@ WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
 COPY --from=build /app/dist dist
 COPY package.json LICENSE ./
-RUN ln -s /app/dist/node/cli.js /usr/local/bin/raft-p2p && install -d -o node -g node /data
+COPY examples/files examples/files
+RUN ln -s /app/dist/node/cli.js /usr/local/bin/raft-p2p \
+  && ln -s /app/examples/files/files.js /usr/local/bin/files \
+  && install -d -o node -g node /data
 USER node
 VOLUME /data
 EXPOSE 7700

@@ -1,7 +1,7 @@
 # docker compose up
 # One service, no special first container: three containers found a cluster, and each has a slot of its own in one volume.
 services:
-  node:
+  node: &node
     build: .
     image: raft-p2p
     command: ["join", "--listen", "0.0.0.0:7700", "--dht", "private", "--log", "json"]
@@ -26,6 +26,26 @@ services:
     restart: unless-stopped
     stop_grace_period: 10s
 
+  # docker compose --profile files up
+  # The file store (docs/files.md) has its own state machine, so it is a cluster of its own.
+  files:
+    <<: *node
+    profiles: [files]
+    image: raft-p2p-files
+    entrypoint: ["sh", "-c"]
+    # The first command makes the topic file if there is none.
+    command: ["raft-p2p join --print-config >/dev/null && RAFT_P2P_TOPIC=$$(cat /data/topic) exec files join"]
+    environment:
+      RAFT_P2P_DEFAULT_TOPIC_FILE: /data/topic
+      RAFT_P2P_LISTEN: 0.0.0.0:7700
+      RAFT_P2P_DHT: private
+    deploy:
+      replicas: 5
+    ports: []
+    volumes:
+      - files:/data
+
 # One volume for all: each container takes a slot of its own in it, and takes it again after `down` and `up`.
 volumes:
   data:
+  files:

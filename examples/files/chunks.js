@@ -1,6 +1,6 @@
 /** The chunks on this machine's disk: one file each, named by its hash. */
 import { createHash } from 'node:crypto'
-import { mkdirSync, readdirSync, statSync } from 'node:fs'
+import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { open, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 
@@ -14,13 +14,18 @@ export class Chunks {
     mkdirSync(folder, { recursive: true })
     for (const name of readdirSync(folder)) {
       if (/^[0-9a-f]{64}$/.test(name)) this.#note(name, statSync(join(folder, name)).size)
+      else if (name.startsWith('part-')) rmSync(join(folder, name))
     }
   }
 
-  /** The hash of each chunk, its size, and how long ago it was written or asked for. */
+  /** The hash and the size of each chunk. */
   get list() {
-    const nowMs = performance.now()
-    return [...this.#all].map(([id, { bytes, usedMs }]) => ({ id, bytes, idleMs: nowMs - usedMs }))
+    return [...this.#all].map(([id, { bytes }]) => ({ id, bytes }))
+  }
+
+  /** How long ago it was written or asked for; 0 when it is not here. */
+  idleMs(id) {
+    return this.has(id) ? performance.now() - this.#all.get(id).usedMs : 0
   }
 
   has(id) {
@@ -34,8 +39,7 @@ export class Chunks {
     return chunk !== undefined
   }
 
-  async write(bytes) {
-    const id = hashOf(bytes)
+  async write(bytes, id = hashOf(bytes)) {
     if (this.use(id)) return id
     const temporary = join(this.#folder, `part-${this.#temporary++}`)
     const file = await open(temporary, 'w')
@@ -46,6 +50,9 @@ export class Chunks {
       await file.close()
     }
     await rename(temporary, join(this.#folder, id))
+    // Without this, a power cut could take the name back.
+    const folder = await open(this.#folder, 'r')
+    await folder.sync().finally(() => folder.close())
     this.#note(id, bytes.length)
     return id
   }

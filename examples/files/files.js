@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** The command line of the file store, and the HTTP server that it talks to. The server listens on this machine alone. */
+import { once } from 'node:events'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { createServer } from 'node:http'
 import { basename } from 'node:path'
@@ -10,8 +11,9 @@ import { FileStore } from './store.js'
 
 const USAGE = `A file store that spreads itself over your machines.
 
-  files.js join <topic>      starts a machine [--data DIR] [--port 7800] [--copies 3] [--away SECONDS]
-  files.js put FILE [NAME]   stores a file
+  files.js join <topic>      starts a machine [--data DIR] [--port 7800] [--copies 3]
+                             [--away SECONDS] [--keep SECONDS] [--chunk BYTES]
+  files.js put FILE [NAME]   stores a file; FILE - reads stdin
   files.js get NAME [FILE]   fetches it
   files.js rm NAME           removes it
   files.js ls                lists all files, and the machines that hold them
@@ -24,26 +26,38 @@ const { values, positionals } = parseArgs({
   options: {
     copies: { type: 'string', default: '3' },
     away: { type: 'string', default: '30' },
-    data: { type: 'string', default: './raft-p2p-files' },
-    port: { type: 'string', default: process.env.FILES_PORT ?? '7800' },
+    keep: { type: 'string', default: '60' },
+    chunk: { type: 'string', default: `${4 * 1024 * 1024}` },
+    data: { type: 'string' },
+    port: { type: 'string' },
   },
 })
-const here = `http://127.0.0.1:${values.port}`
+const givenPort = values.port ?? process.env.FILES_PORT
+const port = Number(givenPort ?? 7800)
+const here = `http://127.0.0.1:${port}`
 const [command, ...args] = positionals
 
 const COMMANDS = {
-  async join(topic) {
-    const settings = { copies: Number(values.copies), awayMsMax: 1000 * values.away }
+  async join(topic = process.env.RAFT_P2P_TOPIC) {
+    if (!topic) throw new Error('join needs a topic; make one with: raft-p2p topic')
+    const settings = {
+      copies: countOf('copies'),
+      chunkBytes: countOf('chunk'),
+      awayMsMax: 1000 * countOf('away'),
+      keepMs: 1000 * countOf('keep'),
+    }
     const store = await FileStore.open({ topic, data: values.data }, settings)
-    const server = createServer((request, response) => {
+    const server = createServer({ requestTimeout: 0 }, (request, response) => {
       answer(store, request, response).catch((error) => {
         if (response.headersSent) response.destroy(error)
         else response.writeHead(error.status ?? 500).end(`${error.message}\n`)
       })
     })
-    await new Promise((resolve, reject) => {
-      server.once('error', reject).listen(Number(values.port), '127.0.0.1', resolve)
-    })
+    const listen = (at) => once(server.listen(at, '127.0.0.1'), 'listening')
+    // Without --port, a second store on this machine takes any port.
+    await listen(port).catch((error) =>
+      givenPort === undefined ? listen(0) : Promise.reject(error),
+    )
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => store.close())
     store.ready().then(
       () => console.log(`ready: http://127.0.0.1:${server.address().port}`),
@@ -54,7 +68,7 @@ const COMMANDS = {
     process.exit(code)
   },
   async put(file, name = basename(file)) {
-    const body = Readable.toWeb(createReadStream(file))
+    const body = Readable.toWeb(file === '-' ? process.stdin : createReadStream(file))
     await call(`/${encodeURIComponent(name)}`, { method: 'PUT', body, duplex: 'half' })
   },
   async get(name, file = '') {
@@ -73,6 +87,11 @@ const COMMANDS = {
     const { chunks, bytes } = await (await call('/?here')).json()
     console.log(`${chunks} chunks, ${bytes} bytes`)
   },
+}
+
+function countOf(flag) {
+  if (/^[1-9]\d*$/.test(values[flag])) return Number(values[flag])
+  throw new Error(`--${flag} takes a whole number above 0`)
 }
 
 async function call(path, init) {
@@ -109,7 +128,7 @@ async function answer(store, request, response) {
     'content-type': 'application/octet-stream',
     ...(isPart && { 'content-range': `bytes ${start}-${end - 1}/${file.bytes}` }),
   })
-  await pipeline(Readable.from(store.read(file, start, end)), response)
+  await pipeline(Readable.from(store.read(file, start, end), { highWaterMark: 2 }), response)
 }
 
 /** Of one range, such as `bytes=0-99`, `bytes=100-` and `bytes=-5`. A server may answer any other with the whole file. */

@@ -3,7 +3,6 @@
  * streams. Every file has several copies, and a machine that is lost has its chunks copied again.
  */
 import { join } from 'node:path'
-import { buffer } from 'node:stream/consumers'
 import { createNode } from 'raft-p2p'
 import { catalog, ranking } from './catalog.js'
 import { Chunks, hashOf } from './chunks.js'
@@ -23,6 +22,8 @@ export class FileStore {
   #db
   #chunks
   #settings
+  /** The memberId of this machine. */
+  #self = null
   #state = { version: -1, files: {}, stores: [] }
   /** The chunks of all files, and those of them that belong on this machine. */
   #needed = new Set()
@@ -34,12 +35,9 @@ export class FileStore {
   #isOpen = true
 
   /** `options` as for createNode. */
-  static async open({ data, ...options }, settings = {}) {
-    const chunks = new Chunks(join(data, 'chunks'))
-    const node = await createNode(
-      { ...options, data: join(data, 'node') },
-      { machine: catalog, log: false },
-    )
+  static async open(options, settings = {}) {
+    const node = await createNode(options, { machine: catalog })
+    const chunks = new Chunks(join(node.directory, 'chunks'))
     return new FileStore(node, await node.client(), chunks, settings)
   }
 
@@ -70,17 +68,21 @@ export class FileStore {
     const { chunkBytes, keepMs } = this.#settings
     const chunks = []
     let bytes = 0
-    let keptMs = performance.now()
-    for await (const chunk of inChunks(source, chunkBytes)) {
-      chunks.push(await this.#spread(chunk))
-      bytes += chunk.length
-      if (performance.now() - keptMs < keepMs / 4) continue
-      await this.#missing(chunks)
-      keptMs = performance.now()
+    // Also while the source is silent, the machines must keep what it has sent.
+    const keeping = setInterval(() => this.#missing(chunks), keepMs / 4)
+    try {
+      for await (const chunk of inChunks(source, chunkBytes)) {
+        chunks.push(await this.#spread(chunk))
+        bytes += chunk.length
+      }
+      // One copy is enough for `repair`.
+      if ((await this.#missing(chunks)).size > 0)
+        throw new Error('machines were lost: upload again')
+      const at = new Date().toISOString()
+      await this.#db.call('add', [name, { bytes, chunkBytes, chunks, at }])
+    } finally {
+      clearInterval(keeping)
     }
-    if ((await this.#missing(chunks, 2)).size > 0)
-      throw new Error('machines were lost: upload again')
-    await this.#db.call('add', [name, { bytes, chunkBytes, chunks, at: new Date().toISOString() }])
   }
 
   /** Null: there is no such file. */
@@ -137,7 +139,7 @@ export class FileStore {
   #handle(protocol, answer) {
     this.#node.handle(protocol, async (stream) => {
       try {
-        stream.end(await answer(await buffer(stream)))
+        stream.end(await answer(await bytesOf(stream)))
       } catch (error) {
         stream.destroy(error)
       }
@@ -147,28 +149,41 @@ export class FileStore {
   async #ask(store, protocol, question) {
     const stream = await this.#node.connect(store, protocol)
     stream.end(question)
-    return buffer(stream)
+    return bytesOf(stream)
   }
 
   #holders(chunk, stores = this.#state.stores) {
     return ranking(chunk, stores).slice(0, this.#settings.copies)
   }
 
-  /** Two copies are enough to go on; `repair` makes the others. */
+  /** The next machine in the ranking stands in for a holder that does not answer. */
   async #spread(chunk) {
     const id = hashOf(chunk)
-    const holders = this.#holders(id)
-    const sent = await Promise.allSettled(
-      holders.map((store) => this.#ask(store, 'files/write', chunk)),
-    )
-    const copies = sent.filter(({ status }) => status === 'fulfilled').length
-    if (copies >= Math.min(2, holders.length) && copies > 0) return id
-    throw (
-      sent.find(({ reason }) => reason !== undefined)?.reason ?? new Error('no machine is ready')
-    )
+    const waiting = ranking(id, this.#state.stores)
+    const wanted = Math.min(this.#settings.copies, waiting.length)
+    let failure = new Error('no machine is ready')
+    let copies = 0
+    const copy = async () => {
+      while (waiting.length > 0) {
+        const store = waiting.shift()
+        try {
+          if (store === this.#self) await this.#chunks.write(chunk, id)
+          else await this.#ask(store, 'files/write', chunk)
+          return copies++
+        } catch (error) {
+          failure = error
+        }
+      }
+    }
+    await Promise.all(Array.from({ length: wanted }, copy))
+    // With one of three machines away, two copies must do.
+    if (copies > 0 && copies >= Math.min(2, wanted)) return id
+    throw failure
   }
 
   async #fetch(id) {
+    const own = await this.#chunks.read(id).catch(() => null)
+    if (own !== null) return own
     // Behind the holders come the machines that held it before.
     for (const store of ranking(id, this.#state.stores)) {
       const bytes = await this.#ask(store, 'files/read', id).catch(() => null)
@@ -177,12 +192,12 @@ export class FileStore {
     throw new Error(`no machine that answers has chunk ${id}`)
   }
 
-  /** Those of these chunks that fewer of their holders have. The holders keep the others for `keepMs`. */
-  async #missing(ids, copiesMin = 1) {
+  /** The chunks with fewer copies among `storesOf(id)`. Those machines keep theirs for `keepMs`. */
+  async #missing(ids, copiesMin = 1, storesOf = () => this.#state.stores) {
     const copies = new Map(ids.map((id) => [id, 0]))
     await Promise.all(
       this.#state.stores.map(async (store) => {
-        const held = [...copies.keys()].filter((id) => this.#holders(id).includes(store))
+        const held = [...copies.keys()].filter((id) => storesOf(id).includes(store))
         if (held.length === 0) return
         const answer = await this.#ask(store, 'files/missing', held.join('\n')).catch(() => null)
         if (answer === null) return
@@ -206,22 +221,23 @@ export class FileStore {
 
   async #repair() {
     await this.#place()
-    if ((await this.#db.ask('version')) !== this.#state.version) await this.#plan()
+    await this.#plan()
     for (const id of this.#own) {
       if (!this.#isOpen) return
       if (this.#chunks.has(id)) continue
       const bytes = await this.#fetch(id).catch(() => null)
-      if (bytes !== null) await this.#chunks.write(bytes)
+      if (bytes !== null) await this.#chunks.write(bytes, id)
     }
     await this.#scrub()
     await this.#removeIdle()
   }
 
   async #plan() {
+    if ((await this.#db.ask('version')) === this.#state.version) return
     this.#state = await this.#db.ask('everything')
-    const self = this.#node.status().memberId
+    this.#self = this.#node.status().memberId
     this.#needed = new Set(Object.values(this.#state.files).flatMap(({ chunks }) => chunks))
-    this.#own = new Set([...this.#needed].filter((id) => this.#holders(id).includes(self)))
+    this.#own = new Set([...this.#needed].filter((id) => this.#holders(id).includes(this.#self)))
   }
 
   /** The leader decides which machines store files. */
@@ -229,10 +245,11 @@ export class FileStore {
     const { members, memberId, leaderId } = this.#node.status()
     if (memberId === null || leaderId !== memberId) return this.#seenMs.clear()
     const nowMs = performance.now()
-    const present = members.filter((member) => {
-      const seenMs = this.#seenMs.get(member.memberId)
-      if (member.link !== 'down' || seenMs === undefined) this.#seenMs.set(member.memberId, nowMs)
-      return nowMs - (this.#seenMs.get(member.memberId) ?? nowMs) < this.#settings.awayMsMax
+    const present = members.filter(({ memberId: id, link }) => {
+      // A new leader gives each store its time anew, but does not take a lost one back.
+      const isUnseen = !this.#seenMs.has(id) && this.#state.stores.includes(id)
+      if (link !== 'down' || isUnseen) this.#seenMs.set(id, nowMs)
+      return this.#seenMs.has(id) && nowMs - this.#seenMs.get(id) < this.#settings.awayMsMax
     })
     const stores = present.map((member) => member.memberId).sort((a, b) => a - b)
     if (`${stores}` !== `${this.#state.stores}`) await this.#db.call('place', [stores])
@@ -247,23 +264,24 @@ export class FileStore {
 
   /** Chunks of no file, and those that other machines hold now. */
   async #removeIdle() {
-    const idle = this.#chunks.list.filter(
-      (chunk) => !this.#own.has(chunk.id) && !this.#isBusy(chunk),
-    )
-    const moved = idle.map(({ id }) => id).filter((id) => this.#needed.has(id))
-    const missing = await this.#missing(moved, this.#settings.copies)
-    for (const { id } of idle) {
+    const isIdle = (id) => !this.#own.has(id) && this.#chunks.idleMs(id) > this.#settings.keepMs
+    const idle = this.#chunks.list.map(({ id }) => id).filter(isIdle)
+    if (idle.length === 0) return
+    // The plan of this round may be minutes old, and lack the files that were added since.
+    await this.#plan()
+    const moved = idle.filter((id) => this.#needed.has(id))
+    const missing = await this.#missing(moved, this.#settings.copies, (id) => this.#holders(id))
+    for (const id of idle) {
       // A holder may have asked for it while this machine asked the holders.
-      const chunk = this.#chunks.list.find((one) => one.id === id)
-      if (chunk !== undefined && !this.#isBusy(chunk) && !missing.has(id)) {
-        await this.#chunks.remove(id)
-      }
+      if (isIdle(id) && !missing.has(id)) await this.#chunks.remove(id)
     }
   }
+}
 
-  #isBusy({ idleMs }) {
-    return idleMs < this.#settings.keepMs
-  }
+async function bytesOf(stream) {
+  const pieces = []
+  for await (const piece of stream) pieces.push(piece)
+  return Buffer.concat(pieces)
 }
 
 async function* inChunks(source, chunkBytes) {

@@ -134,7 +134,12 @@ export class FunctionHost {
     }
   }
 
-  async #follow(access: Access, presence: Presence, lease: number, signal: AbortSignal): Promise<void> {
+  async #follow(
+    access: Access,
+    presence: Presence,
+    lease: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { client } = access
     const revision = await announce(access, presence, lease)
     for (const name of new Set([...this.#functions.keys(), ...(await functionNames(access))])) {

@@ -22,7 +22,5 @@ export async function announce(access: Access, presence: Presence, lease: number
 /** A host that crashed stays in the list until its lease ends. */
 export async function hostsOf({ client, adminToken }: Access): Promise<Presence[]> {
   const { items } = await client.list(HOSTS_PREFIX)
-  return items.flatMap(
-    ({ key, value }) => (decrypt(value, key, adminToken) as Presence) ?? [],
-  )
+  return items.flatMap(({ key, value }) => (decrypt(value, key, adminToken) as Presence) ?? [])
 }

@@ -296,7 +296,7 @@ const OPTIONS = {
     takes: '[HOST:PORT]',
     wanted: 'HOST:PORT, or nothing',
     read: (given: string) => readSwitch(given) ?? parseHostPort(given, '0.0.0.0'),
-    absent: false,
+    absent: null,
     help: "run the deployed functions, and serve them here, or at the node's host and port 7790",
   },
   topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },

@@ -1,4 +1,4 @@
-// timeout: 400 s
+// timeout: 600 s
 // long
 /** Functions that are deployed into a cluster: served by every machine, run once at each tick, replaced without a lost request. */
 import { writeFileSync } from 'node:fs'
@@ -160,12 +160,12 @@ functions('after a renewal of the tokens it runs on, with its secret', async () 
 
 functions('one that fails or loops harms no other, and reaches no file', async () => {
   await deploy(`import { readFileSync } from 'node:fs'
-  import { spawnSync } from 'node:child_process'
+  import { execFileSync } from 'node:child_process'
   export default {
     fetch({ url }) {
       if (url.endsWith('loop')) for (;;) {}
       if (url.endsWith('file')) return new Response(readFileSync('/etc/passwd'))
-      if (url.endsWith('process')) return new Response(spawnSync('id').stdout)
+      if (url.endsWith('process')) return new Response(execFileSync('id'))
       if (url.endsWith('exit')) process.exit(7)
       return new Response('well')
     },

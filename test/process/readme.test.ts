@@ -107,6 +107,42 @@ function save(line: string): Promise<string> {
   return shell(line.replace('backup.raft', join(place, 'backup.raft')))
 }
 
+/** Apart from the cluster of the other commands, which name no topic. */
+const APART = `RAFT_P2P_DATA_ROOT='${join(place, 'applications')}'`
+const applications: Running[] = []
+
+/** Without npx in between, so that the process that is ended is the node. */
+async function startApplication(line: string): Promise<void> {
+  const direct = line.replace('npx raft-p2p', `'${process.execPath}' '${CLI}'`)
+  const command = ['bash', '-c', `exec env ${APART} FILES_PORT=0 ${direct}`]
+  const running = new Running({ command, cwd: ROOT, env })
+  applications.push(running)
+  await running.waitForEvent('node.listening')
+}
+
+function printedByApplication(pattern: RegExp): Promise<string> {
+  const output = () => applications.map(({ stdout, stderr }) => stdout + stderr).join('')
+  return eventually(
+    () => `${pattern} in ${output()}`,
+    () => pattern.exec(output())?.[1],
+  )
+}
+
+async function deploy(line: string): Promise<string> {
+  const host = await printedByApplication(/served at (\S+)\/fn\//)
+  await shell(`${APART} ${line}`)
+  return eventually('an answer of the function', async () => {
+    const { status, text } = await http(host, '/fn/hello/')
+    return status === 200 && text
+  })
+}
+
+async function putFile(line: string): Promise<string> {
+  const store = await printedByApplication(/ready: (http\S+)/)
+  await shell(`FILES_PORT=${new URL(store).port} ${line}`)
+  return (await http(store, '/README.md')).text
+}
+
 /** What a line prints, or null where it is enough that it succeeds. */
 const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegExp | null])[] = [
   [/^npm ci && npx raft-p2p demo$/, demo, null],
@@ -130,6 +166,10 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
   ],
   [/^npx raft-p2p repl$/, shell, null],
   [/^npx raft-p2p token --role write$/, shell, /^\S{20,}\n$/],
+  [/ join (counter|hello|films)\b/, startApplication, null],
+  [/^npx raft-p2p call add 5 /, (line) => shell(`${APART} ${line}`), /^5\n$/],
+  [/^npx raft-p2p deploy /, deploy, /^hello number \d+\n$/],
+  [/files\.js put README\.md$/, putFile, /# raft-p2p/],
   [/^curl -X PUT .*\/v1\/kv\//, curl, /"revision":\s*\d+/],
   [/^curl http:\S*\/v1\/kv\/pizzatoppings$/, curl, /^pepperoni cheddar$/],
   [/^curl '.*\/v1\/kv\?prefix/, curl, /"key":\s*"pizzatoppings"/],
@@ -139,7 +179,7 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
 
 const readme = suite('README')
 readme.after(async () => {
-  for (const node of nodes) await node.stop()
+  for (const node of [...applications, ...nodes]) await node.stop()
   await cleanUp()
 })
 

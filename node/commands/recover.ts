@@ -1,6 +1,6 @@
 /**
  * `raft-p2p recover`: after a lost quorum, on one node that is not running: a new cluster with the data of this node, which leads it
- * alone (docs/operating.md). The old data is archived, never deleted.
+ * alone (docs/recover.md). The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { LIMITS } from '../options/config.ts'

@@ -7,7 +7,15 @@ import * as changes from '../../client/repl/changes.ts'
 import { showLeader, showMembers, showStatus } from '../../client/repl/status.ts'
 import { wholeNumber } from '../../client/repl/words.ts'
 import { SETTING_FLAGS, settingOf } from '../options/settings.ts'
-import { type Invocation, type Run, switchFlag, textFlag, UsageError } from './command.ts'
+import {
+  CommandError,
+  failureOf,
+  type Invocation,
+  type Run,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from './command.ts'
 import { timeoutOf, withClient } from './with-client.ts'
 
 /** A question to exactly the node that was named. */
@@ -19,7 +27,12 @@ export const status: Run = async (invocation) => {
   if ((textFlag(invocation, 'interval') ?? textFlag(invocation, 'limit')) !== null) {
     throw new UsageError('--interval and --limit are for status --watch')
   }
-  return withClient(invocation, 'read', showStatus, HERE)
+  return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
+    if (failureOf(error).code !== 'timeout') throw error
+    // The usual hint names this command.
+    const hint = 'Ask another node, or run on the machine of this one: raft-p2p doctor'
+    throw new CommandError('timeout', 'the node gives no answer in time', hint)
+  })
 }
 
 export const members: Run = async (invocation) => {

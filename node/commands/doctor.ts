@@ -48,7 +48,7 @@ export const doctor: Run = async (invocation) => {
   const checks = [
     checkRuntime(runtimeName(), process.platform),
     await checkUdp(),
-    await checkMulticast(),
+    await checkMulticast(runtimeName()),
   ]
   for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
     checks.push(await checkRoom(directory), await checkFsync(directory))
@@ -107,6 +107,9 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
     // The node still starts, or runs in another container: its process id means nothing here.
     if (error instanceof CommandError || endpoint === null) {
       return { check: check('node', 'skipped', message), status: null }
+    }
+    if (failureOf(error).exitCode !== EXIT.unavailable) {
+      return { check: check('node', 'failed', `${name}: ${message}`), status: null }
     }
     const steps = [
       step('See that this is its process, and whether it is paused', `ps -l -p ${endpoint.pid}`),

@@ -64,7 +64,9 @@ export async function checkUdp(): Promise<Check> {
   return check('udp', 'warning', failure, NAME_A_PEER)
 }
 
-export async function checkMulticast(): Promise<Check> {
+export async function checkMulticast(runtime: string): Promise<Check> {
+  // Bun and Deno refuse to send a packet without hops.
+  if (!runtime.startsWith('node ')) return check('multicast', 'skipped', 'this check needs Node')
   const addresses = ownIPv4()
   const failures = await Promise.all(
     addresses.map((address) =>

@@ -101,8 +101,10 @@ console.log(JSON.stringify(await everyPart(${call})))`
 }
 
 packaged('the simulator has its page, and replays a link', async () => {
-  const simulate = ['exec', '--no', '--', 'raft-p2p', 'simulate']
-  const printed = await npm(...simulate, 'seed=4&cut=leader@2s')
+  const cli = join(folder, 'node_modules/.bin/raft-p2p')
+  const running = new Running({ command: [cli, 'simulate', 'seed=4&cut=leader@2s'] })
+  assert.is((await running.ended()).code, 0, running.tail())
+  const printed = running.stdout
   assert.match(printed, /2\.000 s {2}n\d loses power.*leads term.*clients +linearizable/s)
   const [address = ''] = /file:\S+node_modules\S+/.exec(printed) ?? []
   assert.match(readFileSync(new URL(address), 'utf8'), 'Cut the power')

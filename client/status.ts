@@ -37,6 +37,8 @@ export interface NodeStatus {
     readonly missing: readonly string[]
   } | null
   readonly members: readonly MemberStatus[]
+  /** The nodes that wait for admission and have a link to this one. Older nodes do not tell. */
+  readonly applicants?: readonly Pick<MemberStatus, 'nodeId' | 'name' | 'url'>[]
   readonly alarms: readonly Alarm[]
   /** Of this node and of each member that it has a link to. Absent on a simulated node. */
   readonly reports?: readonly MemberReport[]

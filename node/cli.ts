@@ -12,7 +12,7 @@ import './commands/hide-arguments.ts'
 import { Command, CommanderError, Option } from 'commander'
 import { EXIT, type Invocation, type Io, reportFailure, UsageError } from './commands/command.ts'
 import { COMMANDS, type CommandSpec, GROUPS, helpBelow } from './commands/table.ts'
-import { PLANNED, plannedCommand, plannedText, unknownCommand } from './commands/unknown.ts'
+import { unknownCommand } from './commands/unknown.ts'
 import { VERSION } from './options/version.ts'
 
 /** For the processes that a command starts. */
@@ -49,14 +49,6 @@ function buildProgram(
     .exitOverride()
     .configureOutput({ outputError: (text, write) => json || write(text) })
   const groups = new Map<string, Command>([['', program]])
-  for (const name of PLANNED) {
-    const planned = program.command(name, { hidden: true }).helpOption(false)
-    planned.allowUnknownOption().allowExcessArguments()
-    planned.configureHelp({ formatHelp: () => `${plannedText(name)}\n` })
-    planned.action(() => {
-      throw plannedCommand(name)
-    })
-  }
   for (const spec of specs) {
     const words = spec.usage.split(' ')
     const name = words[words.length > 1 && !/^[<[]/.test(words[1] ?? '') ? 1 : 0] ?? ''
@@ -73,8 +65,7 @@ function buildProgram(
   for (const [group, parent] of groups) {
     const names = parent.commands.map((command) => command.name())
     parent.on('command:*', ([word = '']: readonly string[]) => {
-      const known = names.filter((name) => !PLANNED.includes(name))
-      throw unknownCommand(word, { names: known, group })
+      throw unknownCommand(word, { names, group })
     })
   }
   return program
@@ -110,7 +101,11 @@ async function perform(spec: CommandSpec, command: Command): Promise<number> {
   }
   const invocation: Invocation = { args: command.args, flags, json: flags.json === true, io }
   const run = await spec.load()
-  return run(invocation)
+  if (!('context NAME' in spec.flags)) return run(invocation)
+  // The argument of `repl <topic>` names a cluster as --topic does.
+  if (spec.usage.endsWith('[topic]')) flags.topic ??= command.args[0]
+  const { withContext } = await import('./commands/saved-contexts.ts')
+  return run(withContext(invocation))
 }
 
 /** commander prints what is wrong with a command line. The exit code and the JSON are made here. */

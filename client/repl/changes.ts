@@ -106,7 +106,9 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
   const endMs = Date.now() + timeoutMs
   for (;;) {
     const now = await client.status({ signal })
-    if (now.term > before.term && now.leaderId !== null) return printLeader(now, view)
+    // A new term is not enough: the old leader may have won it.
+    const hasMoved = now.leaderId !== null && now.leaderId !== before.leaderId
+    if (now.term > before.term && hasMoved) return printLeader(now, view)
     if (Date.now() > endMs) {
       if (now.leaderId === null) {
         throw new CommandError('no-leader', 'the leader stepped down, and no voter took over')

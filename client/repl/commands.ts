@@ -12,14 +12,18 @@ import {
   transferLeader,
 } from './changes.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
-import { cas, get, jsonLine, list, WRITES, watch } from './keys.ts'
+import { cas, get, jsonLine, WRITES, watch } from './keys.ts'
 import { leaseCommand } from './leases.ts'
+import { list } from './list.ts'
 import { showLeader, showMembers, showStatus } from './status.ts'
+import { wrapped } from './status-screen.ts'
 import { txn } from './transaction.ts'
 import type { DotCommand, ShellClient, View } from './types.ts'
 import { harmless, LineReader, type Word, wholeNumber } from './words.ts'
 
 const TRANSFER_MS_MAX = 10_000
+/** Where the help of a command begins. A longer usage has a line of its own. */
+const HELP_COLUMN = 27
 
 /** Resolves with the exit code; throws what failed. */
 type Run = (client: ShellClient, view: View) => Promise<number>
@@ -90,13 +94,15 @@ export const COMMANDS: Readonly<Record<string, ShellCommand>> = {
     },
   },
   LIST: {
-    usage: 'LIST [prefix] [LIMIT n]',
-    help: 'keys and values, in order',
+    usage: 'LIST [prefix] [LIMIT n] [--keys-only] [--all]',
+    help: 'keys and values, in order; --all: those of locks and functions too',
     takesKey: true,
     read(line) {
-      const { prefix, numbers } = rangeFrom(line, 'LIST', ['LIMIT'])
+      const words = line.words()
+      const [keysOnly, all] = [takeSwitch(words, '--keys-only'), takeSwitch(words, '--all')]
+      const { prefix, numbers } = rangeFrom(words, 'LIST', ['LIMIT'])
       const { LIMIT: limit = null } = numbers
-      return (client, view) => list(client, { prefix, limit }, view)
+      return (client, view) => list(client, { prefix, limit, keysOnly, all }, view)
     },
   },
   WATCH: {
@@ -104,7 +110,7 @@ export const COMMANDS: Readonly<Record<string, ShellCommand>> = {
     help: 'print each change of the keys, until Ctrl-C',
     takesKey: true,
     read(line) {
-      const { prefix, numbers } = rangeFrom(line, 'WATCH', ['FROM', 'LIMIT'])
+      const { prefix, numbers } = rangeFrom(line.words(), 'WATCH', ['FROM', 'LIMIT'])
       const { FROM: from = null, LIMIT: limit = null } = numbers
       return (client, view) => watch(client, { prefix, from, limit }, view)
     },
@@ -279,9 +285,10 @@ async function showHelp(view: View, dotCommands: DotCommands): Promise<number> {
   if (view.json) await view.print(jsonLine(rows))
   else {
     const { bold, dim } = pc.createColors(view.color)
-    const width = Math.max(...rows.map(({ usage }) => usage.length))
     for (const { usage, help } of rows) {
-      await view.print(`${bold(usage.padEnd(width))}  ${help}\n`)
+      const text = wrapped(' '.repeat(HELP_COLUMN), help, view).join('\n')
+      const fitsBefore = usage.length + 2 <= HELP_COLUMN
+      await view.print(`${bold(usage)}${fitsBefore ? text.slice(usage.length) : `\n${text}`}\n`)
     }
     const note = 'Upper and lower case are the same. Quote a key with spaces: PUT "a key" value'
     await view.print(`${dim(note)}\n`)
@@ -333,11 +340,10 @@ function comparisonFrom(line: LineReader): { key: Uint8Array; expected: Expected
 
 /** A prefix, and numbers that stand behind their names. */
 function rangeFrom<Name extends string>(
-  line: LineReader,
+  words: readonly Word[],
   command: string,
   names: readonly Name[],
 ): { prefix: Uint8Array; numbers: { [name in Name]?: number } } {
-  const words = line.words()
   const nameAt = (at: number): Name | undefined => {
     const { quoted = true, text = '' } = words[at] ?? {}
     return names.find((name) => !quoted && text.replace(/^--/, '').toUpperCase() === name)
@@ -360,11 +366,14 @@ function rangeFrom<Name extends string>(
 }
 
 function wordsOf(line: LineReader): { words: string[]; dryRun: boolean } {
-  const all = line.words()
-  const isSwitch = ({ quoted, text }: Word): boolean =>
-    !quoted && text.toLowerCase() === '--dry-run'
-  return {
-    words: all.filter((word) => !isSwitch(word)).map(({ text }) => text),
-    dryRun: all.some(isSwitch),
-  }
+  const words = line.words()
+  const dryRun = takeSwitch(words, '--dry-run')
+  return { words: words.map(({ text }) => text), dryRun }
+}
+
+/** Removes the switch from `words`, and returns whether it was there. */
+function takeSwitch(words: Word[], name: string): boolean {
+  const at = words.findIndex(({ quoted, text }) => !quoted && text.toLowerCase() === name)
+  if (at !== -1) words.splice(at, 1)
+  return at !== -1
 }

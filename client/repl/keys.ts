@@ -7,10 +7,8 @@ import type { KvOperation } from '../protocol.ts'
 import type { Action, View } from './types.ts'
 import { shown, wordFor } from './words.ts'
 
-/** Keys of one request of `list`. */
-const PAGE = 1000
-/** What the shell lists on a terminal when no limit is given. */
-const LIMIT_ON_TERMINAL = 100
+/** A write repeats a value up to this size, and tells the size of a larger one. */
+const ECHO_BYTES_MAX = 200
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
 
@@ -24,7 +22,7 @@ type Written = Pick<KvItem, 'key' | 'value' | 'revision'>
 interface WriteArguments {
   readonly key: BytesLike
   /** Empty when the operation has none. */
-  readonly value: string
+  readonly value: BytesLike
   readonly lease?: number | undefined
   /** Delete all keys that begin with `key`. */
   readonly isPrefix?: boolean
@@ -45,7 +43,7 @@ const append: Action<WriteArguments> = async (client, { key, value }, view) => {
 }
 
 const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
-  const step = by === '' ? '1' : by
+  const step = by.length === 0 ? '1' : shown(bytesOf(by))
   if (!/^-?\d+$/.test(step))
     throw new UsageError(`a counter has whole numbers, not ${wordFor(bytesOf(step))}`)
   const { revision, value } = await client.increment(key, Number(step), { signal: view.signal })
@@ -111,34 +109,6 @@ export const cas: Action<Exchange> = async (client, { key, expected, value }, vi
   )
 }
 
-interface ListArguments extends ReadArguments {
-  readonly prefix: BytesLike
-  readonly limit: number | null
-}
-
-/** Page by page, so that a long list needs no memory. A page shows its keys as they were when it was read. */
-export const list: Action<ListArguments> = async (client, range, view) => {
-  const { prefix, limit, consistency } = range
-  const isTable = view.isShell && view.isTerminal && !view.json
-  let left = limit ?? (isTable ? LIMIT_ON_TERMINAL : Number.POSITIVE_INFINITY)
-  const kept: KvItem[] = []
-  let after: Uint8Array | undefined
-  let hasMore = true
-  while (hasMore && left > 0) {
-    const page = { limit: Math.min(PAGE, left), after, consistency, signal: view.signal }
-    const { items, more } = await client.listBytes(prefix, page)
-    if (view.json || isTable) kept.push(...items)
-    else await view.print(linesOf(items, view))
-    left -= items.length
-    after = items.at(-1)?.key
-    hasMore = more
-    if (after === undefined) break
-  }
-  if (view.json) await view.print(jsonLine({ items: kept.map(itemJson), more: hasMore }))
-  else if (isTable) await view.print(await itemTable(view, kept, { prefix, hasMore }))
-  return EXIT.ok
-}
-
 interface WatchArguments {
   readonly prefix: BytesLike
   /** The first revision; null: what changes from now on. */
@@ -175,31 +145,13 @@ export function linesOf(items: readonly KvItem[], { isTerminal }: View): string 
   return Buffer.concat(items.flatMap(({ key, value }) => [key, TAB, value, NEWLINE]))
 }
 
-async function itemTable(
-  view: View,
-  items: readonly KvItem[],
-  { prefix, hasMore }: { readonly prefix: BytesLike; readonly hasMore: boolean },
-): Promise<string> {
-  if (items.length === 0) {
-    const isAll = prefix.length === 0
-    return isAll ? 'There are no keys.\n' : `No key begins with ${wordFor(bytesOf(prefix))}.\n`
-  }
-  const rows = items.map(({ key, value, revision }) => [
-    wordFor(key),
-    shown(value),
-    String(revision),
-  ])
-  // Loaded late: `put` and `get` start without the package that draws tables.
-  const { tableText } = await import('./tables.ts')
-  const table = tableText(view, ['KEY', 'VALUE', 'REVISION'], rows)
-  const { dim } = pc.createColors(view.color)
-  return hasMore ? `${table}${dim('There are more; LIMIT n shows up to n of them.')}\n` : table
-}
-
 async function written(view: View, item: Written): Promise<number> {
-  const [key, value] = [shown(item.key), shown(item.value)]
+  const key = shown(item.key)
+  const isLarge = item.value.length > ECHO_BYTES_MAX
+  const value = isLarge ? `<${item.value.length} bytes>` : shown(item.value)
+  const quoted = isLarge ? value : `"${value}"`
   if (view.json) await view.print(jsonLine(itemJson(item)))
-  else if (view.isShell) await view.print(success(view, `Set "${key}" to: "${value}"`))
+  else if (view.isShell) await view.print(success(view, `Set "${key}" to: ${quoted}`))
   else await view.print(`OK ${key} = ${value}  (revision ${item.revision})\n`)
   return EXIT.ok
 }

@@ -24,6 +24,7 @@ export async function runShell(options: ShellOptions): Promise<number> {
     width: () => output.columns ?? WIDTH_DEFAULT,
     color: options.color,
     print: (text) => write(output, text),
+    remark: (line: string) => void options.errorOutput.write(`${line}\n`),
     confirm: null,
   }
   const session: Session = {

@@ -19,6 +19,9 @@ export async function showMembers(client: ShellClient, view: View): Promise<numb
   const status = await client.status({ signal: view.signal })
   refuseOutsider(status)
   await view.print(view.json ? jsonLine(status.members) : membersText(status, view))
+  if (!view.json && status.applicants?.length) {
+    view.remark('Admit a node that waits with: raft-p2p members add <name>')
+  }
   return EXIT.ok
 }
 
@@ -59,7 +62,7 @@ function waitingText({ name }: NodeStatus): string {
   return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: raft-p2p members add ${name}`
 }
 
-function membersText({ members }: NodeStatus, view: View): string {
+function membersText({ members, applicants = [] }: NodeStatus, view: View): string {
   const rows = members.map((member) =>
     [
       String(member.memberId),
@@ -72,6 +75,10 @@ function membersText({ members }: NodeStatus, view: View): string {
       member.nodeId.slice(0, 12),
     ].map((cell) => harmless(cell)),
   )
+  for (const { name, url, nodeId } of applicants) {
+    const cells = ['-', name, 'waits', 'direct', '-', '-', url ?? '-', nodeId.slice(0, 12)]
+    rows.push(cells.map((cell) => harmless(cell)))
+  }
   const head = ['ID', 'NAME', 'ROLE', 'LINK', 'LAG', 'RTT', 'URL', 'KEY']
   // The borders of the shell's table leave no room for the key on 80 columns.
   const count = view.isShell && view.isTerminal ? head.length - 1 : head.length

@@ -59,6 +59,8 @@ export interface View {
   readonly width: () => number
   /** Writes to the output and waits when it is slow. */
   readonly print: (text: string | Uint8Array) => Promise<void>
+  /** A line for the user that is no part of the result. It goes where errors go. */
+  readonly remark: (line: string) => void
   readonly confirm: Confirm
   /** Cancels the calls of the command. */
   readonly signal?: AbortSignal | undefined

@@ -7,16 +7,21 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { randomTopic } from '../options/topic.ts'
+import { dataRoot } from '../storage/directory.ts'
 import { CommandError } from './command.ts'
-import { DEMO_FOLDER_PREFIX, LIFELINE_ENV, PAUSED_FILE } from './lifeline.ts'
+import { demoPathPrefix } from './demo-folders.ts'
+import { LIFELINE_ENV, PAUSED_FILE } from './lifeline.ts'
 import { ownCommand } from './own-command.ts'
 
 const NODES = 3
+/** The examples of the README name this port. */
+const FIRST_PORT = 7700
+const PROBE_MS_MAX = 5000
 const START_MS_MAX = 20_000
 const STOP_MS_MAX = 6000
 /** The last lines of a node's log, shown when it fails. */
@@ -27,6 +32,8 @@ export type DemoState = 'running' | 'paused' | 'killed'
 interface DemoNode {
   readonly name: string
   readonly arguments: string[]
+  /** 0: the port of its last start, or any free one. */
+  port: number
   child: ChildProcess
   state: DemoState
   /** Null until it listens. */
@@ -49,7 +56,7 @@ export class DemoCluster {
 
   /** Resolves when all nodes listen; the caller waits for a leader. */
   static async start(): Promise<DemoCluster> {
-    const folder = await mkdtemp(join(tmpdir(), DEMO_FOLDER_PREFIX))
+    const folder = await mkdtemp(demoPathPrefix(dataRoot()))
     const cluster = new DemoCluster(folder, demoEnvironment(folder))
     try {
       await cluster.#start()
@@ -62,6 +69,11 @@ export class DemoCluster {
 
   get nodes() {
     return this.#nodes.map(({ name, state, url, child }) => ({ name, state, url, pid: child.pid }))
+  }
+
+  /** The data directory of the first node. */
+  get directory(): string {
+    return join(this.folder, 'n1')
   }
 
   get urls(): string[] {
@@ -124,10 +136,11 @@ export class DemoCluster {
         name,
         arguments: [
           ...['join', '--topic-file', topicFile, '--name', name],
-          ...['--data', join(this.folder, name), '--listen', '127.0.0.1:0', '--no-lan'],
+          ...['--data', join(this.folder, name), '--no-lan'],
           ...['--dht', 'private', '--bootstrap', bootstrap, '--dht-port', String(dhtPort)],
           ...['--log', 'json'],
         ],
+        port: (await isAnswering(FIRST_PORT + i)) ? 0 : FIRST_PORT + i,
         child: undefined as unknown as ChildProcess,
         state: 'killed',
         url: null,
@@ -145,7 +158,7 @@ export class DemoCluster {
    * pipe on stdin is the lifeline.
    */
   #launch(node: DemoNode): void {
-    const child = spawn(...ownCommand(...node.arguments), {
+    const child = spawn(...ownCommand(...node.arguments, '--listen', `127.0.0.1:${node.port}`), {
       env: this.#env,
       detached: true,
       stdio: ['pipe', 'ignore', 'pipe'],
@@ -176,6 +189,12 @@ export class DemoCluster {
   async #listening(node: DemoNode): Promise<void> {
     const endMs = Date.now() + START_MS_MAX
     while (node.url === null) {
+      // Another program may have taken the port in the meantime.
+      if (node.state === 'killed' && node.port !== 0 && this.#closing === null) {
+        node.port = 0
+        this.#launch(node)
+        return this.#listening(node)
+      }
       if (node.state === 'killed' || Date.now() > endMs) {
         const why = node.state === 'killed' ? 'ended' : `did not listen within ${START_MS_MAX} ms`
         throw new CommandError('demo', `node ${node.name} ${why}:\n${node.log.join('\n')}`)
@@ -226,6 +245,19 @@ function listeningUrl(line: string): string | null {
     return event === 'node.listening' && typeof url === 'string' ? url : null
   } catch {
     return null
+  }
+}
+
+/** Connects, and does not try to listen: macOS lets 127.0.0.1 hide a node on all addresses. */
+async function isAnswering(port: number): Promise<boolean> {
+  const socket = connect({ host: '127.0.0.1', port, signal: AbortSignal.timeout(PROBE_MS_MAX) })
+  try {
+    await once(socket, 'connect')
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED'
+  } finally {
+    socket.destroy()
   }
 }
 

@@ -7,7 +7,9 @@ import type { Client } from '../../client/client.ts'
 import type { DotCommand } from '../../client/repl/shell.ts'
 import { alignedLines } from '../../client/repl/tables.ts'
 import { CommandError, type Io, type Run } from './command.ts'
+import { dashboardLink } from './dashboard.ts'
 import { DemoCluster } from './demo-cluster.ts'
+import { findCluster, flagsToReach } from './find-cluster.ts'
 import { attachShell } from './repl.ts'
 import { openClient } from './with-client.ts'
 
@@ -57,15 +59,18 @@ interface Surface {
 }
 
 async function attach({ io, json, isInteractive }: Surface, cluster: DemoCluster): Promise<number> {
+  // With the topic the shell may do all that its help lists, and follows a node to a new port.
+  const { proof } = await findCluster({ flags: { data: cluster.directory }, io: { env: {} } })
   const client = await openClient({
     urls: cluster.urls,
     token: null,
+    proof,
     role: 'admin',
     timeoutMs: CALL_MS,
   })
   try {
     await client.get('demo', { timeoutMs: LEADER_MS_MAX })
-    if (isInteractive) io.stdout.write(welcome(cluster))
+    if (isInteractive) io.stdout.write(await welcome(cluster, client, io))
     return await attachShell(io, client, {
       topic: 'demo',
       keepsHistory: false,
@@ -77,14 +82,13 @@ async function attach({ io, json, isInteractive }: Surface, cluster: DemoCluster
   }
 }
 
-function welcome(cluster: DemoCluster): string {
-  const [url = ''] = cluster.urls
+async function welcome(cluster: DemoCluster, client: Client, io: Io): Promise<string> {
   return [
     '',
     ...nodeLines(cluster),
     '',
-    `HTTP and status: ${url.replace(/^ws/, 'http')}/v1/status`,
-    `From another terminal: raft-p2p status --connect ${url}`,
+    `Dashboard: ${await dashboardLink(client, cluster.urls, 'admin')}`,
+    `From another terminal: raft-p2p status${await flagsToReach(cluster.directory, io)}`,
     '',
     'Try: PUT pizzatoppings pepperoni cheddar, then .kill leader, then GET pizzatoppings.',
     'All commands: .help. Ctrl-C ends the demo and removes every trace.',

@@ -22,6 +22,8 @@ import { readIdentity } from '../storage/identity.ts'
 import { listNodes } from '../storage/local-nodes.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import { CommandError, type Invocation, textFlag } from './command.ts'
+import { demoNodes } from './demo-folders.ts'
+import { withContext } from './saved-contexts.ts'
 
 /** What tells where the cluster is. Flags win over the environment. */
 export interface Wanted {
@@ -53,7 +55,7 @@ export async function findCluster(wanted: Wanted): Promise<Target> {
   const ca = certificatesIn(wanted)
   if (data === null && connect !== null) {
     const urls = connectUrls(connect)
-    const own = listening(await listNodes(nodeDisk, dataRoot(env)))
+    const own = listening(await nodesOfUser(env))
     const tls = { ca, fingerprints: fingerprintsOf(own) }
     // A client that knows the topic needs no token. It sends one only if the user gives it.
     const named = topic === null ? tokenFor(urls, own) : null
@@ -101,7 +103,8 @@ function chosen(wanted: Wanted): Readonly<Record<'data' | 'connect' | 'topic', s
     throw new UsageError('--topic and --topic-file exclude each other')
   }
   const named = topic ?? (topicFile === null ? null : readTopicFile(topicFile))
-  if (data !== null || connect !== null || named !== null) return { data, connect, topic: named }
+  if ((data ?? connect ?? named ?? textFlag(wanted, 'context')) !== null)
+    return { data, connect, topic: named }
   return {
     data: env.RAFT_P2P_DATA || null,
     connect: env.RAFT_P2P_CONNECT || null,
@@ -124,7 +127,7 @@ export function readTopicFile(path: string): string {
 
 const TOPIC_FILE_HINT = 'Make one with: raft-p2p topic > FILE'
 
-function connectUrls(text: string): string[] {
+export function connectUrls(text: string): string[] {
   return text.split(',').map((part) => {
     const url = parseNodeUrl(part)
     if (url === null) {
@@ -148,7 +151,27 @@ export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
   const { data, topic } = chosen(wanted)
   if (data !== null) return [await namedDirectory(data)]
   const key = topic === null ? undefined : toHex((await derive(topic, wanted.io.env)).discoveryKey)
-  return listNodes(nodeDisk, dataRoot(wanted.io.env), key)
+  return nodesOfUser(wanted.io.env, key)
+}
+
+/** A demo counts only while no other node runs: it must not disturb the scripts of a real cluster. */
+async function nodesOfUser(env: Env, discoveryKey?: string): Promise<NodeDirectory[]> {
+  const own = await listNodes(nodeDisk, dataRoot(env), discoveryKey)
+  if (own.some(({ live }) => live)) return own
+  return [...own, ...(await demoNodes(dataRoot(env), discoveryKey))]
+}
+
+/** What to add to a command in another terminal, so that it reaches the node of this directory. */
+export async function flagsToReach(directory: string, io: Wanted['io']): Promise<string> {
+  try {
+    const plain = withContext({ flags: {}, io })
+    const nodes = namesAddresses(plain) ? [] : listening(await localNodes(plain))
+    const own = nodes.find(({ path }) => path === directory)
+    if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
+  } catch {
+    // A plain command would fail in the same way.
+  }
+  return ` --data ${/^[\w./-]+$/.test(directory) ? directory : JSON.stringify(directory)}`
 }
 
 async function namedDirectory(data: string): Promise<NodeDirectory> {

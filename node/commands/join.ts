@@ -27,7 +27,8 @@ import {
 } from './command.ts'
 import { readOrMakeTopic } from './default-topic.ts'
 import { surviveExhaustion } from './exhaustion.ts'
-import { findCluster, readTopicFile } from './find-cluster.ts'
+import { findCluster, flagsToReach, readTopicFile } from './find-cluster.ts'
+import { JoinStory } from './join-story.ts'
 import { onLifelineEnd, removeDemoData } from './lifeline.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside } from './serve-beside.ts'
@@ -54,20 +55,29 @@ export const join: Run = async (invocation) => {
   if (options.functions && 'Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
   // The reader of the log may end. The node continues.
   io.stderr.on('error', () => {})
-  const log = createLog({
-    format: options.logFormat,
-    level: options.logLevel,
+  const output = {
     color: io.stderr.isTTY === true && !io.env.NO_COLOR,
-    write: (line) => io.stderr.write(line),
-  })
+    write: (line: string) =>
+      options.repl ? writeAbovePrompt(io, line) : void io.stderr.write(line),
+  }
+  const log = createLog({ format: options.logFormat, level: options.logLevel, ...output })
+  const wantsLog = options.explicit.has('log') || options.explicit.has('log-level')
+  const story = io.stderr.isTTY === true && !wantsLog ? new JoinStory({ ...output, log }) : null
   try {
-    return await runNode(invocation, { options, parsed, log })
+    return await runNode(invocation, { options, parsed, log: story?.log ?? log, story })
   } catch (error) {
     if (json || options.logFormat === 'pretty') throw error
     const { code, message, hint, exitCode } = failureOf(error)
     log('error', 'node.failed', { code, message, hint })
     return exitCode
   }
+}
+
+/** readline draws its prompt and the typed text again when its output reports a new size. */
+function writeAbovePrompt({ stdout, stderr }: Invocation['io'], line: string): void {
+  const isShared = stdout.isTTY === true && stderr.isTTY === true
+  stderr.write(isShared ? `\r\u001b[K${line}` : line)
+  if (isShared) stdout.emit('resize')
 }
 
 function optionsOf(invocation: Invocation): { options: NodeOptions; parsed: ParsedTopic } {
@@ -124,10 +134,12 @@ interface Prepared {
   readonly options: NodeOptions
   readonly parsed: ParsedTopic
   readonly log: Log
+  /** Null when the node writes a log. */
+  readonly story: JoinStory | null
 }
 
 async function runNode(invocation: Invocation, prepared: Prepared): Promise<number> {
-  const { options, parsed, log } = prepared
+  const { options, parsed, log, story } = prepared
   surviveExhaustion(log)
   const ending = new Ending(log)
   if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {
@@ -148,15 +160,27 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
     node.beforeStop = serveBeside({ directory: node.directory, listen, log })
   }
-  if (options.repl) void shellOn(invocation, node.url).then(() => ending.end('the shell was left'))
+  if (story !== null) {
+    node.once('ready', async () => {
+      const command = `raft-p2p put hello world${await flagsToReach(node.directory, invocation.io)}`
+      const next = options.repl ? 'Try: PUT hello world' : `In another terminal: ${command}`
+      story.ready(() => node.status(), machine === null ? next : 'See: raft-p2p call --help')
+    })
+  }
+  if (options.repl)
+    void shellOn(invocation, node.directory).then(() => ending.end('the shell was left'))
   const { code, reason } = await Promise.race([node.stopped, ending.ended])
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
   return code
 }
 
-async function shellOn({ io, json }: Invocation, url: string): Promise<void> {
+/** The data directory has the admin token, so the shell may do all that its help lists. */
+async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
   const { attachShell } = await import('./repl.ts')
-  const target = await findCluster({ flags: { connect: url }, io })
+  const target = await findCluster({
+    flags: { data },
+    io: { env: { ...io.env, RAFT_P2P_TOKEN: '' } },
+  })
   const client = await openClient({ ...target, role: 'admin', timeoutMs: SHELL_CALL_MS })
   try {
     await attachShell(io, client, { keepsHistory: true, json })

@@ -1,20 +1,24 @@
 /** The arguments of the commands for keys, transactions, leases and state machines of one's own. What they do and print stands in client/repl/. */
 import type { Expected } from '../../client/client.ts'
-import type { KvOperation } from '../../client/protocol.ts'
+import { KV_OPERATIONS, type KvOperation } from '../../client/protocol.ts'
 import { type CallArguments, callFunction } from '../../client/repl/calls.ts'
 import * as keys from '../../client/repl/keys.ts'
 import { leaseCommand } from '../../client/repl/leases.ts'
+import { list as listKeys } from '../../client/repl/list.ts'
 import { txn as runTransaction } from '../../client/repl/transaction.ts'
 import { wholeNumber } from '../../client/repl/words.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from './command.ts'
+import { givenValue } from './given-value.ts'
 import { withClient } from './with-client.ts'
 
 export function write(type: KvOperation['type']): Run {
-  return (invocation) => {
+  return async (invocation) => {
     const [key = '', ...words] = invocation.args
     const lease = numberOf(invocation, 'lease') ?? undefined
     const isPrefix = switchFlag(invocation, 'prefix')
-    const args = { key, value: words.join(' '), lease, isPrefix }
+    const takesBytes = KV_OPERATIONS[type].argument === '<value...>'
+    const value = takesBytes ? await givenValue(invocation) : words.join(' ')
+    const args = { key, value, lease, isPrefix }
     return withClient(invocation, 'write', (client, view) => keys.WRITES[type](client, args, view))
   }
 }
@@ -40,11 +44,13 @@ function functionOf({ args: [name = '', ...args] }: Invocation): CallArguments {
 
 export const list: Run = async (invocation) => {
   const range = {
-    prefix: invocation.args[0] ?? '',
+    prefix: Buffer.from(invocation.args[0] ?? ''),
+    keysOnly: switchFlag(invocation, 'keys-only'),
+    all: switchFlag(invocation, 'all'),
     limit: numberOf(invocation, 'limit'),
     ...readOptionsOf(invocation),
   }
-  return withClient(invocation, 'read', (client, view) => keys.list(client, range, view))
+  return withClient(invocation, 'read', (client, view) => listKeys(client, range, view))
 }
 
 export const watch: Run = async (invocation) => {

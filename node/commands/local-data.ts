@@ -1,10 +1,10 @@
-/** Finds the data directory that a command is about: `--data DIR`, else the only one on this machine that fits. */
+/** Finds the data directory that a command is about: `--data DIR` or the name of its node, else the only one on this machine that fits. */
 
 import { holdsNode, type NodeDirectory, readTopic, takeDirectory } from '../storage/directory.ts'
 import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import { CommandError, type Invocation } from './command.ts'
-import { localNodes, namesDirectory, pathsOf, wantedTopic } from './find-cluster.ts'
+import { localNodes, namesAddresses, namesDirectory, pathsOf, wantedTopic } from './find-cluster.ts'
 
 /** The only directory that `fits`. `isNamed`: the user gave it by `--data`. Throws CommandError when there is none, or more than one. */
 export async function theDirectory(
@@ -14,7 +14,12 @@ export async function theDirectory(
 ): Promise<NodeDirectory> {
   const all = await localNodes(invocation)
   const isNamed = namesDirectory(invocation)
-  const found = all.filter((node) => fits(node, isNamed))
+  const fitting = all.filter((node) => fits(node, isNamed))
+  const [name] = invocation.args
+  const found = fitting.filter(({ path }) => name === undefined || nameOf(path) === name)
+  if (found.length === 0 && fitting.length > 0) {
+    throw new CommandError('no-data', `no ${kind} is called ${name}`, choiceOf(fitting))
+  }
   const [only, ...others] = found
   const [named] = all
   if (only === undefined && named !== undefined && isNamed) {
@@ -31,10 +36,19 @@ export async function theDirectory(
     throw new CommandError(
       'ambiguous',
       `there is more than one ${kind} on this machine`,
-      `Choose with --data DIR:\n  ${pathsOf(found)}`,
+      choiceOf(found),
     )
   }
   return only
+}
+
+function choiceOf(nodes: readonly NodeDirectory[]): string {
+  const lines = nodes.map(({ path }) => `${nameOf(path)}  (${path})`)
+  return ['Add one of these names to the command, or --data DIR:', ...lines].join('\n')
+}
+
+export function nameOf(path: string): string {
+  return identityOf(path)?.name ?? 'unnamed'
 }
 
 /**
@@ -87,6 +101,11 @@ export function identityOf(path: string): IdentityRecord | null {
 export async function topicOf(invocation: Invocation): Promise<string> {
   const named = wantedTopic(invocation)
   if (named !== null) return named
+  // The nodes of this machine may belong to another cluster than the addresses of a context.
+  if (invocation.flags.context !== undefined && namesAddresses(invocation)) {
+    const hint = 'Run this on a machine of that cluster, or with --context local for this machine'
+    throw new CommandError('no-topic', `the context ${invocation.flags.context} has no topic`, hint)
+  }
   const all = await localNodes(invocation)
   const live = all.filter((slot) => slot.live)
   const topics = new Set(

@@ -5,10 +5,10 @@ import { withHint } from '../../client/repl/changes.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../storage/directory.ts'
 import { isLocked } from '../storage/lock.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
-import { CommandError, type Run, report, switchFlag } from './command.ts'
+import { CommandError, type Run, report, switchFlag, UsageError } from './command.ts'
 import { confirmOnTerminal } from './confirm.ts'
 import { localNodes } from './find-cluster.ts'
-import { identityOf, inStoppedNode, joinCommand, theDirectory } from './local-data.ts'
+import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from './local-data.ts'
 import { openNode, timeoutOf } from './with-client.ts'
 
 const ASK_MS_MAX = 3000
@@ -20,6 +20,9 @@ const POLL_MS = 25
 
 /** Stops the node and waits until it has ended. Its data stays as it is. */
 export const stop: Run = async (invocation) => {
+  if (switchFlag(invocation, 'all') && invocation.args.length > 0) {
+    throw new UsageError('stop takes a name or --all')
+  }
   const nodes = switchFlag(invocation, 'all')
     ? (await localNodes(invocation)).filter((slot) => slot.live)
     : [await theDirectory(invocation, 'running node', (slot) => slot.live)]
@@ -31,7 +34,7 @@ export const stop: Run = async (invocation) => {
   return report(
     invocation,
     { stopped },
-    stopped.map((path) => `stopped ${path}`),
+    stopped.map((path) => `stopped ${nameOf(path)}  (${path})`),
   )
 }
 

@@ -8,9 +8,8 @@ import { findCluster } from './find-cluster.ts'
 import { openClient, timeoutOf } from './with-client.ts'
 
 export const repl: Run = async (invocation) => {
-  const { args, io, json } = invocation
-  const topic = invocation.flags.topic ?? args[0]
-  const target = await findCluster({ flags: { ...invocation.flags, topic }, io })
+  const { io, json } = invocation
+  const target = await findCluster(invocation)
   const client = await openClient({ ...target, role: 'admin', timeoutMs: timeoutOf(invocation) })
   try {
     return await attachShell(io, client, { keepsHistory: true, json })

@@ -4,6 +4,7 @@
  */
 import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../client/protocol.ts'
 import { type FlagSpec, JOIN_FLAGS } from '../options/config.ts'
+import { CHEAT_SHEETS } from './cheat-sheets.ts'
 import type { Run } from './command.ts'
 
 /** What each flag does, by its name and what it takes. D is a duration, BYTES a size, N a whole number. */
@@ -34,12 +35,17 @@ const DATA: Flags = {
   'data DIR': 'data directory of a node on this machine (or RAFT_P2P_DATA)',
 }
 const TIMEOUT: Flags = { 'timeout D': 'give up after this time (default: 10s)' }
-const CLIENT: Flags = {
+/** What a context keeps. */
+const CLUSTER: Flags = {
   'connect URL,...': 'ws:// or wss:// addresses of nodes (or RAFT_P2P_CONNECT)',
   ...TOPIC,
   ...DATA,
   'token TOKEN': 'client token, for --connect without a topic (or RAFT_P2P_TOKEN)',
   'tls-ca FILE': "certificates to trust, PEM: an authority's or a node's own (or RAFT_P2P_TLS_CA)",
+}
+const CLIENT: Flags = {
+  ...CLUSTER,
+  'context NAME': 'a cluster that `context add` has saved (or RAFT_P2P_CONTEXT)',
   ...TIMEOUT,
   ...COMMON,
 }
@@ -73,11 +79,20 @@ const HOLDING: Flags = {
 /** Each operation is a command: `put <key> <value...>`. */
 function writeCommand(type: KvOperation['type']): CommandSpec {
   const { command, argument, help, flag } = KV_OPERATIONS[type]
+  const flags = { ...flagsOf(flag === null ? [] : [flag]), ...CLIENT }
+  const load = async () => (await import('./keys.ts')).write(type)
+  if (argument !== '<value...>')
+    return { usage: `${command} <key> ${argument ?? ''}`.trim(), help, flags, load }
   return {
-    usage: argument === null ? `${command} <key>` : `${command} <key> ${argument}`,
-    help: argument === '<value...>' ? `${help}; several words are joined by a space` : help,
-    flags: { ...flagsOf(flag === null ? [] : [flag]), ...CLIENT },
-    load: async () => (await import('./keys.ts')).write(type),
+    usage: `${command} <key> [value...]`,
+    help,
+    forms: {
+      [`${command} <key> <value...>`]: 'several words are joined by a space',
+      [`${command} <key> -`]: 'the bytes of stdin, a last newline included',
+      [`${command} <key> --file FILE`]: 'the bytes of a file',
+    },
+    flags: { 'file FILE': 'read the value from this file', ...flags },
+    load,
   }
 }
 
@@ -148,7 +163,13 @@ export const COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'list [prefix]',
     help: 'print keys and values, in the order of the keys',
-    flags: { 'limit N': 'print at most N keys (default: all)', ...STALE, ...CLIENT },
+    flags: {
+      'limit N': 'print at most N keys (default: all)',
+      'keys-only': 'print no values',
+      all: 'without a prefix: also the keys of locks, elections, once, schedules and functions',
+      ...STALE,
+      ...CLIENT,
+    },
     load: async () => (await import('./keys.ts')).list,
   },
   {
@@ -341,7 +362,7 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./secrets.ts')).invite,
   },
   {
-    usage: 'key',
+    usage: 'key [name]',
     help: "print the public key of this machine's node; made if there is none",
     flags: { ...DATA, ...TOPIC, ...COMMON },
     load: async () => (await import('./secrets.ts')).key,
@@ -374,13 +395,13 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./wal.ts')).dump,
   },
   {
-    usage: 'rejoin',
+    usage: 'rejoin [name]',
     help: "archive the data of this machine's stopped node; its next start enters as a new member",
     flags: { ...DATA, ...YES, ...TOPIC, ...COMMON },
     load: async () => (await import('./own-node.ts')).rejoin,
   },
   {
-    usage: 'recover',
+    usage: 'recover [name]',
     help: 'after a lost quorum, on one stopped node: begin a new cluster with its data',
     flags: {
       ...DATA,
@@ -392,7 +413,7 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./recover.ts')).recover,
   },
   {
-    usage: 'founding abandon',
+    usage: 'founding abandon [name]',
     help: 'on a stopped node that waits for a founder that is lost for good: start over',
     flags: {
       ...DATA,
@@ -422,16 +443,68 @@ export const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./snapshot-restore.ts')).restore,
   },
   {
-    usage: 'leave',
+    usage: 'leave [name]',
     help: "this machine's node leaves its cluster for good and stops; its data is archived",
     flags: { ...DATA, ...YES, ...TIMEOUT, ...TOPIC, ...COMMON },
     load: async () => (await import('./own-node.ts')).leave,
   },
   {
-    usage: 'stop',
+    usage: 'stop [name]',
     help: "stop this machine's node; it stays a member",
     flags: { ...DATA, all: 'stop every node of this user, or of the topic', ...TOPIC, ...COMMON },
     load: async () => (await import('./own-node.ts')).stop,
+  },
+  {
+    usage: 'bench',
+    help: 'measure the rate and the latency of your cluster; removes its keys afterwards',
+    flags: {
+      'op put|get|stale-get': 'what each client repeats (default: put)',
+      'clients N': 'requests under way at a time, up to 1000 (default: 64)',
+      'value-size BYTES': 'size of each value (default: 256)',
+      'duration D': 'up to 10m; Ctrl-C ends it early (default: 5s)',
+      ...CLIENT,
+    },
+    notes: ['Other clients feel the load, and the puts push older changes out of the history.'],
+    load: async () => (await import('./bench.ts')).bench,
+  },
+  {
+    usage: 'context [action] [name]',
+    help: 'give clusters names, and choose the one that commands go to',
+    forms: {
+      'context list': 'all contexts; * marks the one in use',
+      'context add <name>': 'save the given flags under this name',
+      'context use <name>': 'commands go there from now on; `local` is this machine',
+      'context remove <name>': 'forget a context',
+    },
+    // Only flags are saved, so the help names no variable of the environment.
+    flags: {
+      ...Object.fromEntries(
+        Object.entries(CLUSTER).map(([flag, help]) => [flag, help.replace(/ \(or .*/, '')]),
+      ),
+      ...COMMON,
+    },
+    load: async () => (await import('./context.ts')).context,
+  },
+  {
+    usage: 'cheat [subject]',
+    help: 'print worked examples',
+    forms: Object.fromEntries(
+      Object.entries(CHEAT_SHEETS).map(([subject, { help }]) => [`cheat ${subject}`, help]),
+    ),
+    flags: COMMON,
+    load: async () => (await import('./cheat.ts')).cheat,
+  },
+  {
+    usage: 'completion <shell> [words...]',
+    help: 'print a script that lets Tab complete commands and flags',
+    forms: {
+      'completion bash': 'in ~/.bashrc: eval "$(raft-p2p completion bash)"',
+      'completion zsh': 'in ~/.zshrc: eval "$(raft-p2p completion zsh)"',
+      'completion fish': 'in config.fish: raft-p2p completion fish | source',
+      'completion <shell> -- <words...>': 'for these scripts: complete the last word',
+    },
+    flags: COMMON,
+    load: async () => (await import('./completion.ts')).completion,
   },
 ]
 

@@ -1,19 +1,8 @@
-/** The error for an unknown command: it may be planned, or a typing error. It must never suggest a command that destroys data. */
+/** The error for an unknown command. It must never suggest a command that destroys data. */
 import { CommandError } from './command.ts'
-
-/** Planned, and not built in this version. */
-export const PLANNED: readonly string[] = ['bench', 'completion']
 
 /** Users type what is suggested. These commands remove data or a member, or stop a node. */
 const NEVER_SUGGESTED = new Set(['del', 'leave', 'recover', 'rejoin', 'restore', 'stop'])
-
-export function plannedCommand(name: string): CommandError {
-  return new CommandError('usage', plannedText(name), 'See what there is with: raft-p2p --help')
-}
-
-export function plannedText(name: string): string {
-  return `the command ${name} is planned and not built in this version`
-}
 
 /** `group`: the word before, such as `snapshot`, or empty. */
 export function unknownCommand(

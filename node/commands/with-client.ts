@@ -122,6 +122,7 @@ export function viewOf(invocation: Invocation): View {
     color: io.stdout.isTTY === true && !io.env.NO_COLOR,
     width: () => io.stdout.columns,
     print: (text) => new Promise((resolve) => io.stdout.write(text, () => resolve())),
+    remark: (line) => void io.stderr.write(`${line}\n`),
     confirm: isAsked(invocation)
       ? async (what) => {
           await confirmOnTerminal(invocation, what)

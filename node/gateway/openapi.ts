@@ -180,6 +180,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     quorum: object({ needed: WHOLE, alive: WHOLE }),
     founding: orNull(object({ have: WHOLE, need: WHOLE, missing: list(TEXT) })),
     members: list(ref('Member')),
+    applicants: list(object({ nodeId: TEXT, name: TEXT, url: orNull(TEXT) })),
     alarms: ALARMS,
     reports: list(ref('Report')),
     uptimeMs: { type: 'number' },

@@ -28,6 +28,8 @@ export interface FlagSpec {
 }
 
 const KIB = 1024
+/** The most that `--max-value` may be. */
+export const VALUE_BYTES_CEILING = 4 * KIB * KIB
 const GIB = 1024 ** 3
 const HOUR_MS = 3_600_000
 
@@ -253,7 +255,7 @@ const OPTIONS = {
   maxKeyBytes: { flag: 'max-key', ...size(1, 64 * KIB), help: 'largest key', default: '1KiB' },
   maxValueBytes: {
     flag: 'max-value',
-    ...size(1, 4 * KIB * KIB),
+    ...size(1, VALUE_BYTES_CEILING),
     help: 'largest value',
     default: '1MiB',
   },
@@ -316,7 +318,7 @@ const OPTIONS = {
     flag: 'log',
     ...choice<LogFormat>('pretty', 'json'),
     help: 'format of the log on stderr',
-    default: 'pretty on a terminal, else json',
+    default: 'a few sentences on a terminal, else json',
   },
   logLevel: {
     flag: 'log-level',

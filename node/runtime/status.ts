@@ -25,6 +25,7 @@ const BLANK = {
   stateHashes: [],
   quorum: { needed: 0, alive: 0 },
   members: [],
+  applicants: [],
 } as const
 
 type OfReplica = Pick<NodeStatus, keyof typeof BLANK>
@@ -55,6 +56,10 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
   const members = configuration?.members ?? []
   const self = members.find((member) => peerIdOf(member) === raft.self)
   const isVoter = raft.tracker.selfIsVoter
+  // A node that is no member itself cannot tell members from applicants.
+  const applicants = (self === undefined ? [] : replica.applicants).map(
+    ({ nodeKey, name, urls }) => ({ nodeId: nodeKey, name, url: urls[0] ?? null }),
+  )
   return {
     memberId: self?.memberId ?? null,
     role: isVoter ? raft.role : 'learner',
@@ -75,6 +80,7 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
       alive: aliveVoters(parts, replica, view),
     },
     members: members.map((member) => memberStatus(parts, replica, member, view)),
+    applicants,
   }
 }
 

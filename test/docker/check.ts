@@ -98,6 +98,13 @@ async function assertSecret(containers: readonly string[]): Promise<void> {
   }
 }
 
+/** The lines of the README for a program on the host. */
+async function assertAddressAndToken(container: string): Promise<void> {
+  assert.match(docker('compose', 'port', 'node', '7700'), /^127\.0\.0\.1:770\d$/m)
+  const token = docker('compose', 'exec', 'node', 'raft-p2p', 'token').trim()
+  assert.equal(await answerOf(container, null, token), 200)
+}
+
 /** The image alone knows no topic, and takes one from a secret file. */
 function assertNoTopicInImage(): void {
   const run = (...args: string[]) =>
@@ -132,6 +139,7 @@ console.log(`${COUNT} containers: cluster ${before[0]?.clusterId}, leader ${befo
 
 for (const container of containers) assertConfined(container)
 await assertSecret(containers)
+await assertAddressAndToken(first)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 

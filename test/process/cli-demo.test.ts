@@ -5,7 +5,15 @@ import { randomUUID } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, Running, runtimeCommand, temporaryDirectory } from './harness.ts'
+import {
+  cleanUp,
+  eventually,
+  Running,
+  raft,
+  runtimeCommand,
+  temporaryDirectory,
+} from './harness.ts'
+import { createLab, namespacesAllowed } from './netns.ts'
 
 const demo = suite('the end of a demo')
 demo.after(async () => {
@@ -23,12 +31,12 @@ interface Started {
   readonly processes: () => number[]
 }
 
-function start(): Started {
+function start(prefix: readonly string[] = []): Started {
   const mark = randomUUID()
   marks.push(mark)
   const directory = temporaryDirectory()
   const running = new Running({
-    command: [...runtimeCommand('node'), 'demo'],
+    command: [...prefix, ...runtimeCommand('node'), 'demo'],
     env: { RAFT_TEST_MARK: mark, TMPDIR: directory },
     stdin: true,
   })
@@ -70,11 +78,18 @@ async function nothingStays({ directory, processes }: Started): Promise<void> {
   )
 }
 
-demo('SIGTERM: exit 0, and nothing stays', async () => {
+demo('plain commands find it, its shell is an admin, and after SIGTERM nothing stays', async () => {
   const started = start()
   started.running.write('put a 1\n')
   await says(started, /Success! Set "a" to: "1"/)
   assert.is(started.processes().length, 4)
+  const found = await raft(['get', 'a'], { env: { TMPDIR: started.directory } })
+  assert.is(found.stdout, '1', found.stderr)
+  started.running.write('MEMBERS ADD zoe\n')
+  await eventually(
+    () => started.running.tail(),
+    () => /no node that waits/.test(started.running.stderr),
+  )
   assert.equal(await started.running.stop(), { code: 0, signal: null })
   await nothingStays(started)
 })
@@ -113,6 +128,33 @@ demo('.kill, .restart, .pause and .resume act on real processes', async () => {
   assert.match(started.running.stdout, /Success! Set "c" to: "3"/)
   assert.is(code, 2, `the first failed command is .kill n9\n${started.running.tail()}`)
   await nothingStays(started)
+})
+
+const hasOwnPorts = namespacesAllowed()
+if (!hasOwnPorts) console.log('SKIP network namespaces: not permitted here')
+const withOwnPorts = hasOwnPorts ? demo : demo.skip
+
+withOwnPorts('the nodes take the ports from 7700 on, as far as those are free', async () => {
+  const lab = await createLab(1)
+  const prefix = lab.hosts[0]?.prefix ?? []
+  const occupy = async (port: number): Promise<void> => {
+    const program = `net.createServer((s) => s.destroy()).listen(${port}, '127.0.0.1', console.log)`
+    const other = new Running({ command: [...prefix, process.execPath, '-e', program] })
+    await eventually(
+      () => other.tail(),
+      () => other.stdout !== '',
+    )
+  }
+  await occupy(7701)
+  const started = start(prefix)
+  started.running.write('.nodes\n.kill n3\n')
+  await says(started, /n1 .*:7700\nn2 .*:\d{5}\nn3 .*:7702\nkilled n3/)
+  await occupy(7702)
+  started.running.write('.restart n3\n.nodes\n')
+  await says(started, /n3 +running .*:\d{5}\n/)
+  await started.running.stop()
+  await nothingStays(started)
+  await lab.close()
 })
 
 demo.run()

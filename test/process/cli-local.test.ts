@@ -75,19 +75,13 @@ cli('a wrong command line is exit 2 and suggests what was meant', async () => {
   assert.is(JSON.parse(json.stdout).code, 'usage')
 })
 
-cli('what destroys is never suggested, and what is planned says so', async () => {
+cli('what destroys is never suggested', async () => {
   for (const typo of ['leavee', 'laeve', 'rejion', 'recovr', 'dell', 'stpo']) {
     const { code, stderr } = await raft([typo])
     assert.is(code, 2)
     assert.is(stderr, `raft-p2p: there is no command ${typo}\n  See: raft-p2p --help\n`)
   }
   assert.not.match((await raft(['snapshot', 'restor'])).stderr, /Did you mean/)
-  for (const args of [['bench'], ['bench', 'a', '--ttl', '5s'], ['bench', '--help']]) {
-    const { code, stderr } = await raft(args)
-    assert.is(code, 2)
-    const sentence = `the command ${args[0]} is planned and not built in this version`
-    assert.is(stderr, `raft-p2p: ${sentence}\n  See what there is with: raft-p2p --help\n`)
-  }
 })
 
 cli('values that cannot be meant are exit 2, before anything is dialled', async () => {

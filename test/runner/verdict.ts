@@ -12,6 +12,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^tmpfs mount: not permitted here$/,
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
+  /^(zsh|fish) is not installed here$/,
   /^nginx is not installed here$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,

@@ -42,6 +42,26 @@ shell('puts, gets, lists and deletes, in any case', async () => {
   assert.equal([code, err], [0, ''])
 })
 
+shell('a list without a prefix hides internal keys, and says so', async () => {
+  const lab = await openShellLab()
+  const odd = Buffer.from('lock/\xff\xff', 'latin1')
+  const keys = ['a', 'functions/f', 'lock/a/1', 'lock/b/2', odd, 'lock0', 'schedule/s', 'z']
+  await lab.client.putMany(keys.map((key) => ({ key, value: 'v' })))
+  const { out, err } = await batch(lab, 'LIST\n')
+  assert.is(out, 'a\tv\nlock0\tv\nz\tv\n')
+  assert.is(err, 'Keys under functions/, lock/, schedule/ are hidden; --all shows them.\n')
+  assert.is((await batch(lab, 'LIST --keys-only LIMIT 2\n')).out, 'a\nlock0\n')
+  assert.is((await batch(lab, 'LIST --all LIMIT 2 --keys-only\n')).out, 'a\nfunctions/f\n')
+  assert.is((await batch(lab, 'LIST sch\n')).out, 'schedule/s\tv\n')
+  const json = JSON.parse((await batch(lab, 'LIST --keys-only\n', { json: true })).out)
+  assert.equal([json.items[0], json.hidden.length], [{ key: 'a', revision: 1 }, 3])
+})
+
+shell('a large value is not repeated', async () => {
+  const { out } = await batch(await openShellLab(), `PUT k ${'x'.repeat(201)}\n`)
+  assert.is(out, 'Success! Set "k" to: <201 bytes>\n')
+})
+
 /** What each operation prints: on a new key, and again on the same key. */
 const WRITES: Readonly<Record<KvOperation['type'], readonly [string, string]>> = {
   put: ['Success! Set "k" to: "2"', 'Success! Set "k" to: "2"'],

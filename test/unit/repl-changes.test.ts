@@ -35,8 +35,8 @@ shell('each line asks for its verb', async () => {
   // A transfer ends when another member leads.
   lab.service.onAdmin = (name) => {
     if (name === 'leader.transfer') {
-      const { leaderUrl, term } = lab.service.info
-      lab.service.elect({ leaderId: 2, leaderUrl, term: term + 1 })
+      const { leaderId, leaderUrl, term } = lab.service.info
+      lab.service.elect({ leaderId: leaderId === 2 ? 1 : 2, leaderUrl, term: term + 1 })
     }
     return RESULT
   }
@@ -54,6 +54,22 @@ shell('each line asks for its verb', async () => {
     const { err } = await batch(lab, `${line}\n`)
     assert.equal(lab.service.admins, [{ name, args }], `${line}: ${err}`)
   }
+  lab.close()
+})
+
+shell('LEADER TRANSFER names the new leader, also when the old one wins a term first', async () => {
+  const lab = await adminLab()
+  const status = lab.service.status()
+  const steps = [1, null, 1, 2].map((leaderId, at) => ({
+    ...status,
+    leaderId,
+    term: status.term + at,
+  }))
+  lab.service.onAdmin = () => {
+    lab.service.status = () => (steps.length > 1 ? steps.shift() : steps[0]) ?? status
+    return RESULT
+  }
+  assert.match((await batch(lab, 'LEADER TRANSFER\n')).out, '(member 2)')
   lab.close()
 })
 

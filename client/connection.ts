@@ -291,11 +291,11 @@ export class Connection {
   #watch(afterMs = this.#silenceMs): void {
     this.#heard = false
     this.#isPatient = afterMs === WATCHING_MS
-    this.#bufferedBytes = this.#socket.bufferedAmount
+    this.#bufferedBytes = this.#backlogBytes
     this.#timer = setTimeout(() => {
       this.#timer = null
       // A large request that is still leaving over a slow line is no silence.
-      const leaving = this.#socket.bufferedAmount !== this.#bufferedBytes
+      const leaving = this.#backlogBytes !== this.#bufferedBytes
       if (this.inFlight === 0 || this.#heard || leaving) {
         this.#silence = 'none'
         if (this.inFlight > 0) this.#watch()
@@ -312,6 +312,15 @@ export class Connection {
         this.#end(notReached(`${this.url} is silent`))
       }
     }, afterMs)
+  }
+
+  /**
+   * A few bytes are no backlog. A browser and an encrypted link hold each message for a moment, so
+   * the question to a stopped node would look like a request that is still leaving.
+   */
+  get #backlogBytes(): number {
+    const { bufferedAmount } = this.#socket
+    return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
   }
 
   get #silenceMs(): number {

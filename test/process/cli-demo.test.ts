@@ -120,8 +120,11 @@ demo('.kill, .restart, .pause and .resume act on real processes', async () => {
   started.running.write(`put b 2\n.restart ${killed}\n`)
   await says(started, new RegExp(`restarted ${killed}`))
   assert.is(started.processes().length, 4)
-  const other = killed === 'n1' ? 'n2' : 'n1'
-  started.running.write(`.pause ${other}\nput c 3\n.resume ${other}\n.nodes\n.kill n9\n`)
+  // The shell is connected to the leader, and must notice its silence inside an encrypted link.
+  started.running.write('get b\n.pause leader\n')
+  await says(started, /paused n[123]/)
+  const [, other = ''] = /paused (n[123])/.exec(started.running.stdout) ?? []
+  started.running.write(`put c 3\n.resume ${other}\n.nodes\n.kill n9\n`)
   await says(started, new RegExp(`resumed ${other}`))
   started.running.child.stdin?.end('get c\n')
   const { code } = await started.running.ended()

@@ -43,6 +43,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/functions/function-process.ts': 'the address of its own file',
   'node/machines/watchdog.ts': 'the address of its own file',
   'node/commands/own-command.ts': 'the address of its own file',
+  'node/gateway/dashboard.ts': 'the address of its own page',
+  'node/metrics/find-traces.ts#findTraces': 'looks up a global of its own process',
   // They look something up, or ask the system; nothing is decoded.
   'client/findings/finding.ts#finding': 'fills in the usual fields of a finding',
   'discovery/addresses.ts#isLoopback': 'compares one text with a pattern',

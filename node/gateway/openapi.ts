@@ -232,6 +232,7 @@ const KEPT = inHeader(
 const HEADERS = {
   ETag: { schema: ETAG, description: 'the revision of the key' },
   'Raft-Lag-Ms': { schema: { type: 'integer' }, description: 'how old a stale answer may be' },
+  'Raft-Role': { schema: TEXT, description: 'the role of the caller' },
   'Raft-Cluster-Id': { schema: TEXT, description: 'of the backup' },
   'Raft-Index': { schema: { type: 'integer' }, description: 'what the backup covers of the log' },
   'Raft-Snapshot-Sha256': { schema: TEXT, description: 'of the backup, in hex' },
@@ -383,7 +384,11 @@ function operationsWith({
     },
     'GET /metrics': { summary: 'metrics in the text format of Prometheus', answer: PLAIN },
     'GET /v1/openapi.json': { summary: 'this document', answer: json({ type: 'object' }) },
-    'GET /v1/status': { summary: 'how the node sees the cluster', answer: json(ref('Status')) },
+    'GET /v1/status': {
+      summary: 'how the node sees the cluster',
+      answer: json(ref('Status')),
+      headers: ['Raft-Role'],
+    },
     'GET /v1/members': { summary: 'the members', answer: json(list(ref('Member'))) },
     'GET /v1/leader': {
       summary: 'the leader; null while none is known',

@@ -66,6 +66,22 @@ export const COMMANDS: Part = {
     assert.match(await run('lock job -- printenv RAFT_P2P_LOCK_TOKEN'), /^\d+\n$/)
   },
 
+  async 'doctor, bench and completion'() {
+    // The exit code depends on the machine.
+    const doctor = start('doctor --json')
+    await doctor.ended()
+    for (const name of ['runtime', 'udp', 'multicast', 'fsync', 'disk', 'topic', 'founders']) {
+      assert.match(doctor.stdout, `"${name}"`)
+    }
+    for (const op of ['put', 'get', 'stale-get']) {
+      const line = `bench --op ${op} --clients 2 --value-size 8 --duration 100ms`
+      assert.is((await runJson(line)).op, op)
+    }
+    for (const shell of ['bash', 'zsh', 'fish']) {
+      assert.match(await run(`completion ${shell}`), `completion ${shell} --`)
+    }
+  },
+
   async 'status, members, leader and config'() {
     const [status, members] = await Promise.all([run('status'), run('members')])
     for (const name of ['n1', 'n2', 'n3'])

@@ -20,7 +20,9 @@ function statusWith(headers: Record<string, string>, method = 'GET'): Promise<nu
 }
 
 export const HTTP: Part = {
-  async 'status, members, leader and metrics'() {
+  async 'status, members, leader, metrics and the dashboard'() {
+    const page = await ask('GET /', 200, { headers: { accept: 'text/html' } })
+    assert.match(page.text, /^<!doctype html>/i)
     const status = await askJson('GET /v1/status')
     hasFields(status, STATUS_FIELDS)
     hasFields(status.stateHash, 'index hash')

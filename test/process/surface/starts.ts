@@ -19,7 +19,7 @@ import {
 const JOIN_FLAGS = `expect founders max-voters replace-after admit name data listen advertise
   tls-cert tls-key require-token dht bootstrap dht-port no-lan no-local peer machine functions
   heartbeat election snapshot-entries max-state max-key max-value max-steps max-watches max-clients
-  topic-file log log-level repl config print-config json`
+  machine-exec topic-file log log-level repl config print-config json`
 
 /** The long election timeout keeps a busy machine from changing the leader. */
 const FLAGS = '--election 4s --admit approve --max-state 1MiB --history-size 64KiB --max-watches 2'

@@ -12,7 +12,15 @@ import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../client/node.ts'
 import { axeFindings, browserSuite, openPage } from '../support/browser.ts'
 import { type DashboardCluster, shows, startNamed } from '../support/dashboard.ts'
-import { agreed, cleanUp, eventually, http, leaderOf, temporaryDirectory } from './harness.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  http,
+  leaderOf,
+  NodeProcess,
+  temporaryDirectory,
+} from './harness.ts'
 
 const HOSTILE = '<img src=x onerror=alert(1)>'
 
@@ -33,11 +41,23 @@ async function openKey(key: string): Promise<void> {
   await shows(page, key, 'Save')
 }
 
+/** The leader refuses a change until it has heard enough of the members. */
+async function dryRun(action: string, member: string): Promise<void> {
+  await eventually(`a dry run of ${action} that the leader accepts`, async () => {
+    await button(`${action}: ${member}`).click()
+    await page.locator('dialog li, dialog [role=alert]').first().waitFor()
+    if (await button(action).isEnabled()) return true
+    await button('Cancel').click()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    return false
+  })
+}
+
 const dashboard = browserSuite('dashboard')
 
 dashboard.before(async () => {
   // The browser can keep a small machine busy for a second. That must not begin an election.
-  cluster = await startNamed(['--election', '2s'])
+  cluster = await startNamed(['--election', '2s', '--admit', 'approve', '--max-voters', '3'])
   link = new URL(await cluster.run('dashboard', '--role', 'admin'))
   const urls = await Promise.all(cluster.nodes.map((node) => node.url()))
   db = await connect(urls, { timeoutMs: 60_000 })
@@ -158,20 +178,30 @@ dashboard('a watch shows the changes of its prefix, and functions show their cod
   await isAccessible()
 })
 
+dashboard('a node that waits is admitted, and removed again', async () => {
+  const applicant = new NodeProcess({
+    ...cluster.nodes[0]?.options,
+    args: ['--name', 'n4', '--election', '2s'],
+  })
+  await go('Members')
+  await dryRun('Admit', 'n4')
+  await button('Admit').click()
+  await applicant.ready()
+  await dryRun('Remove', 'n4')
+  await button('Remove').click()
+  await button('Remove: n4').waitFor({ state: 'detached' })
+  await applicant.kill()
+})
+
 dashboard('a change of the members holds only for the configuration of its dry run', async () => {
   await go('Members')
-  await eventually('a dry run that the leader accepts', async () => {
-    await button('Remove: n3').click()
-    await page.locator('dialog li, dialog [role=alert]').first().waitFor()
-    if (await button('Remove').isEnabled()) return true
-    await button('Cancel').click()
-    return false
-  })
+  await dryRun('Remove', 'n3')
   await isAccessible()
   await cluster.run('config', 'set', 'replace-after', '20m')
   await button('Remove').click()
   await page.getByRole('dialog').getByRole('alert').waitFor()
   await button('Cancel').click()
+  await page.locator('dialog').waitFor({ state: 'detached' })
   const [before] = await agreed(cluster.nodes)
   assert.is(before?.members.length, 3)
   await page.getByRole('button', { name: 'Make leader' }).first().click()

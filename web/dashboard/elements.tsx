@@ -116,11 +116,6 @@ export function numberText(value: number | null, unit = ''): string {
   return `${value.toLocaleString('en', { maximumFractionDigits })} ${unit}`.trim()
 }
 
-export function bytesText(bytes: number): string {
-  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
-  return numberText(bytes / 1024 ** power, ['B', 'KiB', 'MiB', 'GiB'][power])
-}
-
 /** In the browser's time zone, with the date unless it is today. */
 export function timeText(time: number | string): string {
   const date = new Date(time)

@@ -59,6 +59,9 @@ export function Functions({ store }: { store: Store }) {
             <pre>{fieldText(opened.record?.code)}</pre>
           </Scroller>
           <p class="muted">
+            What it prints: <Command text={`raft-p2p functions logs ${opened.name}`} />
+          </p>
+          <p class="muted">
             Back to the version before:{' '}
             <Command text={`raft-p2p functions rollback ${opened.name}`} />
           </p>

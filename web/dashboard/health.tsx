@@ -39,9 +39,10 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
   )
 }
 
-function headlineOf(health: Diagnosis['health'], { quorum, members }: NodeStatus): string {
+function headlineOf(health: Diagnosis['health'], status: NodeStatus): string {
+  const { quorum, members, leaderId } = status
   const isMember = members.length > 0
-  if (isMember && quorum.alive < quorum.needed) return 'Quorum lost'
+  if (isMember && leaderId === null && quorum.alive < quorum.needed) return 'Quorum lost'
   const waiting = isMember ? 'Electing a leader' : 'Waiting for a cluster'
   return { healthy: 'Healthy', degraded: 'Needs attention', waiting, down: 'Writes fail' }[health]
 }

@@ -4,7 +4,8 @@
  */
 import { useMemo, useState } from 'preact/hooks'
 import type { Client, KvItem, Step } from '../../client/client.ts'
-import { bytesText, Card, Confirmation, Problem, Table } from './elements.tsx'
+import { sizeText } from '../../client/diagnosis.ts'
+import { Card, Confirmation, Problem, Table } from './elements.tsx'
 import { CHANGES_MAX, problemOf, type Store, useChanges, useReading } from './hooks.ts'
 import { historyOf } from './key-reads.ts'
 import { bestFormat, FORMATS, type Format, formatValue, labelOf, parseValue } from './values.ts'
@@ -73,7 +74,7 @@ export function KeyPanel(props: { store: Store; name: Uint8Array; onWrite: () =>
 function factsOf(item: KvItem | null): string {
   if (item === null) return 'this key does not exist'
   const { value, revision, version, lease, mediaType } = item
-  const facts = [bytesText(value.length), `revision ${revision}`, `version ${version}`]
+  const facts = [sizeText(value.length), `revision ${revision}`, `version ${version}`]
   return [...facts, lease !== 0 && `lease ${lease}`, mediaType].filter(Boolean).join(' · ')
 }
 

@@ -20,9 +20,9 @@ interface Action {
   readonly name: string
 }
 
-type Columns = Readonly<Record<string, (member: MemberStatus) => ComponentChildren>>
+export type Columns = Readonly<Record<string, (member: MemberStatus) => ComponentChildren>>
 
-export function MemberTable({ status, more }: { status: NodeStatus; more?: Columns }) {
+export function MemberTable({ status, more }: { status: NodeStatus; more: Columns }) {
   const columns: Columns = {
     Member: ({ name }) => <b>{name}</b>,
     Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
@@ -63,6 +63,15 @@ export function Members({ store, status }: { store: Store; status: NodeStatus })
   return (
     <Card title="Members" aside="each action shows a dry run first">
       <MemberTable status={status} more={more} />
+      {status.applicants?.map(({ nodeId, name, url }) => (
+        <p key={nodeId} class="row">
+          <span class="grow">
+            <b>{name}</b> at <code>{url}</code> waits for admission. Its key is{' '}
+            <code>{nodeId}</code>
+          </span>
+          {button({ label: 'Admit', id: nodeId, name })}
+        </p>
+      ))}
       <p class="good" role="status">
         {done.length > 0 && `Accepted: ${done.join('; ')}`}
       </p>

@@ -1,10 +1,13 @@
 /** The first view: the ring, the figures of the log, what has happened, and the charts. */
+
+import { sizeText } from '../../client/diagnosis.ts'
+import { missingLink } from '../../client/findings/links.ts'
 import type { MemberStatus, NodeStatus } from '../../client/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
 import { Chart, type Line } from './chart.tsx'
-import { bytesText, Card, numberText, Scroller, timeText } from './elements.tsx'
+import { Card, numberText, Scroller, timeText } from './elements.tsx'
 import type { LiveCluster } from './live-cluster.ts'
-import { MemberTable } from './members.tsx'
+import { type Columns, MemberTable } from './members.tsx'
 import { leaderName, membersByName } from './statuses.ts'
 
 const CHARTS: Readonly<Record<string, readonly Line[]>> = {
@@ -30,12 +33,12 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
     <>
       <div class="columns">
         <Card title="Cluster" aside={status.clusterId?.slice(0, 8)}>
-          <Ring nodes={nodes} links={ringLinks(statuses)} />
+          <Ring nodes={nodes} links={ringLinks(status)} />
         </Card>
         <div class="stack beside-ring">
           <section class="card stack" aria-label="Log and members">
             <Figures status={status} />
-            <MemberTable status={status} />
+            <MemberTable status={status} more={loadColumns(status)} />
           </section>
           <Card title="Events" aside="since this page was opened">
             <Scroller>
@@ -67,7 +70,7 @@ function Figures({ status }: { status: NodeStatus }) {
     Leader: leaderName(status) ?? 'none',
     Term: numberText(status.term),
     Committed: numberText(status.commitIndex),
-    State: state === null ? '–' : `${bytesText(state.bytes)} of ${bytesText(state.bytesMax)}`,
+    State: state === null ? '–' : `${sizeText(state.bytes)} of ${sizeText(state.bytesMax)}`,
   }
   return (
     <dl class="figures row spread">
@@ -81,6 +84,16 @@ function Figures({ status }: { status: NodeStatus }) {
   )
 }
 
+/** Members report to each other, so this covers the members that the page does not ask. */
+function loadColumns({ reports }: NodeStatus): Columns {
+  const of = (member: MemberStatus) => reports?.find(({ memberId }) => memberId === member.memberId)
+  return {
+    'Writes/s': (member) => numberText(of(member)?.writesPerSecond ?? null),
+    'Reads/s': (member) => numberText(of(member)?.readsPerSecond ?? null),
+    Fsync: (member) => numberText(of(member)?.fsync?.meanMs ?? null, 'ms'),
+  }
+}
+
 /** A node that answers the page tells its own role and term. */
 function ringNode(member: MemberStatus, cluster: LiveCluster): RingNode {
   const { memberId, name, lag, link, isLeader } = member
@@ -92,16 +105,14 @@ function ringNode(member: MemberStatus, cluster: LiveCluster): RingNode {
   return { id: String(memberId), name, role, term: own?.term ?? null, note }
 }
 
-/** A link is down when one of its ends says so. It has no line when neither end answers. */
-function ringLinks(statuses: readonly NodeStatus[]): RingLink[] {
-  const links = new Map<string, RingLink>()
-  for (const status of statuses) {
-    for (const { memberId, link } of status.members) {
-      const [from, to] = [String(status.memberId), String(memberId)]
-      const pair = [from, to].sort().join()
-      if (link === 'self' || links.get(pair)?.state === 'down') continue
-      links.set(pair, { from, to, state: link === 'down' ? 'down' : 'up' })
-    }
-  }
-  return [...links.values()]
+/** A link is down when one of its ends reports that. It has no line when neither end reports. */
+function ringLinks(status: NodeStatus): RingLink[] {
+  return status.members.flatMap((from, at) =>
+    status.members.slice(at + 1).flatMap((to): RingLink[] => {
+      const ends = [missingLink(status, { from, to }), missingLink(status, { from: to, to: from })]
+      if (ends.every((end) => end === undefined)) return []
+      const state = ends.some(Boolean) ? 'down' : 'up'
+      return [{ from: String(from.memberId), to: String(to.memberId), state }]
+    }),
+  )
 }

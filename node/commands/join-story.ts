@@ -41,13 +41,15 @@ export class JoinStory {
     }, 'info')
   }
 
-  /** `next`: what the user can type now. */
-  ready(status: () => NodeStatus, next: string): void {
+  /** `next`: what the user can type now. `flags` make a command reach this node. */
+  ready(status: () => NodeStatus, next: string, flags: string): void {
     this.#status = status
     const now = status()
     this.#told.set('leader', leaderText(now))
     this.#told.set('members', membersText(now))
     this.#say(`${membersText(now)} ${leaderText(now)}`)
+    // The link itself holds a token, and this output may be kept or shared.
+    this.#say(`For a link to the dashboard: raft-p2p dashboard${flags}`)
     this.#say(`${now.name} is ready. ${next}`, this.#colors.green)
   }
 

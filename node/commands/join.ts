@@ -162,9 +162,10 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   }
   if (story !== null) {
     node.once('ready', async () => {
-      const command = `raft-p2p put hello world${await flagsToReach(node.directory, invocation.io)}`
+      const flags = await flagsToReach(node.directory, invocation.io)
+      const command = `raft-p2p put hello world${flags}`
       const next = options.repl ? 'Try: PUT hello world' : `In another terminal: ${command}`
-      story.ready(() => node.status(), machine === null ? next : 'See: raft-p2p call --help')
+      story.ready(() => node.status(), machine === null ? next : 'See: raft-p2p call --help', flags)
     })
   }
   if (options.repl)

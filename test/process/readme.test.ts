@@ -158,6 +158,7 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
   [/^npx raft-p2p del /, shell, /^OK 1\n$/],
   [/^npx raft-p2p increment /, shell, /^OK visitors = 1 /],
   [/^npx raft-p2p status$/, shell, /leader/i],
+  [/^npx raft-p2p dashboard$/, shell, /^http:\S+\/#token=\S+\n$/],
   [/^npx raft-p2p members$/, shell, /leader/i],
   [
     /^npx raft-p2p snapshot save backup\.raft$/,

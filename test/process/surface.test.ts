@@ -2,7 +2,7 @@
 // long
 /**
  * What scripts rely on, seen from outside: commands, flags, output, exit codes, log events and HTTP
- * of the installed package. Nothing here knows the source. The parts run in order, most on one cluster.
+ * of the installed package. The parts run in order, most on one cluster.
  */
 import { suite } from 'uvu'
 import { cleanUp } from './harness.ts'

@@ -1,4 +1,4 @@
-/** `npm run site`: writes the documentation to site/, which any web server or a browser can open. */
+/** `npm run site`: writes the documentation to site/ as static pages. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'

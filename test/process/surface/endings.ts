@@ -51,14 +51,22 @@ function untilRole(name: string, role: string | undefined): Promise<unknown> {
   })
 }
 
+/** The answer to a transfer comes before its election. */
+function untilLeads(number: number, transfer: () => Promise<void>): Promise<unknown> {
+  return eventually(`n${number} leads`, async () => {
+    await transfer()
+    return (await leaderOf(cluster.nodes)) === node(number)
+  })
+}
+
 /** Repeats it until the leader has heard enough of the members. */
-async function change(path: string, body: object, url = cluster.url): Promise<void> {
+async function change(path: string, body: object): Promise<void> {
   const init = { method: 'POST', headers: await bearer('admin'), body: JSON.stringify(body) }
   let last = ''
   await eventually(
     () => `POST ${path}: ${last}`,
     async () => {
-      const { status, text } = await http(url, path, init)
+      const { status, text } = await http(cluster.url, path, init)
       last = text
       return status === 200
     },
@@ -67,10 +75,9 @@ async function change(path: string, body: object, url = cluster.url): Promise<vo
 
 export const ENDINGS: Part = {
   async 'leader transfer, by HTTP and by the start of a key'() {
-    await change('/v1/leader/transfer', {})
-    await agreed(cluster.nodes)
-    await runUntilAccepted(`leader transfer ${(await node(1).status()).nodeId.slice(0, 40)}`)
-    assert.ok((await leaderOf(cluster.nodes)) === node(1))
+    const { nodeId } = await node(1).status()
+    await untilLeads(2, () => change('/v1/leader/transfer', { to: 'n2' }))
+    await untilLeads(1, () => runUntilAccepted(`leader transfer ${nodeId.slice(0, 40)}`))
     cluster.url = await node(1).url()
   },
 
@@ -102,7 +109,12 @@ export const ENDINGS: Part = {
     await runUntilAccepted('members replace n3 --with n4')
     await untilRole('n4', 'voter')
     await agreed([1, 5, 6].map(node))
-    await change('/v1/leave', {}, await node(5).url())
+    const leave = { method: 'POST', headers: await bearer('admin') }
+    // The node may end before its answer has left.
+    await eventually('n5 leaves', async () => {
+      await http(await node(5).url(), '/v1/leave', leave)
+      return node(5).running.exit?.code === 0
+    })
     await runUntilAccepted('members remove n6')
     for (const number of [3, 5, 6]) {
       await node(number).running.ended()

@@ -110,7 +110,7 @@ export const HTTP: Part = {
     await refused('POST /v1/txn', '413 too-large', steps(129))
   },
 
-  async 'a full state refuses writes with an alarm, and takes deletes; old changes are forgotten'() {
+  async 'a full state refuses writes with an alarm, and takes deletes; history ends'() {
     const body = 'x'.repeat(720_000)
     await ask('PUT /v1/kv/large', 200, { body })
     await refused('PUT /v1/kv/larger', '507 quota', { body })

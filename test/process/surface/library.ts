@@ -1,4 +1,4 @@
-/** The entry points of the package. packaged.test.ts has each part of the client, on each runtime. */
+/** The entry points of the package. packaged.test.ts has each part of the client. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'

@@ -1,6 +1,6 @@
 /**
  * The last step of the build: makes the executable one CommonJS file, dist/node/cli.cjs, and lets
- * dist/node/cli.js load it. That halves the start of a command (docs/decisions.md). Packages stay
+ * dist/node/cli.js load it. Commands start faster that way (docs/decisions.md). Packages stay
  * outside the bundle, and the library stays as the compiler wrote it.
  */
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -9,7 +9,7 @@ import { StoreMachine } from '../test/process/file-store.ts'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../test/process/harness.ts'
 import { median } from './figures.ts'
 
-const FILE_MB = 64
+const FILE_MB = 48
 const ROUNDS = 5
 const MACHINES = ['n1', 'n2', 'n3']
 

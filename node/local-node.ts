@@ -259,7 +259,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
    * A stream of bytes to the program around another member, which has a handler for this protocol. For data that is too large for the log. It
    * fails when the link is lost; then connect again.
    */
-  async connect(memberId: number, protocol: string): Promise<Duplex> {
+  async connect(to: MemberStatus | number, protocol: string): Promise<Duplex> {
+    const memberId = typeof to === 'object' ? to.memberId : to
     const member = this.#configured.find((one) => one.memberId === memberId)
     if (member === undefined) throw new Error(`there is no member ${memberId}`)
     return this.#streams.connect(member, protocol)

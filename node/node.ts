@@ -13,6 +13,7 @@ import {
 } from './options/config.ts'
 import { createLog, type Log, type LogFunction, logInto } from './options/log.ts'
 import { parseTopic } from './options/topic.ts'
+import { machineOf } from './state/defined-machine.ts'
 import type { StateMachine } from './state/machine.ts'
 
 export { type LocalNode, type NodeEvents, StartError, type StartErrorCode } from './local-node.ts'
@@ -39,19 +40,32 @@ export interface NodeHooks {
  */
 export async function createNode(
   { topic, ...options }: ProgramOptions & { readonly topic: string },
-  { log, machine }: NodeHooks = {},
+  { log, machine, ...others }: NodeHooks = {},
 ): Promise<LocalNode> {
   if (typeof topic !== 'string') throw new UsageError('createNode needs a "topic", which is a text')
+  const [other] = Object.keys(others)
+  if (other !== undefined) {
+    throw new UsageError(
+      `the second argument of createNode takes "log" and "machine", not "${other}"`,
+    )
+  }
+  if ('log' in options || 'machine' in options) {
+    throw new UsageError('write it so: createNode(options, { log, machine })')
+  }
   const { isPhrase } = parseTopic(topic)
   const given = gatherProgramOptions(options, process.env)
   const resolved = resolveOptions(given, { topic, isPhrase, isTty: false })
-  const own = typeof machine === 'function' ? machine() : (machine ?? null)
+  const own = (machine ?? null) === null ? null : machineOf(machine)
+  if (typeof own === 'string') {
+    throw new UsageError(`"machine" has no ${own}(): make one with defineMachine`)
+  }
   return startNode(resolved, { log: logOf(log, resolved), machine: own })
 }
 
 function logOf(tell: NodeHooks['log'], { logFormat, logLevel }: NodeOptions): Log {
   if (tell === false) return logInto(() => {}, logLevel)
-  if (tell !== undefined) return logInto(tell, logLevel)
+  if (typeof tell === 'function') return logInto(tell, logLevel)
+  if (tell !== undefined) throw new UsageError('"log" takes a function or false')
   const write = (line: string): void => void process.stderr.write(line)
   return createLog({ format: logFormat, level: logLevel, write })
 }

@@ -7,12 +7,10 @@ import { watchMachine } from '../machines/watchdog.ts'
 import { gatherOptions, type NodeOptions, resolveOptions } from '../options/config.ts'
 import { type Log, logInto } from '../options/log.ts'
 import type { ConfigurationRecord } from '../raft/types.ts'
-import { defineMachine, type MachineDefinition } from '../state/defined-machine.ts'
+import { machineOf } from '../state/defined-machine.ts'
 import { KvMachine } from '../state/kv.ts'
 import type { StateMachine } from '../state/machine.ts'
 import { type Invocation, UsageError } from './command.ts'
-
-const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
 
 /** Null: the key-value store. */
 export async function ownMachine(options: NodeOptions, log: Log): Promise<StateMachine | null> {
@@ -68,7 +66,6 @@ function startProgram(parts: ProgramParts): StateMachine {
   }
 }
 
-/** The module exports what `defineMachine` takes or returns, or a StateMachine. */
 async function loadMachine(path: string): Promise<StateMachine> {
   let exported: unknown
   try {
@@ -76,19 +73,10 @@ async function loadMachine(path: string): Promise<StateMachine> {
   } catch (error) {
     throw new UsageError(`--machine ${path} cannot be loaded: ${(error as Error).message}`)
   }
-  const make = isDefinition(exported) ? defineMachine(exported) : exported
-  const machine: unknown = typeof make === 'function' ? make() : make
-  const missing = METHODS.filter(
-    (name) => typeof (machine as Partial<StateMachine> | null)?.[name] !== 'function',
-  )
-  if (missing.length === 0) return machine as StateMachine
+  const machine = machineOf(exported)
+  if (typeof machine !== 'string') return machine
   throw new UsageError(
-    `--machine ${path} must export a state machine by default, such as { initial: {}, commands: { ... } }; ` +
-      `what it exports has no ${missing[0]}()`,
+    `--machine ${path} must export a state machine by default, such as ` +
+      `{ initial: {}, commands: { ... } }; what it exports has no ${machine}()`,
   )
-}
-
-function isDefinition(exported: unknown): exported is MachineDefinition<unknown> {
-  const { commands } = (exported ?? {}) as Partial<MachineDefinition<unknown>>
-  return typeof commands === 'object' && commands !== null
 }

@@ -1,6 +1,6 @@
 /**
- * The program of `--machine-exec`, and its protocol (docs/any-language.md). The node can rebuild the
- * program's state at any time from a `Journal`, so a process may end at any time.
+ * The program of `--machine-exec`, and its protocol (docs/any-language.md). The node can rebuild
+ * the program's state at any time from a `Journal`, so a process may end at any time.
  */
 import { decodeJsonObject } from '../../client/json.ts'
 import type { Log } from '../options/log.ts'
@@ -45,7 +45,7 @@ export class Program {
   /** The state that the process has; null: an unknown one. */
   #loaded: Journal | null = null
 
-  /** Tries `snapshot` and `restore` at once: otherwise the first crash would find a flaw in them. */
+  /** Tries `snapshot` and `restore` at once: a flaw in them must not wait for a crash. */
   constructor(parts: ProgramParts) {
     this.#parts = parts
     try {

@@ -1,6 +1,6 @@
 /**
- * Ends the process when a function of `--machine` does not return. An endless loop blocks timers and
- * signal handlers too, so a second thread watches (watchdog-thread.ts).
+ * Ends the process when a function of `--machine` does not return. An endless loop blocks timers
+ * and signal handlers too, so a second thread watches (watchdog-thread.ts).
  */
 import { Worker } from 'node:worker_threads'
 import type { NodeOptions } from '../options/config.ts'

@@ -34,6 +34,20 @@ export function defineMachine<State>(definition: MachineDefinition<State>): () =
   return () => new DefinedMachine(definition)
 }
 
+const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
+
+/**
+ * From what `defineMachine` takes or returns, or from a StateMachine. For anything else it returns
+ * the name of a method that is missing.
+ */
+export function machineOf(given: unknown): StateMachine | string {
+  const { commands, apply } = (given ?? {}) as Record<string, unknown>
+  const isDefinition = typeof commands === 'object' && commands !== null && apply === undefined
+  const make = isDefinition ? defineMachine(given as MachineDefinition<unknown>) : given
+  const machine = (typeof make === 'function' ? make() : make) as Partial<StateMachine> | null
+  return METHODS.find((name) => typeof machine?.[name] !== 'function') ?? (machine as StateMachine)
+}
+
 /** The `name` of a StateMachine: `votes`, or `votes@2` with a version. */
 export function versionedName(of: { readonly name?: string; readonly version?: unknown }): string {
   const { name = 'unnamed', version = null } = of

@@ -138,7 +138,8 @@ class Files {
         ids.reduce((sum, id) => sum + (this.#chunkBytes.get(id) ?? 0), 0),
       )
       const imbalance = Math.max(...bytes.map((one) => Math.abs(one / fair - 1)))
-      seen = `${held.flat().length} of ${wanted.length} copies, balance within ${(100 * imbalance).toFixed(1)} %`
+      const percent = (100 * imbalance).toFixed(1)
+      seen = `${held.flat().length} of ${wanted.length} copies, balance within ${percent} %`
       return `${held.flat().sort()}` === `${wanted}` && imbalance <= IMBALANCE_MAX
     }
     await eventually(() => `the repair: ${seen}`, isSettled, this.#trial.deadlineMs)

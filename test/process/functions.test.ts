@@ -226,13 +226,16 @@ functions('each tick and each change runs on one machine, while leaders are kill
 })
 
 functions('a node that was killed answers again, and the others answer all the time', async () => {
-  await run('deploy', 'hello', HELLO, '--cron', 'none', '--watch', 'none')
+  assert.match(await run('deploy', 'hello', HELLO, '--cron', 'none', '--watch', 'none'), 'deployed')
   const visit = async (host: string): Promise<number> =>
     Number(/^200 hello number (\d+)$/.exec(await answerOf(host))?.[1])
   for (let round = 0; round < 2; round++) {
     for (const node of nodes) if (node.running.exit !== null) node.restart()
     hosts = await Promise.all(nodes.map(hostOf))
-    for (const host of hosts) await eventually('an answer', async () => (await visit(host)) > 0)
+    for (const [at, host] of hosts.entries()) {
+      const what = () => `an answer of ${host}\n${nodes[at]?.running.tail()}`
+      await eventually(what, async () => (await visit(host)) > 0)
+    }
     const leader = await leaderOf(nodes)
     const others = hosts.filter((_, at) => nodes[at] !== leader)
     let count = await visit(others[0] ?? '')

@@ -128,7 +128,7 @@ test('Node, Bun and Deno in one cluster: programs are killed, a late node catche
   await odd.running.ended()
 })
 
-test('a crash at each attempt stops the node; then repair, recover, and a new version', async () => {
+test('a repeated crash stops the node; then repair, recover, and a new version', async () => {
   const { command, mark } = failing()
   const machine = ['--machine-exec', command]
   const [data, next] = [temporaryDirectory(), temporaryDirectory()]

@@ -63,6 +63,14 @@ embedded(
   },
 )
 
+embedded('a wrong log or machine is refused too', async () => {
+  const refused = (hooks: object) => started(hooks).then(() => 'started', String)
+  assert.match(await refused({ log: true }), '"log" takes a function or false')
+  assert.match(await refused({ machin: 1 }), 'takes "log" and "machine", not "machin"')
+  assert.match(await refused({ machine: 'votes.js' }), '"machine" has no apply()')
+  assert.match(await refusalOf({ log: false }), 'createNode(options, { log, machine })')
+})
+
 embedded('an option is a value or what its flag takes', async () => {
   const data = temporaryDirectory()
   const options = {

@@ -9,11 +9,11 @@
  * slept removes nothing that came since. With one fixed name that remove could hit the next holder's socket.
  */
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import { connect, createServer, type Server } from 'node:net'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
 import type { HostDisk } from './disk.ts'
+import { type LockSocket, listenAt } from './lock-socket.ts'
 import { StorageError } from './storage.ts'
 
 const LOCK_FOLDER = 'lock'
@@ -31,7 +31,7 @@ export interface DirectoryLock {
 interface Candidate {
   readonly folder: string
   readonly socket: string
-  readonly server: Server
+  readonly server: LockSocket
 }
 
 /** Throws StorageError `locked` when a live process holds the directory, which must exist. */
@@ -52,7 +52,7 @@ export async function acquireLock(disk: HostDisk, directory: string): Promise<Di
         return held
       }
       if (moved === 'vanished' && candidate !== null) {
-        await closed(candidate.server)
+        await candidate.server.close()
         candidate = null
       }
     }
@@ -62,7 +62,7 @@ export async function acquireLock(disk: HostDisk, directory: string): Promise<Di
   } finally {
     if (candidate !== null) {
       disk.remove(`${place}/${candidate.folder}`)
-      await closed(candidate.server)
+      await candidate.server.close()
     }
   }
 }
@@ -92,7 +92,7 @@ function holding(disk: HostDisk, place: string, candidate: Candidate): Directory
     release() {
       release ??= (async () => {
         disk.unlink(`${place}/${LOCK_FOLDER}/${candidate.socket}`)
-        await closed(candidate.server)
+        await candidate.server.close()
       })()
       return release
     },
@@ -120,21 +120,11 @@ async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate |
   const folder = `${LOCK_FOLDER}.${id}`
   const socket = `${id}.sock`
   disk.makeEphemeralDirectory(`${place}/${folder}`)
-  const server = createServer((connection) => {
-    connection.on('error', () => {})
-    connection.destroy()
-  })
-  // The lock must not keep the process alive.
-  server.unref()
-  const failure = await withShortPath(disk, `${place}/${folder}/${socket}`, (path) =>
-    once(server.listen(path), 'listening').then(
-      () => null,
-      (error: Error) => error,
-    ),
+  const server = await withShortPath(disk, `${place}/${folder}/${socket}`, (path) =>
+    listenAt(path).catch((error: Error) => error),
   )
-  server.on('error', () => {})
-  if (failure === null) return { folder, socket, server }
-  await closed(server)
+  if ('close' in server) return { folder, socket, server }
+  const failure = server
   // The code is no help here: libuv calls a missing directory EACCES.
   if (disk.stat(`${place}/${folder}`) === null) return null
   disk.remove(`${place}/${folder}`)
@@ -200,8 +190,4 @@ async function removeStrays(disk: HostDisk, place: string): Promise<void> {
     }
     if (!states.includes('live')) disk.remove(`${place}/${name}`)
   }
-}
-
-function closed(server: Server): Promise<void> {
-  return new Promise((settle) => server.close(() => settle()))
 }

@@ -1,11 +1,15 @@
 // timeout: 600 s
 // long
 /** Functions that are deployed into a cluster: served by every machine, run once at each tick, replaced without a lost request. */
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { request } from 'node:http'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../client/node.ts'
+import { isLocked } from '../../node/storage/lock.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
 import {
   agreed,
   cleanUp,
@@ -243,6 +247,21 @@ functions('a node that was killed answers again, and the others answer all the t
     for (let i = 0; i < 10; i++) assert.is(await visit(others[i % 2] ?? ''), ++count)
     await killed
   }
+})
+
+functions('on Deno, no process of a function holds the directory of a killed node', async () => {
+  const data = temporaryDirectory()
+  const args = ['--expect', '1', '--functions', '127.0.0.1:0']
+  const node = new NodeProcess({ runtime: 'deno', data, args })
+  const host = await hostOf(node)
+  assert.ok(await isLocked(nodeDisk, data))
+  // The host waits for this request before it ends.
+  const open = request(host, { method: 'PUT' }).on('error', () => {})
+  open.write('unfinished')
+  await once(open, 'response')
+  await node.kill()
+  assert.not.ok(await isLocked(nodeDisk, data))
+  open.destroy()
 })
 
 functions('deploy says when no machine runs functions', async () => {

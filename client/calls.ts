@@ -7,6 +7,8 @@ import { RaftError } from './errors.ts'
 import { decodeJsonObject } from './json.ts'
 
 export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
+  // A text would be spread into its characters.
+  if (!Array.isArray(args)) throw new TypeError(`the arguments of "${name}" belong in an array`)
   const text = JSON.stringify([name, ...args])
   const ascii = text.replace(
     /[\u0080-\uffff]/g,

@@ -17,21 +17,20 @@ const USAGE = `A file store that spreads itself over your machines.
   files.js get NAME [FILE]   fetches it
   files.js rm NAME           removes it
   files.js ls                lists all files, and the machines that hold them
-  files.js store             tells what lies on this machine`
+  files.js store             tells what lies on this machine
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  // An unknown flag is one that no command uses.
-  strict: false,
-  options: {
-    copies: { type: 'string', default: '3' },
-    away: { type: 'string', default: '30' },
-    keep: { type: 'string', default: '60' },
-    chunk: { type: 'string', default: `${4 * 1024 * 1024}` },
-    data: { type: 'string' },
-    port: { type: 'string' },
-  },
-})
+Each command takes --port, which join prints when it is ready. The flags of the node
+are set in the environment: RAFT_P2P_EXPECT=1 for --expect 1, RAFT_P2P_DHT=off for --dht off.`
+
+const options = {
+  copies: { type: 'string', default: '3' },
+  away: { type: 'string', default: '30' },
+  keep: { type: 'string', default: '60' },
+  chunk: { type: 'string', default: `${4 * 1024 * 1024}` },
+  data: { type: 'string' },
+  port: { type: 'string' },
+}
+const { values, positionals } = parseArgs({ options, allowPositionals: true, strict: false })
 const givenPort = values.port ?? process.env.FILES_PORT
 const port = Number(givenPort ?? 7800)
 const here = `http://127.0.0.1:${port}`
@@ -145,15 +144,17 @@ function problem(status, message) {
   return Object.assign(new Error(message), { status })
 }
 
-if (!Object.hasOwn(COMMANDS, command ?? '') || args.length < COMMANDS[command].length) {
+const unknown = Object.keys(values).find((flag) => !Object.hasOwn(options, flag))
+if (unknown && unknown !== 'help') console.error(`files: there is no flag --${unknown}\n`)
+if (unknown || !Object.hasOwn(COMMANDS, command ?? '') || args.length < COMMANDS[command].length) {
   console.error(USAGE)
   process.exit(2)
 }
 try {
   await COMMANDS[command](...args)
 } catch (error) {
-  console.error(
-    `files: ${error.cause?.code === 'ECONNREFUSED' ? 'no store runs here: files.js join <topic>' : (error.cause?.message ?? error.message)}`,
-  )
+  const noStore = `no store runs on port ${port}: start one with join, or name another with --port`
+  const { code, message } = error.cause ?? error
+  console.error(`files: ${code === 'ECONNREFUSED' ? noStore : message}`)
   process.exit(1)
 }

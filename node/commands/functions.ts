@@ -47,6 +47,12 @@ const ACTIONS = new Map<string, readonly [Action, ...string[]]>([
   ['unset', [setVariable, '<name>', '<KEY>']],
 ])
 
+/** What a module may export, and the flag that says when it runs. */
+const TRIGGERS = [
+  ['scheduled', 'cron'],
+  ['changed', 'watch'],
+] as const
+
 export const deploy: Run = async (invocation) => {
   const [name = '', file] = invocation.args
   checkName(name)
@@ -61,7 +67,7 @@ export const deploy: Run = async (invocation) => {
   }
   const given = { cron: chosen('cron', null), watch: chosen('watch', null) }
   if (given.cron !== null) await checkCron(given.cron)
-  await checkModule(code, file, given)
+  const exports = await checkModule(code, file, given)
   return withClient(invocation, 'admin', async (client) => {
     const access = await accessOf(client)
     const record = await addVersion(access, name, (present) => ({
@@ -71,9 +77,11 @@ export const deploy: Run = async (invocation) => {
       ...variablesOf(present),
     }))
     const urls = (await hostsOf(access)).map(({ url }) => `${url}/fn/${name}/`)
+    const idle = TRIGGERS.filter(([name, flag]) => exports.includes(name) && record[flag] === null)
     return report(invocation, { ...shown(record), urls }, [
       `deployed ${name}, version ${record.version}`,
       ...(urls.length === 0 ? [NO_HOST] : urls.map((url) => `  ${url}`)),
+      ...idle.map(([name, flag]) => `"${name}" does not run until you deploy with --${flag}.`),
     ])
   })
 }
@@ -231,13 +239,13 @@ function readCode(file: string): string {
   )
 }
 
-/** Loads it here as the machines will, so that a version that cannot run is refused. */
+/** Loads it here as the machines will, so that a version that cannot run is refused. Returns what it exports. */
 async function checkModule(
   code: string,
   file: string,
   { cron, watch }: { readonly cron: string | null; readonly watch: string | null },
-): Promise<void> {
-  if ('Bun' in globalThis) return
+): Promise<readonly string[]> {
+  if ('Bun' in globalThis) return []
   const { exportsOf } = await import('../functions/function-process.ts')
   const exports = await exportsOf(code).catch((error: Error) => {
     throw new UsageError(`${file}: ${error.message}`)
@@ -251,6 +259,7 @@ async function checkModule(
       throw new UsageError(`${file}: the default export has no function "${name}"`)
     }
   }
+  return exports
 }
 
 async function checkCron(cron: string): Promise<void> {

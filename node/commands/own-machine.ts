@@ -71,7 +71,10 @@ async function loadMachine(path: string): Promise<StateMachine> {
   try {
     exported = ((await import(pathToFileURL(resolve(path)).href)) as { default?: unknown }).default
   } catch (error) {
-    throw new UsageError(`--machine ${path} cannot be loaded: ${(error as Error).message}`)
+    const { message } = error as Error
+    const isScript = /Unexpected token 'export'|outside a module/.test(message)
+    const advice = isScript ? '. Name it .mjs, or set "type": "module" in package.json' : ''
+    throw new UsageError(`--machine ${path} cannot be loaded: ${message}${advice}`)
   }
   const machine = machineOf(exported)
   if (typeof machine !== 'string') return machine

@@ -145,6 +145,8 @@ class DefinedMachine<State> implements StateMachine {
   }
 }
 
+const WHICH_VERB = '`call` runs commands, `ask` runs queries'
+
 /** Of the function that the bytes name (client/calls.ts). */
 function resultOf<State>(
   call: Uint8Array,
@@ -155,7 +157,7 @@ function resultOf<State>(
   const known = name !== undefined && Object.hasOwn(functions, name) ? functions[name] : undefined
   let result: Answer
   try {
-    if (known === undefined) throw new Error(`there is no function "${name}"`)
+    if (known === undefined) throw new Error(`there is no function "${name}": ${WHICH_VERB}`)
     result = { value: answer((state) => atOnce(known(state, ...args))) }
   } catch (error) {
     result = { error: reasonOf(error) }

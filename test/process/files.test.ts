@@ -40,6 +40,7 @@ files('its commands, and a range over HTTP', async () => {
   assert.is(await run('bun', 'get', '__proto__'), 'pepperoni')
   assert.match(await run('deno', 'ls'), /^__proto__\t9\tn\d n\d n\d$/m)
   assert.match(await run('node', 'store'), /^\d+ chunks, \d+ bytes/)
+  assert.match(await run('node', 'ls', '--no-lan'), 'there is no flag --no-lan')
   const part = await fetch(`${url}/__proto__`, { headers: { range: 'bytes=-3' } })
   assert.equal(
     [part.status, part.headers.get('content-range'), await part.text()],

@@ -211,6 +211,7 @@ functions('each tick and each change runs on one machine, while leaders are kill
     async scheduled({ at }, { kv }) { await kv.append('ticks', at + ' ') },
     async changed({ key, value }, { kv }) { await kv.append('changes', key + '=' + value + ' ') },
   }`
+  assert.match(await deploy(code), '"changed" does not run until you deploy with --watch')
   await deploy(code, '--cron', '* * * * * *', '--watch', 'setting/')
   const ticks = async () => (await run('get', 'ticks')).split(' ')
   await eventually('the first ticks', async () => (await ticks()).length > 2)

@@ -71,7 +71,13 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         `Two clusters run on this topic. ${name} reports: ${detail} ` +
         'They never merge, and a client may write to either.',
       steps: [
-        step('Choose the cluster to keep. Back up the other one', 'raft-p2p snapshot save <file>'),
+        step(
+          'Keep the cluster with the data that your programs need. The other one loses its keys',
+        ),
+        step(
+          'Stop the clients of the other one. Then back it up, on one of its members',
+          'raft-p2p snapshot save <file>',
+        ),
         step('On a member of the cluster to keep', 'raft-p2p invite'),
         step('On each machine of the other one', `${REJOIN} && raft-p2p join <invitation>`),
       ],
@@ -104,6 +110,12 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
   }),
 )
 
+const RETIRE_COPY = step(
+  'On the machine of the copy, stop it and archive the copied data. If the original runs there ' +
+    'too, add --data with the directory of the copy to both commands',
+  REJOIN,
+)
+
 function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
   // The copy takes the original for the second process. Only the other members can tell.
   if (!status.members.some(({ link }) => link === 'direct')) {
@@ -112,7 +124,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
       problem: `The data directory of ${name} was copied, and this process may be the copy.`,
       steps: [
         step('Another member tells which process it refuses. Ask there', 'raft-p2p status'),
-        step('On the machine of the copy, stop it and archive the copied data', REJOIN),
+        RETIRE_COPY,
       ],
     }
   }
@@ -123,7 +135,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
       'The members refuse that copy. If it ever takes the place of the original, ' +
       'acknowledged writes can be lost.',
     steps: [
-      step('On the machine of the copy, stop it and archive the copied data', REJOIN),
+      RETIRE_COPY,
       step('To make that machine a member, start its node again with a --name of its own'),
     ],
   }
@@ -153,7 +165,7 @@ function quorumLost({ name, members, alarms }: NodeStatus): Partial<Finding> {
   }
   const recover = step(
     'Only if the missing machines are destroyed: stop all nodes, and make a new cluster from ' +
-      'one survivor. Writes that only the others had are lost',
+      'the survivor with the longest log. Writes that only the others had are lost',
     'raft-p2p recover',
   )
   const back = step(`Bring ${names} back (see below). Writes go on by themselves, and none is lost`)

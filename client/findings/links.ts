@@ -84,11 +84,11 @@ function diskLost(old: MemberStatus, heir: MemberStatus): Finding {
       `its name or address has entered with an empty disk, as member ${heir.memberId}.` +
       (hasVote ? ' The vote is still with the old member.' : ''),
     steps: [
+      step(`If a volume on ${old.name} is only not mounted: stop the node, mount it, start it`),
       step(
-        `If the data is gone for good, ${hasVote ? 'pass the vote on' : 'remove the old member'}`,
+        `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
         `raft-p2p members ${change}`,
       ),
-      step('If a volume was only not mounted, mount it and start the node again'),
     ],
   })
 }
@@ -110,7 +110,7 @@ function outOfReach(
   const time = forMs === 0 ? '' : ` for ${durationText(forMs)}`
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
-  const start = step(`On ${names}, start the node as before, with its data`, JOIN)
+  const start = step(`On ${names}, start the node as before: same topic, flags and data`, JOIN)
   if (dial === 'silent') {
     const steps = [
       step(`On ${names}, find the id of the process`, 'raft-p2p doctor'),

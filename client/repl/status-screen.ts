@@ -84,10 +84,13 @@ function screenOf(blocks: readonly (readonly string[])[]): string {
 }
 
 function verdict(status: NodeStatus, look: Look): string {
-  const { health, nextFailure } = diagnose(status)
+  const { health, nextFailure, findings } = diagnose(status)
   const paint = paintOf(look)
+  // Enough votes must not reassure an operator while data is in danger.
+  const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
+  const warning = isCritical ? paint.red('; see CRITICAL below') : ''
   return paint.bold(
-    `${paint[TONES[health]](health.toUpperCase().padEnd(8))} ${harmless(nextFailure)}`,
+    `${paint[TONES[health]](health.toUpperCase().padEnd(8))} ${harmless(nextFailure)}${warning}`,
   )
 }
 

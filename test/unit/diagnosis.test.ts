@@ -162,6 +162,7 @@ diagnosis('a screen has colours, and one fault fits on 80 columns and 24 lines',
   const lines = statusScreen(statusOf(N3_GONE), look).split('\n')
   assert.ok(lines.length <= 24 && lines.every((line) => line.length <= 80), lines.join('\n'))
   assert.match(statusScreen(statusOf({}), { ...look, color: true }), '\x1b[32mHEALTHY')
+  assert.match(statusScreen(statusOf({ n1: raises('clone') }), look), /^DEGRADED.*CRITICAL/)
   assert.match(topScreen(statusOf({}), look), '15 writes/s, 21 reads/s, 3 clients')
 })
 

@@ -266,8 +266,10 @@ export class MemberChanges<Requester> {
     if (verb === 'add') {
       const { applicants } = this
       const found = pick(applicants, id)
-      if (typeof found === 'string') return `no node that waits for admission is called ${id}`
-      return { type: 'add', member: found }
+      if (typeof found !== 'string') return { type: 'add', member: found }
+      return applicants.some(({ name }) => name === id)
+        ? `${id} may mean more than one node: give the whole key`
+        : `no node that waits for admission is called ${id}`
     }
     const member = pick(configuration.members, id)
     if (typeof member === 'string') return member
@@ -297,12 +299,12 @@ function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: number 
 ): M | string {
   const byId = members.find((member) => String(member.memberId ?? '') === id)
   if (byId !== undefined) return byId
-  const named = members.filter((member) => member.name === id)
   const isPrefix = id.length >= NODE_ID_PREFIX_MIN && /^[0-9a-f]+$/.test(id)
-  const meant =
-    named.length > 0 || !isPrefix
-      ? named
-      : members.filter((member) => member.nodeKey.startsWith(id))
+  // A node chooses its own name, so a name must never win over the key of another node.
+  const meant = members.filter(({ name, nodeKey }) => {
+    const isWholeKey = isPrefix && id.length === nodeKey.length
+    return (isPrefix && nodeKey.startsWith(id)) || (!isWholeKey && name === id)
+  })
   const [only] = meant
   if (only === undefined) return `there is no member ${id}`
   return meant.length === 1 ? only : `${id} may be any of ${meant.length} members`

@@ -17,13 +17,17 @@ function recordOf(learners: number): ConfigurationRecord {
 /** A leader whose core has been asked for a change under the ticket, and what the requester was told. */
 function asked(role: 'leader' | 'follower', commitIndex: number) {
   const tickets: number[] = []
+  const proposed: unknown[] = []
   const answers: ChangeAnswer[] = []
   let committed = { index: 1, record: recordOf(1) }
   const raft = {
     role,
     log: { configuration: committed, commitIndex },
     tracker: { configuration: committed.record.configuration },
-    changeConfiguration: (ticket: number) => tickets.push(ticket),
+    changeConfiguration: (ticket: number, [change]: unknown[]) => {
+      tickets.push(ticket)
+      proposed.push(change)
+    },
   }
   const one = new MemberChanges<string>({
     raft: raft as unknown as Raft,
@@ -40,7 +44,7 @@ function asked(role: 'leader' | 'follower', commitIndex: number) {
     committed = { index, record: recordOf(1) }
     one.applied()
   }
-  return { one, ticket, answers, appliedAt }
+  return { one, ticket, proposed, answers, appliedAt }
 }
 
 const APPENDED = { ok: true, id: { term: 2, index: 50 } } as const
@@ -102,5 +106,21 @@ changes(
     assert.is(one.applicants.at(-1)?.name, 'm999')
   },
 )
+
+changes('a node that takes the key of another as its name is not admitted in its place', () => {
+  const known = { nodeKey: 'ab'.repeat(32), storageId: '1'.repeat(32), name: 'n5', urls: [] }
+  const added = { type: 'add', member: { ...known, sinceTick: 0 } }
+  const admittedBy = (id: string, name = id): unknown[] => {
+    const { one, proposed } = asked('leader', 49)
+    one.applicantUp(known, 0)
+    one.applicantUp({ ...known, nodeKey: 'cd'.repeat(32), name }, 0)
+    one.request('requester', bytesOf(JSON.stringify({ verb: 'add', id })))
+    return proposed.slice(1)
+  }
+  assert.equal(admittedBy(known.nodeKey), [added])
+  assert.equal(admittedBy('abababab'), [])
+  assert.equal(admittedBy('abababab', 'n6'), [added])
+  assert.is(admittedBy('0123456789ab').length, 1, 'the host name of a container')
+})
 
 changes.run()

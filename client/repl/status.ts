@@ -58,8 +58,8 @@ function refuseOutsider(status: NodeStatus): void {
   throw new CommandError('not-founded', waitingText(status), hint)
 }
 
-function waitingText({ name }: NodeStatus): string {
-  return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: raft-p2p members add ${name}`
+function waitingText({ name, nodeId }: NodeStatus): string {
+  return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: raft-p2p members add ${nodeId.slice(0, 8)}`
 }
 
 function membersText({ members, applicants = [] }: NodeStatus, view: View): string {

@@ -2,7 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { diagnose } from '../../client/diagnosis.ts'
+import { printLeader } from '../../client/repl/status.ts'
 import { statusScreen, topScreen } from '../../client/repl/status-screen.ts'
+import type { View } from '../../client/repl/types.ts'
 import type { DialFailure, MemberReport, MemberStatus, NodeStatus } from '../../client/status.ts'
 import { clusterChecks } from '../../node/commands/doctor.ts'
 import { checkRuntime } from '../../node/commands/machine-checks.ts'
@@ -183,6 +185,12 @@ diagnosis('doctor puts each finding in the place of its check', () => {
     runtimes.map((one) => checkRuntime(one, 'linux').result),
     ['ok', 'warning', 'warning', 'ok'],
   )
+})
+
+diagnosis('the name of a node that waits does not enter the command that admits it', async () => {
+  const status = statusOf({ ...OUTSIDE, name: 'n4; reboot', nodeId: 'ab'.repeat(32) })
+  const told = await printLeader(status, { json: false } as View).catch(({ message }) => message)
+  assert.match(told, /raft-p2p members add abababab$/)
 })
 
 diagnosis.run()

@@ -53,6 +53,11 @@ export function report(
   return EXIT.ok
 }
 
+/** For a command that the user pastes into a shell. */
+export function dataFlag(path: string): string {
+  return `--data ${/^[\w./@:+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`}`
+}
+
 export function printJson(io: Io, value: unknown): void {
   io.stdout.write(`${JSON.stringify(value)}\n`)
 }

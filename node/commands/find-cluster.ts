@@ -21,7 +21,7 @@ import {
 import { readIdentity } from '../storage/identity.ts'
 import { listNodes } from '../storage/local-nodes.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
-import { CommandError, type Invocation, textFlag } from './command.ts'
+import { CommandError, dataFlag, type Invocation, textFlag } from './command.ts'
 import { demoNodes } from './demo-folders.ts'
 import { withContext } from './saved-contexts.ts'
 
@@ -171,7 +171,7 @@ export async function flagsToReach(directory: string, io: Wanted['io']): Promise
   } catch {
     // A plain command would fail in the same way.
   }
-  return ` --data ${/^[\w./-]+$/.test(directory) ? directory : JSON.stringify(directory)}`
+  return ` ${dataFlag(directory)}`
 }
 
 async function namedDirectory(data: string): Promise<NodeDirectory> {

@@ -3,7 +3,7 @@
 import { holdsNode, type NodeDirectory, readTopic, takeDirectory } from '../storage/directory.ts'
 import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
-import { CommandError, type Invocation } from './command.ts'
+import { CommandError, dataFlag, type Invocation } from './command.ts'
 import { localNodes, namesAddresses, namesDirectory, pathsOf, wantedTopic } from './find-cluster.ts'
 
 /** The only directory that `fits`. `isNamed`: the user gave it by `--data`. Throws CommandError when there is none, or more than one. */
@@ -78,14 +78,14 @@ export async function inStoppedNode<T>(
 /** The user has named a directory that the command cannot use. */
 function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
   if (!live) return new CommandError('no-data', `there is no ${kind} in ${path}`)
-  const hint = `Stop it first with: raft-p2p stop --data ${path}`
+  const hint = `Stop it first with: raft-p2p stop ${dataFlag(path)}`
   return new CommandError('locked', `the node of ${path} is running`, hint)
 }
 
 /** The command that starts the node of this directory again. `join` finds a slot by the topic; any other directory must be named. */
 export function joinCommand(path: string, topic = '<topic>'): string {
   const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
-  return `raft-p2p join ${topic}${isSlot ? '' : ` --data ${path}`}`
+  return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
 }
 
 /** Null when there is none or it is damaged: commands that only read continue without it. */

@@ -21,7 +21,7 @@ import {
 } from '../storage/snapshot-format.ts'
 import type { SnapshotOffer } from '../storage/snapshots.ts'
 import { promised, StorageError } from '../storage/storage.ts'
-import { CommandError, type Invocation, type Run, report, textFlag } from './command.ts'
+import { CommandError, dataFlag, type Invocation, type Run, report, textFlag } from './command.ts'
 import { confirmOnTerminal } from './confirm.ts'
 import { derive, wantedTopic } from './find-cluster.ts'
 import { machineFor } from './own-machine.ts'
@@ -78,7 +78,7 @@ export const restore: Run = async (invocation) => {
     const { clusterId } = made.record
     return report(invocation, { data: path, clusterId, index: made.start.index }, [
       `${path} now holds cluster ${clusterId}, restored from the backup.`,
-      `Start it with: raft-p2p join <topic> --data ${path}`,
+      `Start it with: raft-p2p join <topic> ${dataFlag(path)}`,
       `On other machines: raft-p2p join <topic>.${clusterId}`,
     ])
   } finally {

@@ -1,7 +1,8 @@
 /** Which nodes of this machine a command asks, and in which order. */
+import { execFileSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { derive, findCluster } from '../../node/commands/find-cluster.ts'
+import { derive, findCluster, flagsToReach } from '../../node/commands/find-cluster.ts'
 import { joinCommand } from '../../node/commands/local-data.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
 import { randomTopic } from '../../node/options/topic.ts'
@@ -43,5 +44,15 @@ finding(
     assert.is(joinCommand(slot, 'word'), 'raft-p2p join word')
   },
 )
+
+finding('a shell reads the directory in a printed command as it is', async () => {
+  const io = { env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() } }
+  for (const path of ['/srv/my data', '/srv/$(echo other)', "/srv/it's"]) {
+    for (const line of [joinCommand(path, 'word'), await flagsToReach(path, io)]) {
+      const words = execFileSync('sh', ['-c', `printf '[%s]' ${line}`], { encoding: 'utf8' })
+      assert.ok(words.endsWith(`[--data][${path}]`), words)
+    }
+  }
+})
 
 finding.run()

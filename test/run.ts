@@ -76,6 +76,20 @@ function buildIfNeeded(): boolean {
   return build.status === 0
 }
 
+/** Installs the package once for all `// packed` files, and returns the folder. */
+async function installIfNeeded(
+  plans: readonly Plan[],
+  scratch: string,
+): Promise<string | undefined> {
+  if (IS_SHORT_RUN || !plans.some((plan) => plan.packed)) return undefined
+  console.log('packing and installing')
+  const folder = join(scratch, 'installed')
+  mkdirSync(folder)
+  const { install } = await import('./process/installed.ts')
+  await install(folder)
+  return folder
+}
+
 function describe({ plan, finished, verdict }: Result): string {
   const seconds = (finished.durationMs / 1000).toFixed(1)
   const processor = (finished.processorMs / 1000).toFixed(1)
@@ -89,11 +103,12 @@ let interruptedBy: string | null = null
 interface Places {
   readonly scratch: string
   readonly bundles: ReadonlyMap<string, string> | null
+  readonly installed: string | undefined
 }
 
-async function runOne(plan: Plan, { scratch, bundles }: Places): Promise<Result | null> {
+async function runOne(plan: Plan, { bundles, ...places }: Places): Promise<Result | null> {
   const script = bundles?.get(plan.path) ?? plan.path
-  const finished = await runFile(plan, { root: ROOT, scratch, isShortRun: IS_SHORT_RUN, script })
+  const finished = await runFile(plan, { ...places, root: ROOT, isShortRun: IS_SHORT_RUN, script })
   if (interruptedBy !== null) return null
   const verdict = judge(plan, finished, { ci: process.env.CI === 'true' })
   const result = { plan, finished, verdict }
@@ -219,9 +234,16 @@ async function main(): Promise<number> {
   const directory = mkdtempSync(join(CACHE, 'tests-'))
   try {
     const paths = plans.map((plan) => plan.path)
-    const bundles = await bundle(paths, { root: ROOT, directory })
-    const results = await runAll(plans, { scratch, bundles })
+    const [bundles, installed] = await Promise.all([
+      bundle(paths, { root: ROOT, directory }),
+      installIfNeeded(plans, scratch),
+    ])
+    const results = await runAll(plans, { scratch, bundles, installed })
     return report({ plans, leftOut, results, durationMs: Date.now() - startedMs })
+  } catch (error) {
+    console.log(error)
+    console.log('0 passed, 1 failed')
+    return 1
   } finally {
     for (const path of [scratch, directory]) rmSync(path, { recursive: true, force: true })
   }

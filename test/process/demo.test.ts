@@ -1,4 +1,5 @@
 // timeout: 120 s
+// packed
 /** The first thing a newcomer runs, in a real terminal: it works, survives its leader, and leaves nothing behind. */
 import { randomUUID } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'

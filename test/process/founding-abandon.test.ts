@@ -1,5 +1,6 @@
 // timeout: 120 s
 // long
+// packed
 /** A founder waits for a partner that is lost: it names the partner, and can start over. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

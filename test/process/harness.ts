@@ -14,7 +14,10 @@ import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { patience, throwIfLate } from '../support/patience.ts'
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-export const CLI = join(ROOT, 'dist/node/cli.js')
+/** The folder in which the runner has installed the package, for a `// packed` file. */
+export const INSTALLED = process.env.TEST_INSTALLED
+const PACKAGE = INSTALLED === undefined ? ROOT : join(INSTALLED, 'node_modules/raft-p2p')
+export const CLI = join(PACKAGE, 'dist/node/cli.js')
 
 /** Generous: passing never depends on it, only failing does. A busy machine gets more (support/patience.ts). */
 export const DEADLINE_MS = 30_000

@@ -9,7 +9,8 @@ const INSTALL_MS_MAX = 120_000
 /** Into an empty folder, with `others` beside it. */
 export async function install(folder: string, others: readonly string[] = []): Promise<void> {
   const npm = async (...args: readonly string[]): Promise<string> => {
-    const running = new Running({ command: ['npm', ...args, '--ignore-scripts'], cwd: folder })
+    const command = ['npm', ...args, '--ignore-scripts']
+    const running = new Running({ command, cwd: folder, env: { RAFT_P2P_DHT: 'off' } })
     const { code } = await running.ended(INSTALL_MS_MAX)
     assert.is(code, 0, running.tail())
     return running.stdout.trim()

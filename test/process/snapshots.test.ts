@@ -1,5 +1,6 @@
 // timeout: 180 s
 // long
+// packed
 /** A node that was away for longer than the others keep their logs fetches a snapshot, over real links, and stands on it after a restart. */
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'

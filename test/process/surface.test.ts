@@ -1,5 +1,6 @@
 // timeout: 400 s
 // long
+// packed
 /**
  * What scripts rely on, seen from outside: commands, flags, output, exit codes, log events and HTTP
  * of the installed package. The parts run in order, most on one cluster.
@@ -11,11 +12,11 @@ import { ENDINGS } from './surface/endings.ts'
 import { FLAGS } from './surface/flags.ts'
 import { HTTP } from './surface/http.ts'
 import { LIBRARY } from './surface/library.ts'
-import { installProduct } from './surface/product.ts'
+import { makeTopic } from './surface/product.ts'
 import { STARTS } from './surface/starts.ts'
 
 const surface = suite('the surface of the installed package')
-surface.before(installProduct)
+surface.before(makeTopic)
 surface.after(cleanUp)
 for (const part of [FLAGS, STARTS, HTTP, COMMANDS, LIBRARY, ENDINGS]) {
   for (const [name, run] of Object.entries(part)) surface(name, run)

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 const TIMEOUT_DEFAULT_MS = 60_000
-/** Directives stand in the head of the file, one a line: `// timeout: 120 s`, `// alone`, `// long`. */
+/** Directives stand in the head of the file, one a line (docs/testing.md). */
 const HEAD_LINES = 20
 
 export interface Plan {
@@ -16,6 +16,8 @@ export interface Plan {
   readonly alone: boolean
   /** Left out of the short run, which another file of the same kind represents. */
   readonly long: boolean
+  /** In the long run it starts the packed and installed package, not dist/. */
+  readonly packed: boolean
   /** Names of suites that are declared but never run: uvu passes them silently. */
   readonly forgottenSuites: readonly string[]
 }
@@ -31,6 +33,7 @@ export function parsePlan(source: string): Omit<Plan, 'path'> {
     timeoutMs: timeout?.[1] === undefined ? TIMEOUT_DEFAULT_MS : Number(timeout[1]) * 1000,
     alone: /^\/\/ alone$/m.test(head),
     long: /^\/\/ long$/m.test(head),
+    packed: /^\/\/ packed$/m.test(head),
     forgottenSuites: forgottenSuites(source),
   }
 }

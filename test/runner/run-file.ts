@@ -107,6 +107,8 @@ export async function runFile(
     readonly isShortRun: boolean
     /** The bundle of the file, or its source. */
     readonly script: string
+    /** The folder in which the package is installed, if it is. */
+    readonly installed: string | undefined
   },
 ): Promise<Finished> {
   // Unix socket paths are limited to about 100 bytes, so the directories' names are short and lie near the root.
@@ -120,7 +122,11 @@ export async function runFile(
   const child = spawn(process.execPath, [...FLAGS, '--import', TYPESCRIPT, options.script], {
     cwd: options.root,
     detached: true,
-    env: testEnvironment(directory, options.isShortRun),
+    env: {
+      ...testEnvironment(directory, options.isShortRun),
+      // Read by process/harness.ts.
+      TEST_INSTALLED: plan.packed ? options.installed : undefined,
+    },
     stdio: ['ignore', sink, sink],
   })
   closeSync(sink)

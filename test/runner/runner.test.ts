@@ -153,6 +153,7 @@ parts('the head of a file gives its time limit and whether it runs alone', () =>
     timeoutMs: 90_000,
     alone: true,
     long: false,
+    packed: false,
     forgottenSuites: [],
   })
   assert.is(parsePlan('const a = 1\n').timeoutMs, 60_000)
@@ -175,7 +176,7 @@ parts('a skipped part of a passing file is counted and listed', () => {
   const output =
     ' a • • SKIP tmpfs mount: not permitted here\n•\n  Total:     3\n  Passed:    3\n  Skipped:   0\n'
   const verdict = judge(
-    { path: 'x', timeoutMs: 1, alone: false, long: false, forgottenSuites: [] },
+    { path: 'x', timeoutMs: 1, alone: false, long: false, packed: false, forgottenSuites: [] },
     {
       exitCode: 0,
       signal: null,

@@ -5,25 +5,25 @@ import {
   type Answer,
   eventually,
   http,
+  INSTALLED,
   type NodeOptions,
   NodeProcess,
   Running,
   temporaryDirectory,
 } from '../harness.ts'
-import { install } from '../installed.ts'
 
 /** Tests by name, in the order in which they run. */
 export type Part = Readonly<Record<string, () => Promise<void>>>
 
-export const folder = temporaryDirectory()
+assert.ok(INSTALLED, 'the test file needs the directives `// long` and `// packed`')
+export const folder = INSTALLED
 export const dataRoot = temporaryDirectory()
 const cli = join(folder, 'node_modules/.bin/raft-p2p')
 
 /** `url` is that of a follower, as long as no test moves the leadership. */
 export const cluster = { topic: '', url: '', nodes: [] as NodeProcess[] }
 
-export async function installProduct(): Promise<void> {
-  await install(folder)
+export async function makeTopic(): Promise<void> {
   cluster.topic = (await run('topic')).trim()
 }
 

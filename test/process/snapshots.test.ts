@@ -30,7 +30,7 @@ function started(data: string, root: string): NodeProcess {
   return new NodeProcess({ data, args, env: { RAFT_P2P_DATA_ROOT: root } })
 }
 
-snapshots('whoever was away for long gets a snapshot, and keeps it', async () => {
+snapshots('a node that was away for long gets a snapshot, and keeps it', async () => {
   const root = temporaryDirectory()
   const folders = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
   const nodes = folders.map((data) => started(data, root))
@@ -44,7 +44,11 @@ snapshots('whoever was away for long gets a snapshot, and keeps it', async () =>
   for (let i = 0; i < WRITES; i++) await putUntilAcknowledged(url, `key-${i}`, `${i} ${VALUE}`)
   const ahead = await eventually('the leader has let go of its log', async () => {
     const status = await statusOf(url)
-    return status.firstIndex > 10 && status.snapshotIndex >= status.firstIndex - 1 && status
+    if (status.snapshot?.state !== 'idle') return false
+    if (status.firstIndex > 10 && status.snapshotIndex >= status.firstIndex - 1) return status
+    // After a snapshot that began late, the writes above are too few to make the next one due.
+    await putUntilAcknowledged(url, 'more', VALUE)
+    return false
   })
 
   const back = started(data, root)

@@ -1,4 +1,5 @@
 // timeout: 120 s
+// long
 /** Every operation of the OpenAPI document, called on real nodes: parameters, bodies, statuses and headers are as the document says. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

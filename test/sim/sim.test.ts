@@ -31,7 +31,7 @@ function run(seed: number, preset: Preset, nodes: number | null = null) {
 const replay = suite('seeds.txt')
 
 const found = readFileSync(SEEDS, 'utf8').match(/^\d+ \w+ (\d+|-) #.*$/gm) ?? []
-const newest = rounds('of the seeds that once found something', { short: 8, long: found.length })
+const newest = rounds('of the seeds that once found something', { short: 2, long: found.length })
 
 for (const line of found.slice(-newest)) {
   const [seed, preset, nodes] = line.split(' ')
@@ -53,7 +53,7 @@ replay('each line is a seed or a comment', () => {
 
 const worlds = suite('worlds')
 
-for (const preset of PRESETS) {
+for (const preset of PRESETS.slice(0, rounds('presets', { short: 2, long: PRESETS.length }))) {
   worlds(`${preset}: some worlds, and the same seed twice is the same story`, async () => {
     const hashes: string[] = []
     for (const seed of [11, 12, 13].slice(0, WORLDS)) {

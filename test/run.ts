@@ -17,8 +17,10 @@ import { judge, type Verdict } from './runner/verdict.ts'
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /** Files that run at a time. Many wait for a founding or an election most of their time, so more are started while a processor is idle. */
 const JOBS = Math.min(8, availableParallelism())
-const JOBS_MORE = 2 * JOBS
-const IDLE_WATCH_MS = 500
+const JOBS_MORE = 3 * JOBS
+const IDLE_WATCH_MS = 100
+/** A file that computed for this share of its time had a processor to itself. */
+const BUSY_SHARE = 0.7
 const IS_SHORT_RUN = process.argv.includes('--short')
 /** Compiled into dist, so that a change of one of them makes dist stale. */
 const SOURCES = [
@@ -134,14 +136,22 @@ async function processorIsIdle(queue: readonly Plan[]): Promise<void> {
 /** Several files at a time, those with the longest allowance first; then the ones that must be alone. */
 async function runAll(plans: readonly Plan[], places: Places): Promise<Result[]> {
   const results: Result[] = []
+  // Lanes wait one behind the other, so that one idle processor starts one file.
+  let lastWait = Promise.resolve()
   const runInTurn = async (queue: Plan[], mayStart?: typeof processorIsIdle): Promise<void> => {
+    let leftProcessor = false
     while (interruptedBy === null) {
-      await mayStart?.(queue)
+      if (mayStart !== undefined && !leftProcessor) {
+        lastWait = lastWait.then(() => mayStart(queue))
+        await lastWait
+      }
       if (interruptedBy !== null) return
       const plan = queue.shift()
       if (plan === undefined) return
       const result = await runOne(plan, places)
-      if (result !== null) results.push(result)
+      if (result === null) return
+      results.push(result)
+      leftProcessor = result.finished.processorMs > BUSY_SHARE * result.finished.durationMs
     }
   }
   const shared = plans

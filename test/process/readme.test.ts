@@ -5,6 +5,7 @@
  * Every command in README.md is run as it stands there, or is on a short list of those that run elsewhere. Nothing runs beside it: at a
  * path that npx has not seen before it builds the package again, under the feet of whatever uses dist/.
  */
+
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -21,6 +22,7 @@ import {
   statusOf,
   temporaryDirectory,
 } from './harness.ts'
+import { REGISTRY_TRUST } from './installed.ts'
 
 /** Why a command of the README is not run here. */
 const ELSEWHERE: readonly (readonly [RegExp, string])[] = [
@@ -31,6 +33,7 @@ const ELSEWHERE: readonly (readonly [RegExp, string])[] = [
 const place = temporaryDirectory()
 const topicFile = join(place, 'topic.txt')
 const env = {
+  ...REGISTRY_TRUST,
   RAFT_P2P_DATA_ROOT: join(place, 'data'),
   RAFT_P2P_LISTEN: '127.0.0.1:0',
   RAFT_P2P_LOG: 'json',

@@ -70,6 +70,10 @@ export function testEnvironment(directory: string, isShortRun: boolean): NodeJS.
     XDG_CACHE_HOME: join(directory, 'cache'),
     XDG_DATA_HOME: join(directory, 'share'),
     NO_COLOR: '1',
+    // With this variable Node 20 reads all certificates at every start, which then takes three times as long. Only npm needs them
+    // (process/installed.ts).
+    NODE_EXTRA_CA_CERTS: undefined,
+    TEST_REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
     // Read by support/short-run.ts.
     TEST_RUN: isShortRun ? 'short' : 'long',
   }

@@ -1,3 +1,4 @@
+// timeout: 90 s
 /** Peers that stop reading, freeze, or come back while their old self still hangs: bounded queues, and the living one wins. */
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'

@@ -5,7 +5,7 @@
  *   --seeds A..B          these worlds
  *   --minutes M           fresh worlds until the time is over
  *   --preset NAME         lite, default, apps or hell
- *   --nodes N             so many founders, and nobody else
+ *   --nodes N             N founders, and no other machines
  *   --trace               the story of the one seed
  *   --history FILE        what its clients saw, as JSON lines
  *   --workers N           processes; default one for each core
@@ -15,20 +15,18 @@
  *
  * Exit codes: 0 nothing found, 2 wrong usage, 10 crash, 11 liveness, 12 correctness (of the first finding).
  */
-import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { bundleWorker } from './bundle.ts'
+import { bundleProgram } from './bundle.ts'
 import { EXIT_CODES, type FailureKind } from './failure.ts'
 import { writeHistory } from './history.ts'
 import { drawOptions, PRESETS, type Preset } from './options.ts'
 import { jsonReport, repeatLine, textReport } from './report.ts'
 import { addTally, emptyTally, type Finding, type Tally } from './tally.ts'
 import type { WorkerTask } from './worker.ts'
-import { SimWorld } from './world.ts'
 
 const SEEDS_FILE = fileURLToPath(new URL('./seeds.txt', import.meta.url))
 const TWICE_EVERY = 64
@@ -101,6 +99,8 @@ function readArguments(argv: readonly string[]): Wanted {
 
 /** One world in this process. */
 async function runOne(wanted: Wanted, seed: number): Promise<Tally> {
+  // Only here: many worlds run in workers, and the modules of a whole node take long to load.
+  const { SimWorld } = await import('./world.ts')
   const options = drawOptions(seed, wanted.preset, wanted.nodes)
   const say = wanted.json ? () => {} : (text: string) => console.log(text)
   say(JSON.stringify(options, null, 1))
@@ -148,13 +148,15 @@ async function runMany(wanted: Wanted): Promise<Tally> {
       findingsMax: wanted.findingsMax,
     }),
   )
-  const hear = (news: Tally): void => {
-    addTally(tally, news)
-    if (!wanted.json) for (const finding of news.findings) console.log(shown(finding))
+  const worker = await bundleProgram('worker.ts')
+  const work = async (task: WorkerTask): Promise<void> => {
+    for await (const news of worker.run<Tally>([JSON.stringify(task)])) {
+      addTally(tally, news)
+      if (!wanted.json) for (const finding of news.findings) console.log(shown(finding))
+    }
   }
-  const worker = await bundleWorker()
   try {
-    await Promise.all(tasks.map((task) => work(worker.args, task, hear)))
+    await Promise.all(tasks.map(work))
   } finally {
     worker.remove()
   }
@@ -164,30 +166,6 @@ async function runMany(wanted: Wanted): Promise<Tally> {
 function shown(finding: Finding): string {
   const { seed, kind, check, what } = finding
   return `\nFOUND seed ${seed}: ${kind} (${check})\n${what}\n  ${repeatLine(finding)}\n`
-}
-
-function work(
-  worker: readonly string[],
-  task: WorkerTask,
-  hear: (news: Tally) => void,
-): Promise<void> {
-  const child = spawn(process.execPath, [...worker, JSON.stringify(task)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  let rest = ''
-  child.stdout.setEncoding('utf8')
-  child.stdout.on('data', (text: string) => {
-    const lines = (rest + text).split('\n')
-    rest = lines.pop() as string
-    for (const line of lines) hear(JSON.parse(line) as Tally)
-  })
-  return new Promise((resolve, reject) => {
-    child.once('error', reject)
-    child.once('close', (code) => {
-      if (code === 0) resolve()
-      else reject(new Error(`a worker ended with ${code}`))
-    })
-  })
 }
 
 function record(findings: readonly Finding[]): void {

@@ -1,5 +1,5 @@
 /**
- * Bugs that the simulator must find. Each is a change to the text of one production file, made in a copy of the tree, so that nothing
+ * Bugs that the simulator must find. Each is a change to the text of one production file, made in a temporary bundle, so that nothing
  * of it can ever reach production; a text that no longer stands there exactly once is an error, so that the table stays true.
  */
 import type { Preset } from './options.ts'

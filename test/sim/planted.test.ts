@@ -55,7 +55,7 @@ table('production has no word of planted bugs', () => {
 
 const found = suite('planted bugs')
 
-found('a few of each kind are found in a copy of the tree', async () => {
+found('a few of each kind are found', async () => {
   const bugs = PLANTED_BUGS.filter(({ name }) => HUNTED.includes(name))
   assert.is(bugs.length, HUNTED.length)
   const hunts = await huntAll(bugs, {

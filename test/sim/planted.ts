@@ -1,35 +1,41 @@
 /**
- * Plants each bug of the table in a copy of the tree and lets the simulator look for it: the check of the checks. Prints what found
+ * Plants each bug of the table in a bundle of the simulator and lets that look for it: the check of the checks. Prints what found
  * it, after how many seeds and how long. `npx tsx test/sim/planted.ts [--seconds S] [--only WORDS,..] [--from SEED] [--share N]
  * [--draw N]`; `--draw` chooses the share in place of chance. Exit code 1 when one was not found.
  */
-import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { availableParallelism, tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { bundleProgram } from './bundle.ts'
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts'
-import type { JsonReport } from './report.ts'
+import type { Finding } from './tally.ts'
+import type { WorkerTask } from './worker.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const COPIED = [
-  ...['node', 'client', 'test/sim', 'test/support'],
-  ...['package.json', 'tsconfig.json', 'tsconfig.base.json'],
-]
+const SEEDS_MAX = 2 ** 24
 
-type Report = Pick<JsonReport, 'seeds' | 'simulatedSeconds' | 'wallSeconds'> & {
-  readonly findings: readonly Pick<JsonReport['findings'][number], 'kind' | 'check' | 'seed'>[]
+type Found = Pick<Finding, 'kind' | 'check' | 'seed'>
+
+/** What a line of worker.ts and the line of fuzz.ts have in common. */
+interface News {
+  readonly seeds: number
+  readonly findings: readonly Found[]
+}
+
+interface Search {
+  readonly seconds: number
+  readonly from: number
 }
 
 export interface Hunt {
   readonly bug: PlantedBug
   /** Null: not within the time. */
-  readonly found: { readonly kind: string; readonly check: string; readonly seed: number } | null
-  seeds: number
-  seconds: number
-  simulatedSeconds: number
+  readonly found: Found | null
+  readonly seeds: number
+  readonly seconds: number
 }
 
 /** Throws when the text to change does not stand in the file exactly once. */
@@ -41,68 +47,42 @@ export function plant(bug: PlantedBug, source: string): string {
   return parts.join(bug.replace)
 }
 
-/** Looks for one bug for so many seconds, in one process. */
-export async function hunt(
-  bug: PlantedBug,
-  how: { readonly seconds: number; readonly from: number },
-): Promise<Hunt> {
-  const copy = mkdtempSync(join(tmpdir(), 'rp-bug-'))
+/** Looks for one bug, in one process. */
+async function hunt(bug: PlantedBug, how: Search): Promise<Hunt> {
+  const path = join(ROOT, bug.file)
+  const changed = new Map([[path, plant(bug, readFileSync(path, 'utf8'))]])
+  const program = await bundleProgram(bug.isForFuzz === true ? 'fuzz.ts' : 'worker.ts', changed)
+  const startedMs = Date.now()
+  let found: Found | null = null
+  let seeds = 0
   try {
-    for (const path of COPIED) cpSync(join(ROOT, path), join(copy, path), { recursive: true })
-    symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'))
-    const target = join(copy, bug.file)
-    writeFileSync(target, plant(bug, readFileSync(target, 'utf8')))
-    const hunted: Hunt = { bug, found: null, seeds: 0, seconds: 0, simulatedSeconds: 0 }
-    // Another check may see the bug first. The seeds behind that one may still show that the expected check sees it, too.
-    for (let { from } = how; hunted.seconds < how.seconds; ) {
-      const seconds = how.seconds - hunted.seconds
-      const report = await simulate(copy, bug, { seconds, from })
-      const [finding] = report.findings
-      hunted.seeds += report.seeds
-      hunted.seconds += report.wallSeconds
-      hunted.simulatedSeconds += report.simulatedSeconds
-      if (finding === undefined) break
-      const { kind, check, seed } = finding
-      if (check === (bug.check ?? check)) return { ...hunted, found: { kind, check, seed } }
-      from = seed + 1
+    for await (const news of program.run<News>(argumentsFor(bug, how))) {
+      seeds += news.seeds
+      // Another check may see the bug first. A later world may still show that the expected check sees it, too.
+      found = news.findings.find(({ check }) => check === (bug.check ?? check)) ?? null
+      if (found !== null) break
     }
-    return hunted
+  } catch (cause) {
+    throw new Error(`the simulator did not report on "${bug.name}"`, { cause })
   } finally {
-    rmSync(copy, { recursive: true, force: true })
+    program.remove()
   }
+  return { bug, found, seeds, seconds: (Date.now() - startedMs) / 1000 }
 }
 
-function simulate(
-  copy: string,
-  bug: PlantedBug,
-  { seconds, from }: { readonly seconds: number; readonly from: number },
-): Promise<Report> {
-  const minutes = String(seconds / 60)
-  const fuzz = ['test/sim/fuzz.ts', '--json', '--from', String(from), '--minutes', minutes]
-  const worlds = [
-    'test/sim/cli.ts',
-    ...['--json', '--no-record', '--workers', '1', '--findings-max', '1'],
-    ...['--seeds', `${from}..${from + 2 ** 24}`, '--minutes', minutes],
-    ...['--preset', bug.preset ?? 'default'],
-  ]
-  const args = ['--import', 'tsx', ...(bug.isForFuzz === true ? fuzz : worlds)]
-  const stdio = ['ignore', 'pipe', 'inherit'] as const
-  const child = spawn(process.execPath, args, { cwd: copy, stdio: [...stdio] })
-  let output = ''
-  child.stdout.setEncoding('utf8')
-  child.stdout.on('data', (text: string) => {
-    output += text
-  })
-  return new Promise((resolve, reject) => {
-    child.once('error', reject)
-    child.once('close', () => {
-      try {
-        resolve(JSON.parse(output) as Report)
-      } catch {
-        reject(new Error(`the simulator did not report on "${bug.name}": ${output}`))
-      }
-    })
-  })
+function argumentsFor(bug: PlantedBug, { seconds, from }: Search): string[] {
+  if (bug.isForFuzz === true) return ['--json', '--from', `${from}`, '--minutes', `${seconds / 60}`]
+  const task: WorkerTask = {
+    from,
+    step: 1,
+    count: SEEDS_MAX,
+    deadlineMs: Date.now() + seconds * 1000,
+    preset: bug.preset ?? 'default',
+    nodes: null,
+    twiceEvery: 0,
+    findingsMax: SEEDS_MAX,
+  }
+  return [JSON.stringify(task)]
 }
 
 export function row({ bug, found, seeds, seconds }: Hunt): string {
@@ -114,7 +94,7 @@ export function row({ bug, found, seeds, seconds }: Hunt): string {
 /** All of them, on all cores. */
 export async function huntAll(
   bugs: readonly PlantedBug[],
-  how: { readonly seconds: number; readonly from: number; readonly told: (hunt: Hunt) => void },
+  how: Search & { readonly told: (hunt: Hunt) => void },
 ): Promise<Hunt[]> {
   const waiting = [...bugs]
   const hunts: Hunt[] = []

@@ -1,12 +1,14 @@
 /** Bytes as lower-case hex digits: keys, ids and checksums. Pure code has no Buffer. */
 
+const DIGITS_OF_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
+
 export function isHex(value: unknown, digits: number): value is string {
   return typeof value === 'string' && value.length === digits && /^[0-9a-f]*$/.test(value)
 }
 
 export function toHex(bytes: Uint8Array): string {
   let text = ''
-  for (const byte of bytes) text += byte.toString(16).padStart(2, '0')
+  for (const byte of bytes) text += DIGITS_OF_BYTE[byte]
   return text
 }
 
@@ -21,6 +23,12 @@ export function fromHex(text: string): Uint8Array {
 /** Writes the bytes that `text` stands for into `bytes`, from `at` on. */
 export function writeHex(bytes: Uint8Array, at: number, text: string): void {
   for (let i = 0; i < text.length / 2; i++) {
-    bytes[at + i] = Number.parseInt(text.slice(i * 2, i * 2 + 2), 16)
+    bytes[at + i] = digitAt(text, i * 2) * 16 + digitAt(text, i * 2 + 1)
   }
+}
+
+/** The low four bits of `0` to `9` are their values; those of `a` to `f` count from 1. */
+function digitAt(text: string, at: number): number {
+  const code = text.charCodeAt(at)
+  return (code & 0xf) + (code > 0x39 ? 9 : 0)
 }

@@ -211,9 +211,11 @@ export class SimDisk implements Disk {
 
   list(path: string): string[] {
     const names = new Set<string>()
+    const prefix = `${path}/`
     for (const known of [...this.#files.keys(), ...this.#directories]) {
-      if (known.startsWith(`${path}/`))
-        names.add(known.slice(path.length + 1).split('/')[0] as string)
+      if (!known.startsWith(prefix)) continue
+      const end = known.indexOf('/', prefix.length)
+      names.add(known.slice(prefix.length, end < 0 ? known.length : end))
     }
     return [...names].sort()
   }
@@ -235,7 +237,7 @@ export class SimDisk implements Disk {
   replace(path: string, bytes: Uint8Array): void {
     this.#now('replace', path, bytes.length, () => {
       // A copy even of a Buffer, whose slice() is none.
-      this.#files.set(path, new StoredFile(Uint8Array.from(bytes)))
+      this.#files.set(path, new StoredFile(new Uint8Array(bytes)))
       this.#synced(parentOf(path))
     })
   }

@@ -309,8 +309,9 @@ export class Client {
 
   #begin(what: What, sequence: number, request: ServiceRequest, id = ''): void {
     const call: Call = {
-      ...what,
       id,
+      // Not first: that would give every call a hidden class of its own.
+      ...what,
       sequence,
       session: this.#session ?? 0,
       request,

@@ -24,7 +24,7 @@ export function keyedCommand(
     sessionKey: NO_SESSION_KEY,
     sequence: name.accepted,
     firstOutstanding: 0,
-    operation: Uint8Array.from([...hashes, ...operation]),
+    operation: Buffer.concat([hashes, operation]),
   })
   return { id: Buffer.from(hashes.subarray(0, 32)).toString('hex'), command }
 }

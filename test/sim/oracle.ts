@@ -3,7 +3,6 @@
  * completeness, state machine safety, a committed prefix that never changes and lies on a majority of disks (in a joint configuration
  * of both halves), leaders with the votes of such a majority, equal state hashes, one cluster. It is asked after each turn of each process, and does work only for what has changed there since.
  */
-import { equalBytes } from '../../client/bytes.ts'
 import { encodeKvEvent, type KvEvent } from '../../client/protocol.ts'
 import { checkDeeply } from '../../node/raft/checks.ts'
 import type { RaftLog } from '../../node/raft/log.ts'
@@ -112,7 +111,7 @@ export class Oracle {
     for (const entry of cursor.fresh) {
       this.configurations.entered(entry, before(raft, entry.index), this.commitIndex)
     }
-    cursor.fresh.length = 0
+    if (cursor.fresh.length > 0) cursor.fresh.length = 0
     const inForce = raft.log.configuration?.record.configuration
     if (inForce !== undefined && raft.tracker.configuration !== inForce) {
       const { name } = process.machine.options
@@ -331,4 +330,9 @@ function before({ log }: Raft, index: Index): KnownConfiguration | null {
 function isSame(a: Entry, b: Entry): boolean {
   if (a === b) return true
   return a.kind === b.kind && (a.payload === b.payload || equalBytes(a.payload, b.payload))
+}
+
+/** Values may be long, and Node compares them faster than the loop in client/bytes.ts. */
+function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
+  return Buffer.compare(a, b) === 0
 }

@@ -420,9 +420,11 @@ export class SimWorld {
   }
 
   #serving(): SimProcess[] {
-    return this.machines.flatMap(({ process }) =>
-      process?.runtime?.replica?.committed != null ? [process] : [],
-    )
+    const serving: SimProcess[] = []
+    for (const { process } of this.machines) {
+      if (process?.runtime?.replica?.committed != null) serving.push(process)
+    }
+    return serving
   }
 
   /** A minority may lose what it has, and only while no change of the members is under way that nobody sees yet. */

@@ -7,7 +7,14 @@
  *
  * The answer to an operation begins with its place in RESULTS.
  */
-import { ByteReader, ByteWriter, compareBytes, MalformedError, namesByCode } from './bytes.ts'
+import {
+  ByteReader,
+  ByteWriter,
+  compareBytes,
+  MalformedError,
+  namesByCode,
+  orNull,
+} from './bytes.ts'
 
 const NOTHING = new Uint8Array(0)
 
@@ -801,7 +808,7 @@ export function eventTypeFrom(reader: ByteReader): KvEvent['type'] {
   return type
 }
 
-/** What decides who gets an encoded event. `alone` is the event without the previous item. All are views. */
+/** What decides which watches get an encoded event. `alone` is the event without the previous item. All are views. */
 export function glanceAtKvEvent(event: Uint8Array): {
   readonly revision: number
   readonly key: Uint8Array
@@ -825,7 +832,19 @@ export function levelOfKvOperation(operation: Uint8Array): number {
   const type = KV_TYPE_BY_CODE.get(code)
   if (type !== undefined) return KV_OPERATIONS[type].level
   const wide = WIDE_TYPE_BY_CODE.get(code)
+  if (wide === 'transaction') return levelOfTransaction(operation)
   return wide === undefined ? 1 : WIDE_OPERATIONS[wide].level
+}
+
+/** A member that does not know one step refuses the whole transaction, while the others would run it. */
+function levelOfTransaction(operation: Uint8Array): number {
+  const { level } = WIDE_OPERATIONS.transaction
+  const newer = KV_OPERATION_TYPES.filter((type) => KV_OPERATIONS[type].level > level)
+  const decoded = newer.length === 0 ? null : orNull(() => decodeWideOperation(operation))
+  if (decoded?.type !== 'transaction') return level
+  const steps = [...decoded.do, ...decoded.else]
+  const used = newer.filter((type) => steps.some((step) => step.type === type))
+  return Math.max(level, ...used.map((type) => KV_OPERATIONS[type].level))
 }
 
 /** Whether an operation must find the present log time: a `time` entry goes in front of it. */

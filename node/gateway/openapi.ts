@@ -85,11 +85,15 @@ const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
 const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
 const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
 
+const KEY_STEPS = KV_OPERATION_TYPES.map((type): [string, Json] => [
+  type,
+  { ...bytes('key'), ...(KV_OPERATIONS[type].hasValue && bytes('value')) },
+])
 const STEPS: Readonly<Record<string, Json>> = {
+  ...Object.fromEntries(KEY_STEPS),
+  // These two have other fields than key and value.
   put: { ...bytes('key'), ...bytes('value'), lease: WHOLE, mediaType: TEXT },
-  append: { ...bytes('key'), ...bytes('value') },
   increment: { ...bytes('key'), by: ANY_WHOLE },
-  delete: bytes('key'),
   deleteRange: { ...bytes('prefix'), ...bytes('from'), ...bytes('to') },
   get: bytes('key'),
   list: { ...bytes('prefix'), ...bytes('after'), limit: COUNT },

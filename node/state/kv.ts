@@ -211,7 +211,13 @@ export class KvMachine implements StateMachine, ChangeHistory {
         return Math.min(step.limit, LISTED_MAX) / LISTED_PER_WRITE
       case 'append':
         return Math.floor((this.#items.find(step.key).item?.bytes ?? 0) / COPIED_BYTES_PER_WRITE)
-      default:
+      case 'put':
+      case 'delete':
+      case 'increment':
+      case 'get':
+      case 'grantLease':
+      case 'keepLease':
+      case 'revokeLease':
         return 0
     }
   }

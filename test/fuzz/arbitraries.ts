@@ -1,4 +1,5 @@
 /** Valid values of the product's own types, for the tables of decoders and for the sequences. */
+
 import fc from 'fast-check'
 import { ERROR_CODES } from '../../client/protocol.ts'
 import {
@@ -26,7 +27,7 @@ import {
 } from '../../node/raft/types.ts'
 import type { ControlFrame, WireFrame } from '../../node/transport/codec.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
-import { codePoint } from '../support/code-point.ts'
+import { codePoint, printable } from '../support/code-point.ts'
 
 export const u32 = fc.oneof(fc.nat(20), fc.nat(0xffff_ffff))
 export const u64 = fc.oneof(fc.nat(20), fc.maxSafeNat())
@@ -351,7 +352,7 @@ export const wireFrame: fc.Arbitrary<WireFrame> = fc.oneof(
 
 // --- changes of the members -----------------------------------------------------------------------------------------------
 
-const memberName = fc.string({ minLength: 1, maxLength: 12, unit: 'grapheme' })
+const memberName = fc.string({ minLength: 1, maxLength: 12, unit: printable })
 const memberIds = fc.array(fc.integer({ min: 1, max: 99 }), { maxLength: 4 })
 const options = {
   dryRun: fc.boolean(),

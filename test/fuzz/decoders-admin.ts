@@ -1,10 +1,12 @@
 /** The decoders of what an operator asks of the cluster: arguments of the privileged verbs over HTTP, and replicated settings. */
+
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { parseArguments } from '../../node/gateway/admin.ts'
 import { Refusal } from '../../node/gateway/problem.ts'
 import { UsageError } from '../../node/options/config.ts'
 import { readSettings } from '../../node/options/settings.ts'
+import { printable } from '../support/code-point.ts'
 import { anyText } from './mutations.ts'
 import { type AnyRow, row, throwing } from './rows.ts'
 
@@ -17,7 +19,7 @@ const replaceArguments = fc
   .record({
     id: fc.oneof(
       fc.integer({ min: 1, max: 99 }).map(String),
-      fc.string({ unit: 'grapheme', minLength: 1, maxLength: 20 }),
+      fc.string({ unit: printable, minLength: 1, maxLength: 20 }),
     ),
     with: optional(fc.integer({ min: 1, max: 99 }).map(String)),
     dryRun: optional(fc.boolean()),

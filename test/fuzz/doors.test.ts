@@ -2,6 +2,7 @@
  * From one door to the next: what the first decoder lets in is stored, sent or decoded again by a second one, which must take it too.
  * Each of them is tested by itself elsewhere; here their limits have to agree.
  */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -15,6 +16,7 @@ import {
 import { parseTopic, TopicError } from '../../node/options/topic.ts'
 import { openIdentity, readIdentity } from '../../node/storage/identity.ts'
 import { decodeHello, encodeHello } from '../../node/transport/hello.ts'
+import { printable } from '../support/code-point.ts'
 import { clusterId, url } from './arbitraries.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { anyText } from './mutations.ts'
@@ -53,7 +55,7 @@ function greeted(name: string, urls: readonly string[]): ReturnType<typeof decod
 }
 
 const nameText = fc.oneof(
-  fc.string({ unit: 'grapheme', maxLength: 64, size: 'max' }),
+  fc.string({ unit: printable, maxLength: 64, size: 'max' }),
   fc
     .array(fc.constantFrom('a', ' ', '-', '\u00e9', '\u{1f600}', '\u4e2d', '\u202e'), {
       maxLength: 66,

@@ -46,10 +46,10 @@ function fromBytes(row: AnyRow, input: Uint8Array): Outcome<unknown> {
   assert.is(text(row, outcome), text(row, other), 'what lies around the input changes the result')
   for (const { all, fill, inside } of [first, second]) {
     assert.ok(Buffer.compare(inside, input) === 0, 'the input was written to')
-    assert.ok(
-      all.every((byte, i) => byte === fill || (i >= FRAME && i < FRAME + input.length)),
-      'bytes around the input were written to',
-    )
+    for (let i = 0; i < FRAME; i++) {
+      if (all[i] === fill && all[FRAME + input.length + i] === fill) continue
+      assert.unreachable('bytes around the input were written to')
+    }
   }
   if (outcome.ok) weighed(row, outcome.value, input.length, first.inside)
   return outcome

@@ -23,6 +23,8 @@ const CLI = fileURLToPath(new URL('./cli.ts', import.meta.url))
 const SEEDS = fileURLToPath(new URL('./seeds.txt', import.meta.url))
 const SEEDS_AT_ONCE = rounds('worlds of one command', { short: 4, long: 8 })
 const WORLDS = rounds('worlds of each preset', { short: 1, long: 3 })
+/** For tests of what the command prints: the first worlds of a process cost several times as much as later ones. */
+const SMALL = ['--nodes', '3', '--preset', 'lite']
 
 function run(seed: number, preset: Preset, nodes: number | null = null) {
   return new SimWorld(drawOptions(seed, preset, nodes)).run()
@@ -84,10 +86,11 @@ worlds('options: every fault is drawn in some world, and left out in some', () =
 worlds('a history that clients saw is written down as it was judged', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'rp-sim-'))
   const file = join(directory, 'history.jsonl')
-  const { status } = simulate('--seed', '11', '--json', '--history', file)
+  const { status } = simulate('--seed', '4', ...SMALL, '--json', '--history', file)
   assert.is(status, 0)
   const history = readHistory(readFileSync(file, 'utf8'))
-  assert.equal(history, (await run(11, 'default')).history)
+  assert.ok(history.length > 0)
+  assert.equal(history, (await run(4, 'lite', 3)).history)
   assert.is(checkLinearizable(history).ok, true)
   rmSync(directory, { recursive: true })
 })
@@ -142,7 +145,8 @@ function simulate(...args: string[]) {
 }
 
 commandLine('--seeds with --json is one object with all that was asked for', () => {
-  const { status, stdout } = simulate('--seeds', `1..${SEEDS_AT_ONCE}`, '--json', '--workers', '2')
+  const seeds = `1..${SEEDS_AT_ONCE}`
+  const { status, stdout } = simulate('--seeds', seeds, '--nodes', '3', '--json', '--workers', '2')
   const report = JSON.parse(stdout) as JsonReport
   assert.is(status, 0)
   assert.is(report.seeds, SEEDS_AT_ONCE)
@@ -153,7 +157,7 @@ commandLine('--seeds with --json is one object with all that was asked for', () 
 })
 
 commandLine('--trace tells the story of one seed, its options first', () => {
-  const { status, stdout } = simulate('--seed', '5', '--nodes', '3', '--preset', 'lite', '--trace')
+  const { status, stdout } = simulate('--seed', '5', ...SMALL, '--trace')
   assert.is(status, 0)
   assert.is(stdout.indexOf('"seed": 5'), stdout.indexOf('"seed"'))
   assert.match(stdout, /ms {2}n\d -> n\d append term \d+ after/)

@@ -18,3 +18,6 @@ export const codePoint = fc.nat(0x10ffff - SURROGATES).map(
     return found < SURROGATES_FROM ? found : found - SURROGATES
   },
 )
+
+/** A letter, digit, sign or space of any script, in place of `unit: 'grapheme'`, which is slow to set up too. */
+export const printable = codePoint.filter((char) => /[\p{L}\p{N}\p{P}\p{S}\p{Zs}]/u.test(char))

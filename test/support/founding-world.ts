@@ -71,6 +71,8 @@ export function seeded(seed: number): (boundExclusive: number) => number {
 
 export class World {
   readonly machines: readonly Machine[]
+  /** By the text of their file: the checks ask for them in every step. */
+  readonly #records = new Map<string, FoundingRecord>()
   readonly #options: WorldOptions
   readonly #random: (boundExclusive: number) => number
   readonly #links = new Set<string>()
@@ -102,8 +104,10 @@ export class World {
   }
 
   recordOf(index: number): FoundingRecord {
-    const record = parseFoundingRecord(JSON.parse((this.machines[index] as Machine).file))
+    const { file } = this.machines[index] as Machine
+    const record = this.#records.get(file) ?? parseFoundingRecord(JSON.parse(file))
     if (record === null) throw new WorldError(`n${index + 1} cannot read its own record`)
+    this.#records.set(file, record)
     return record
   }
 

@@ -1,10 +1,12 @@
 /** Streams between members: all bytes in order or an error, over links that delay, lose and end. */
+
 import { createHash } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { randomTopic } from '../../client/secure/topic.ts'
 import { createNode, type LocalNode } from '../../node/node.ts'
 import type { PeerIdentity } from '../../node/raft/types.ts'
 import { Dice } from '../../node/testing/dice.ts'
@@ -16,6 +18,8 @@ import {
 } from '../../node/transport/member-streams.ts'
 import { within } from '../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../support/storage.ts'
+
+const TOPIC = randomTopic()
 
 const [N1, N2] = ['1', '2'].map((digit) => ({
   nodeKey: digit.repeat(64),
@@ -156,7 +160,7 @@ streams('frames in any order end a stream at worst', async () => {
 })
 
 streams('two programs send each other files over the link of their nodes', async () => {
-  const options = { topic: 'streams between members', expect: 2, listen: '127.0.0.1:0' }
+  const options = { topic: TOPIC, expect: 2, listen: '127.0.0.1:0' }
   const alone = { dht: 'off', lan: false, local: false } as const
   const nodes: LocalNode[] = []
   try {

@@ -1,17 +1,21 @@
 /** A flag that the cluster's settings overrule is named in the log: at a restart, and by a node that has just joined or founded. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { randomTopic } from '../../client/secure/topic.ts'
 import { createNode, type LocalNode } from '../../node/node.ts'
 import { createLog } from '../../node/options/log.ts'
 import { until, within } from '../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../support/storage.ts'
+
+const TOPIC = randomTopic()
 
 const overruled = suite('overruled flags')
 
 function starting(data: string, maxVoters: number, lines: string[]): Promise<LocalNode> {
   return createNode(
     {
-      topic: 'flags that are overruled',
+      topic: TOPIC,
       data,
       expect: 1,
       maxVoters,

@@ -1,19 +1,23 @@
 /** A program of its own around a node, with a state machine of its own: over the public client, as README promises. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../client/node.ts'
+import { randomTopic } from '../../client/secure/topic.ts'
 import { createNode, type LocalNode } from '../../node/node.ts'
 import { createLog } from '../../node/options/log.ts'
 import { Counter } from '../support/counter.ts'
 import { failure, within } from '../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../support/storage.ts'
 
+const TOPIC = randomTopic()
+
 const own = suite('a state machine of somebody’s own')
 
 async function using(body: (db: Client, node: LocalNode) => Promise<void>): Promise<void> {
   const node = await createNode(
     {
-      topic: 'a state machine of my own',
+      topic: TOPIC,
       data: temporaryDirectory(),
       expect: 1,
       listen: { host: '127.0.0.1', port: 0 },

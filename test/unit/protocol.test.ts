@@ -107,7 +107,7 @@ function decodesOrRefuses(decode: (bytes: Uint8Array) => unknown, input: Uint8Ar
   try {
     decode(input)
   } catch (error) {
-    assert.ok(error instanceof MalformedError, `${(error as Error).stack}`)
+    if (!(error instanceof MalformedError)) throw error
   }
 }
 
@@ -196,7 +196,7 @@ hostile('a command, operation, query, result or list that is accepted has one en
         try {
           repeated = again(mutated)
         } catch (error) {
-          assert.ok(error instanceof MalformedError, `${(error as Error).stack}`)
+          if (!(error instanceof MalformedError)) throw error
           return
         }
         assert.ok(equalBytes(repeated, mutated), `${name}: ${mutated} is read as ${repeated}`)

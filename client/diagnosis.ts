@@ -4,13 +4,21 @@
  * hold names from other machines: the caller escapes them.
  */
 import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './findings/alarms.ts'
-import { type Finding, finding, JOIN, listed, type Severity, step } from './findings/finding.ts'
+import {
+  admitCommand,
+  type Finding,
+  finding,
+  JOIN,
+  listed,
+  type Severity,
+  step,
+} from './findings/finding.ts'
 import { linkFindings, missingLink } from './findings/links.ts'
 import { machineFindings, storesNothing } from './findings/machines.ts'
 import type { NodeStatus } from './status.ts'
 
 export type { Finding, Severity, Step } from './findings/finding.ts'
-export { durationText, shellWord, sizeText, step } from './findings/finding.ts'
+export { admitCommand, durationText, shellWord, sizeText, step } from './findings/finding.ts'
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './findings/machines.ts'
 
 export interface Diagnosis {
@@ -78,7 +86,7 @@ function startFindings(status: NodeStatus): Finding[] {
   if (founding !== null) return [notFounded(founding)]
   if (awaitsAdmission(status)) {
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
-    const steps = [step(text, `raft-p2p members add ${nodeId.slice(0, 8)}`)]
+    const steps = [step(text, admitCommand(nodeId))]
     const problem = `${name} waits for admission.`
     return [finding('awaits-admission', { severity: 'notice', members: [name], problem, steps })]
   }

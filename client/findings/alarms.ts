@@ -105,7 +105,10 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
     'even-voters': () => ({ severity: 'notice', steps: ADD_VOTER }),
     'applicants-waiting': () => ({
       severity: 'notice',
-      steps: [step('Admit a node that you know', 'raft-p2p members add <key>')],
+      steps: [
+        step('On the machine that you want to admit, print its key', 'raft-p2p key'),
+        step('On a member', 'raft-p2p members add <whole key>'),
+      ],
     }),
   }),
 )

@@ -35,6 +35,11 @@ export function step(text: string, command: string | null = null): Step {
 export const JOIN = 'raft-p2p join <topic>'
 export const REJOIN = 'raft-p2p stop && raft-p2p rejoin'
 
+/** With the whole key: a stranger can take any name, and make a key that starts like another. */
+export function admitCommand(nodeId: string): string {
+  return `raft-p2p members add ${shellWord(nodeId, '<whole key>')}`
+}
+
 export function memberOf(status: NodeStatus, memberId: number | null): MemberStatus | undefined {
   return status.members.find((member) => member.memberId === memberId)
 }

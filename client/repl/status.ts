@@ -1,7 +1,7 @@
 /** status, members and leader: what the connected node knows of its cluster. */
 import type { NodeStatus } from '../client.ts'
 import { CommandError, EXIT } from '../command-error.ts'
-import { awaitsAdmission, diagnose } from '../diagnosis.ts'
+import { admitCommand, awaitsAdmission, diagnose } from '../diagnosis.ts'
 import { jsonLine } from './keys.ts'
 import { leaderName, statusScreen } from './status-screen.ts'
 import { tableText } from './tables.ts'
@@ -19,8 +19,10 @@ export async function showMembers(client: ShellClient, view: View): Promise<numb
   const status = await client.status({ signal: view.signal })
   refuseOutsider(status)
   await view.print(view.json ? jsonLine(status.members) : membersText(status, view))
-  if (!view.json && status.applicants?.length) {
-    view.remark('Admit a node that waits with: raft-p2p members add <name>')
+  if (view.json) return EXIT.ok
+  for (const { name, nodeId } of status.applicants ?? []) {
+    view.remark(`Admit ${harmless(name)} if \`raft-p2p key\` on its machine prints this key:`)
+    view.remark(`  ${admitCommand(nodeId)}`)
   }
   return EXIT.ok
 }
@@ -59,7 +61,7 @@ function refuseOutsider(status: NodeStatus): void {
 }
 
 function waitingText({ name, nodeId }: NodeStatus): string {
-  return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: raft-p2p members add ${nodeId.slice(0, 8)}`
+  return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: ${admitCommand(nodeId)}`
 }
 
 function membersText({ members, applicants = [] }: NodeStatus, view: View): string {

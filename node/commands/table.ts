@@ -310,7 +310,7 @@ export const COMMANDS: readonly CommandSpec[] = [
     help: 'list the members, or add, remove, promote or replace one',
     forms: {
       members: 'list the members',
-      'members add <id>': 'admit a node that waits for admission, as a stand-by',
+      'members add <id>': 'admit a waiting node as a stand-by; only its whole key is safe',
       'members promote <id>': 'a stand-by that has caught up becomes a voter',
       'members replace <id> [<id>]': 'the second, or the best stand-by, votes instead',
       'members remove <id>': 'the member leaves for good, and its node stops',

@@ -376,7 +376,10 @@ function alarmsIn(situation: Situation, changes: readonly ConfChange[]): Autopil
   }
   if (input.settings.admit === 'approve' && situation.admissible.length > 0) {
     const keys = situation.admissible.map((one) => one.nodeKey.slice(0, 8))
-    raise('applicants-waiting', `${listed(keys)}: let them in with: raft-p2p members add <key>`)
+    raise(
+      'applicants-waiting',
+      `${listed(keys)}: let them in with: raft-p2p members add <whole key>`,
+    )
   }
   const refused = input.applicants.flatMap((one) => situation.whyNot(one) ?? [])
   if (situation.room === 0 && situation.admissible.length > 0) {

@@ -223,7 +223,7 @@ cli('a node that waits for admission says so, and never that there is nobody', a
   service.status = () => ({ ...status, role: 'learner' })
   const shown = await run(lab, ['status'])
   assert.match(shown.stdout, /^node {5}n1 \(waits for admission\)/m)
-  assert.match(shown.stdout, /n1 waits for admission\.\n.*\n +raft-p2p members add \w{8}$/m)
+  assert.match(shown.stdout, /n1 waits for admission\.\n.*\n +raft-p2p members add \w{64}$/m)
   assert.not.match(shown.stdout, 'quorum')
   for (const command of ['members', 'leader']) {
     const { code, stderr } = await run(lab, [command])

@@ -220,7 +220,7 @@ driver('with --admit approve nobody comes in by itself, and an alarm tells who w
   assert.equal(lab.leader.alarms, [
     {
       kind: 'applicants-waiting',
-      detail: '64000000: let them in with: raft-p2p members add <key>',
+      detail: '64000000: let them in with: raft-p2p members add <whole key>',
     },
   ])
   const old = lab.leader

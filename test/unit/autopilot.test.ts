@@ -212,7 +212,7 @@ autopilot('what an operator should look at', () => {
     'voter-lost: member 3 lost the disk; a stand-by that has caught up is needed',
   ])
   assert.equal(alarmsOf('1* 2 3 | | a b', APPROVE), [
-    'applicants-waiting: 00000449, 0000044a: let them in with: raft-p2p members add <key>',
+    'applicants-waiting: 00000449, 0000044a: let them in with: raft-p2p members add <whole key>',
   ])
   assert.equal(alarmsOf('1* 2 3 | | a! b=2'), [
     'not-admitted: 00000449 was removed; it enters again with: raft-p2p rejoin, 00000002 has the key of member 2, which is alive',

@@ -2,9 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { diagnose } from '../../client/diagnosis.ts'
-import { printLeader } from '../../client/repl/status.ts'
+import { printLeader, showMembers } from '../../client/repl/status.ts'
 import { statusScreen, topScreen } from '../../client/repl/status-screen.ts'
-import type { View } from '../../client/repl/types.ts'
+import type { ShellClient, View } from '../../client/repl/types.ts'
 import type { DialFailure, MemberReport, MemberStatus, NodeStatus } from '../../client/status.ts'
 import { clusterChecks } from '../../node/commands/doctor.ts'
 import { checkRuntime } from '../../node/commands/machine-checks.ts'
@@ -190,7 +190,18 @@ diagnosis('doctor puts each finding in the place of its check', () => {
 diagnosis('the name of a node that waits does not enter the command that admits it', async () => {
   const status = statusOf({ ...OUTSIDE, name: 'n4; reboot', nodeId: 'ab'.repeat(32) })
   const told = await printLeader(status, { json: false } as View).catch(({ message }) => message)
-  assert.match(told, /raft-p2p members add abababab$/)
+  assert.match(told, /raft-p2p members add (ab){32}$/)
+})
+
+diagnosis('each screen admits a node by its whole key', async () => {
+  const nodeId = 'ab'.repeat(32)
+  const command = `raft-p2p members add ${nodeId}`
+  assert.is(diagnose(statusOf({ ...OUTSIDE, nodeId })).findings[0]?.steps[0]?.command, command)
+  const status = async () => statusOf({ applicants: [{ nodeId, name: 'n4', url: null }] })
+  const remarks: string[] = []
+  const view: Partial<View> = { print: async () => {}, remark: (line) => void remarks.push(line) }
+  await showMembers({ status } as ShellClient, view as View)
+  assert.is(remarks.at(-1)?.trim(), command)
 })
 
 diagnosis.run()

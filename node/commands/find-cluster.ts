@@ -23,7 +23,7 @@ import { listNodes } from '../storage/local-nodes.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import { CommandError, dataFlag, type Invocation, textFlag } from './command.ts'
 import { demoNodes } from './demo-folders.ts'
-import { withContext } from './saved-contexts.ts'
+import { LOCAL, withContext } from './saved-contexts.ts'
 
 /** What tells where the cluster is. Flags win over the environment. */
 export interface Wanted {
@@ -50,7 +50,7 @@ type Env = Readonly<Record<string, string | undefined>>
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
 export async function findCluster(wanted: Wanted): Promise<Target> {
   const { env } = wanted.io
-  const token = textFlag(wanted, 'token') ?? (env.RAFT_P2P_TOKEN || null)
+  const token = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
   const { data, connect, topic } = chosen(wanted)
   const ca = certificatesIn(wanted)
   if (data === null && connect !== null) {
@@ -77,6 +77,12 @@ export async function findCluster(wanted: Wanted): Promise<Target> {
     'no node of that topic was found on this machine, on the local network or in the DHT',
     'Start one with: raft-p2p join <topic>, or name an address with --connect URL',
   )
+}
+
+/** Null under a saved context: the variable may have been set for another cluster. */
+function credentialIn(wanted: Wanted, variable: string): string | null {
+  const context = textFlag(wanted, 'context') ?? LOCAL
+  return context === LOCAL ? wanted.io.env[variable] || null : null
 }
 
 /** The topic from the flag, the file or the environment; null when none names it. */
@@ -281,7 +287,7 @@ function fingerprintsOf(nodes: readonly Listening[]): string[] {
 
 /** What `--tls-ca` names, as PEM. */
 function certificatesIn(wanted: Wanted): string | undefined {
-  const path = textFlag(wanted, 'tls-ca') ?? (wanted.io.env.RAFT_P2P_TLS_CA || null)
+  const path = textFlag(wanted, 'tls-ca') ?? credentialIn(wanted, 'RAFT_P2P_TLS_CA')
   if (path === null) return undefined
   const bytes = nodeDisk.read(path)
   const pem = bytes === null ? '' : new TextDecoder().decode(bytes)

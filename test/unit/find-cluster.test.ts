@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { derive, findCluster, flagsToReach } from '../../node/commands/find-cluster.ts'
 import { joinCommand } from '../../node/commands/local-data.ts'
+import { saveContexts, withContext } from '../../node/commands/saved-contexts.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
 import { randomTopic } from '../../node/options/topic.ts'
 import { takeDirectory, writeEndpoint } from '../../node/storage/directory.ts'
@@ -53,6 +54,19 @@ finding('a shell reads the directory in a printed command as it is', async () =>
       assert.ok(words.endsWith(`[--data][${path}]`), words)
     }
   }
+})
+
+finding('a context takes neither token nor authority from the environment', async () => {
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory(), RAFT_P2P_TOKEN: 'of another cluster' }
+  const connect = 'wss://127.0.0.1:1'
+  saveContexts(env, { current: 'shop', contexts: [{ name: 'shop', flags: { connect } }] })
+  const find = (flags: Record<string, string>, more = {}) =>
+    findCluster(withContext({ flags, io: { env: { ...env, ...more } } }))
+  assert.is((await find({})).token, null)
+  assert.is((await find({ context: 'shop' })).token, null)
+  assert.is((await find({}, { RAFT_P2P_TLS_CA: '/absent.pem' })).tls?.ca, undefined)
+  assert.is((await find({ token: 'given' })).token, 'given')
+  assert.is((await find({ connect })).token, env.RAFT_P2P_TOKEN)
 })
 
 finding.run()

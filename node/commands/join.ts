@@ -147,8 +147,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     log('warn', 'topic.phrase', { detail, advice: 'make a random topic with: raft-p2p topic' })
   }
   const { startNode } = await import('../local-node.ts')
-  const machine = await ownMachine(options, log)
-  const starting = startNode(options, { log, machine })
+  const starting = ownMachine(options, log).then((machine) => startNode(options, { log, machine }))
   // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
   const node = await Promise.race([starting, ending.ended])
   if (!('stop' in node)) {
@@ -165,7 +164,8 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
       const flags = await flagsToReach(node.directory, invocation.io)
       const command = `raft-p2p put hello world${flags}`
       const next = options.repl ? 'Try: PUT hello world' : `In another terminal: ${command}`
-      story.ready(() => node.status(), machine === null ? next : 'See: raft-p2p call --help', flags)
+      const hasKeys = options.machine === null && options.machineExec === null
+      story.ready(() => node.status(), hasKeys ? next : 'See: raft-p2p call --help', flags)
     })
   }
   if (options.repl)

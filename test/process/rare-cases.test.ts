@@ -108,11 +108,20 @@ rare('a stand-by is promoted by hand, and a living leader refuses a vote', async
   assert.type(refusal.reason, 'string')
 })
 
-rare('a second signal ends a node that hangs', async () => {
+async function hangingNode(): Promise<Running> {
   const hangs = `console.log('hangs'); await new Promise(() => setInterval(() => {}, 1000))`
   const args = [...ALONE, '--machine', fileWith('hangs.mjs', hangs)]
   const { running } = new NodeProcess({ topic, args })
   await eventually('the machine loads', () => running.stdout.includes('hangs'))
+  return running
+}
+
+rare('one signal ends a node whose machine never finishes loading', async () => {
+  assert.equal(await (await hangingNode()).stop(), { code: 0, signal: null })
+})
+
+rare('a second signal ends a node that hangs', async () => {
+  const running = await hangingNode()
   // Two signals of one kind may arrive as one.
   running.signal('SIGTERM')
   running.signal('SIGINT')

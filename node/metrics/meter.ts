@@ -47,7 +47,6 @@ export class Meter {
 
   /** For a request, or for the first of a run of writes. Null: it is no write. */
   asked(request: ServiceRequest | undefined): Arrival | null {
-    if (request?.type === 'query') this.reads[request.consistency] += request.reads ?? 1
     if (request?.type !== 'command') return null
     this.#arrival ??= { atMs: this.#nowMs() }
     return this.#arrival
@@ -79,6 +78,11 @@ export class Meter {
       this.writes++
       this.commit.add(this.#drainedMs - atMs)
     } else this.failedWrites++
+  }
+
+  /** For each other request that has succeeded. */
+  served(request: ServiceRequest | undefined): void {
+    if (request?.type === 'query') this.reads[request.consistency] += request.reads ?? 1
   }
 
   /** At most one save is in flight. */

@@ -54,7 +54,7 @@ function addRequests(out: Exposition, meter: Meter, readings: NodeReadings): voi
   out.counter('server_writes_total', "Committed writes of this node's clients.", meter.writes)
   out.counter(
     'server_reads_total',
-    "Reads of this node's clients.",
+    "Served reads of this node's clients.",
     Object.entries(meter.reads).map(([consistency, count]) => [{ consistency }, count]),
   )
   out.gauge('server_proposals_pending', 'Writes without an answer yet.', readings.pendingWrites)

@@ -115,6 +115,7 @@ export interface RuntimeParts {
 
 /** Requests that came together. */
 interface Asked {
+  readonly first: ServiceRequest | undefined
   readonly answer: (position: number, answer: ServiceAnswer) => void
   /** How many have no answer. */
   left: number
@@ -392,7 +393,7 @@ export class Runtime implements Service, TransportEvents {
     }
     const requestId = this.#nextRequestId++
     const arrival = this.#parts.meter?.asked(requests[0]) ?? null
-    this.#answers.set(requestId, { answer, left: requests.length, arrival })
+    this.#answers.set(requestId, { first: requests[0], answer, left: requests.length, arrival })
     const waiting = requests.map((request, at) => replica.request(requestId, request, at))
     this.#wake()
     return () => {
@@ -551,6 +552,7 @@ export class Runtime implements Service, TransportEvents {
       if (asked === undefined) continue
       if (--asked.left === 0) this.#answers.delete(requestId)
       if (asked.arrival !== null) meter?.answered(asked.arrival, answer)
+      else if (answer.ok) meter?.served(asked.first)
       asked.answer(position, answer)
     }
     if (replica.keyHistory !== null) this.#watches.applied(replica.keyHistory)

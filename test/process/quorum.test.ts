@@ -90,6 +90,9 @@ lost('the survivor says who is missing, and answers everything at once', async (
   assert.is(refused.status, 503)
   assert.match(refused.text, 'nothing was changed')
   assert.is((await http(url, '/v1/kv/k')).status, 503)
+  const { text: metrics } = await http(url, '/metrics')
+  assert.match(metrics, 'reads_total{consistency="linearizable"} 0\n', 'refused reads do not count')
+  assert.match(metrics, 'reads_total{consistency="stale"} 1\n')
 
   // Many elections have failed since, and the log tells of none.
   const { events } = survivor.running

@@ -1,5 +1,5 @@
 /**
- * How long others wait for a lock when its holder is killed with -9, in raft-p2p and in etcd, if that is on the PATH. Both have three members on
+ * How long others wait for a lock when its holder is killed with -9, in raft-p2p and in etcd, if that and etcdctl are on the PATH. Both have three members on
  * this machine and leases of ten seconds, the default of both, and they take turns. `npx tsx bench/handover.ts` after `npm run build`.
  *
  *   --trials 5   of each
@@ -7,6 +7,7 @@
  *
  * The DHT is private: nothing leaves this machine.
  */
+import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -73,7 +74,10 @@ const { values } = parseArgs({
 try {
   const turns: { locks: Locks; holder: Running; waitsMs: number[] }[] = []
   for (const name of ['raft-p2p', 'etcd'] as const) {
-    const started = await start(name, { nodes: 3, profiles: null, base: null })
+    const lacksTool = name === 'etcd' && spawnSync('etcdctl', ['version']).error !== undefined
+    const started = lacksTool
+      ? 'no etcdctl: there is no such program on the PATH'
+      : await start(name, { nodes: 3, profiles: null, base: null })
     if (typeof started === 'string') {
       console.error(started)
       continue

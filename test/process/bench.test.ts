@@ -1,8 +1,10 @@
 // long
 /** The benchmark runs, and its figures are complete. How large they are is not asserted. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, ROOT, Running } from './harness.ts'
+import { cleanUp, ROOT, Running, temporaryDirectory } from './harness.ts'
 
 const bench = suite('bench')
 
@@ -36,6 +38,19 @@ bench('measures a real cluster', async () => {
     assert.ok((figures.perSecond ?? 0) > 0)
     assert.is(figures.failures, 0)
   }
+})
+
+bench('the handover of a lock is measured without etcd when etcdctl is missing', async () => {
+  const PATH = temporaryDirectory()
+  // The benchmark asks both for a version.
+  for (const name of ['etcd', 'git'])
+    writeFileSync(join(PATH, name), '#!/bin/sh\necho Version: 3\n', { mode: 0o755 })
+  const args = '--import tsx bench/handover.ts --trials 1 --json'.split(' ')
+  const running = new Running({ command: [process.execPath, ...args], cwd: ROOT, env: { PATH } })
+  assert.is((await running.ended()).code, 0, running.tail())
+  assert.match(running.stderr, 'no etcdctl')
+  const [only, ...others] = JSON.parse(running.stdout).handOver
+  assert.equal([only.name, only.waitsMs.length, others], ['raft-p2p', 1, []])
 })
 
 bench.run()

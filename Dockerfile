@@ -11,7 +11,7 @@ COPY scripts scripts
 COPY web web
 RUN npm run build
 
-# Without scripts: `prepare` would look for the compiler, and the native packages need no build.
+# Without scripts: `postprepare` would look for the compiler, and the native packages need no build.
 FROM node:24-slim AS packages
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./

@@ -70,6 +70,15 @@ packaged.before(async () => {
   url = (await node.ready()).replace('http', 'ws')
 })
 
+packaged('it has no script that npm would run, or warn of, when it is installed', () => {
+  const manifest = readFileSync(join(folder, 'node_modules/raft-p2p/package.json'), 'utf8')
+  const names = Object.keys(JSON.parse(manifest).scripts)
+  assert.equal(
+    names.filter((name) => /^((pre|post)?install|prepare)$/.test(name)),
+    [],
+  )
+})
+
 packaged('source maps find their sources in the package', () => {
   const dist = join(folder, 'node_modules/raft-p2p/dist')
   for (const map of ['client/client.js.map', 'node/node.js.map', 'node/cli.cjs.map']) {

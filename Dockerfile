@@ -25,7 +25,7 @@ COPY --from=packages /app/node_modules node_modules
 COPY --from=build /app/dist dist
 COPY package.json LICENSE ./
 COPY examples/files examples/files
-RUN ln -s /app/dist/node/cli.js /usr/local/bin/raft-p2p \
+RUN ln -s /app/dist/node/raft-p2p.cjs /usr/local/bin/raft-p2p \
   && ln -s /app/examples/files/files.js /usr/local/bin/files \
   && install -d -o node -g node /data
 USER node

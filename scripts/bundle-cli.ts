@@ -1,16 +1,21 @@
 /**
- * The last step of the build: makes the executable one CommonJS file, dist/node/cli.cjs, and lets
- * dist/node/cli.js load it. Commands start faster that way (docs/decisions.md). Packages stay
- * outside the bundle, and the library stays as the compiler wrote it.
+ * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one of two
+ * bundles: cli.cjs has all commands, and cli-short.cjs only those that scripts call in loops.
+ * Commands start faster that way (docs/decisions.md). Packages stay outside the bundles, and the
+ * library stays as the compiler wrote it.
  */
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { COMMANDS } from '../node/commands/table.ts'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const SOURCE = join(ROOT, 'node/cli.ts')
-const EXECUTABLE = join(ROOT, 'dist/node/cli.js')
+const TABLE = join(ROOT, 'node/commands/table.ts')
+const OUT = join(ROOT, 'dist/node')
+/** The commands of the short bundle, by the modules that the table loads for them. */
+const SHORT_MODULES = ['./keys.ts', './lock.ts']
 const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 
 /** A module finds other files from its own place in dist/, as it does without the bundle. */
@@ -41,30 +46,55 @@ const requirePackages: Plugin = {
   },
 }
 
-await build({
-  absWorkingDir: ROOT,
-  entryPoints: [SOURCE],
-  outfile: 'dist/node/cli.cjs',
-  tsconfig: 'tsconfig.build.json',
-  bundle: true,
-  packages: 'external',
-  platform: 'node',
-  format: 'cjs',
-  target: 'node20',
-  sourcemap: true,
-  // The package has the sources.
-  sourcesContent: false,
-  logOverride: { 'empty-import-meta': 'error' },
-  plugins: [ownPlace, requirePackages],
-})
+/** The executable never asks the short bundle for another command. */
+const onlyShortCommands: Plugin = {
+  name: 'only short commands',
+  setup({ onResolve }) {
+    onResolve({ filter: /^\./ }, ({ kind, importer, path }) =>
+      kind === 'dynamic-import' && importer === TABLE && !SHORT_MODULES.includes(path)
+        ? { external: true }
+        : null,
+    )
+  },
+}
 
-const [firstLine] = readFileSync(SOURCE, 'utf8').split('\n', 1)
-writeFileSync(
-  EXECUTABLE,
-  `${firstLine}
-import { createRequire } from 'node:module'
-createRequire(import.meta.url)('./cli.cjs')
-`,
-)
-chmodSync(EXECUTABLE, 0o755)
-rmSync(`${EXECUTABLE}.map`, { force: true })
+function bundle(name: string, plugins: readonly Plugin[]): Promise<unknown> {
+  return build({
+    absWorkingDir: ROOT,
+    entryPoints: [SOURCE],
+    outfile: join(OUT, name),
+    tsconfig: 'tsconfig.build.json',
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'cjs',
+    target: 'node20',
+    sourcemap: true,
+    // The package has the sources.
+    sourcesContent: false,
+    logOverride: { 'empty-import-meta': 'error' },
+    plugins: [ownPlace, requirePackages, ...plugins],
+  })
+}
+
+function writeProgram(name: string, lines: readonly string[]): void {
+  const [firstLine] = readFileSync(SOURCE, 'utf8').split('\n', 1)
+  writeFileSync(join(OUT, name), [firstLine, ...lines, ''].join('\n'))
+  chmodSync(join(OUT, name), 0o755)
+}
+
+await Promise.all([bundle('cli.cjs', []), bundle('cli-short.cjs', [onlyShortCommands])])
+
+const shortCommands = COMMANDS.filter(({ load }) =>
+  SHORT_MODULES.some((path) => String(load).includes(path)),
+).map(({ usage }) => usage.split(' ')[0])
+writeProgram('raft-p2p.cjs', [
+  `const isShort = ${JSON.stringify(shortCommands)}.includes(process.argv[2])`,
+  "require(isShort ? './cli-short.cjs' : './cli.cjs')",
+])
+// Commands start other commands through this file, with or without the bundles (own-command.ts).
+writeProgram('cli.js', [
+  "import { createRequire } from 'node:module'",
+  "createRequire(import.meta.url)('./raft-p2p.cjs')",
+])
+rmSync(join(OUT, 'cli.js.map'), { force: true })

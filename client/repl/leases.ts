@@ -4,7 +4,6 @@ import { EXIT, UsageError } from '../command-error.ts'
 import { parseDurationMs } from '../duration.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../protocol.ts'
 import { jsonLine, success } from './keys.ts'
-import { tableText } from './tables.ts'
 import type { ShellClient, View } from './types.ts'
 import { wholeNumber } from './words.ts'
 
@@ -79,6 +78,8 @@ async function list(client: ShellClient, view: View): Promise<number> {
   }
   const rows = all.map((one) => [one.lease, one.ttlMs, one.remainingMs, one.keys].map(String))
   const head = ['LEASE', 'TTL MS', 'LEFT MS', 'KEYS']
+  // Loaded late, as in list.ts.
+  const { tableText } = await import('./tables.ts')
   await view.print(view.json ? jsonLine(all) : tableText(view, head, rows))
   return EXIT.ok
 }

@@ -1,5 +1,4 @@
 /** Asks for confirmation before a command that no other command can undo. */
-import { createInterface } from 'node:readline/promises'
 import { CommandError, type Invocation, type Io, switchFlag, textFlag } from './command.ts'
 
 /**
@@ -43,6 +42,8 @@ export function isAsked(invocation: Invocation): boolean {
 async function ask(io: Io, word: string, what: readonly string[]): Promise<void> {
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
   for (const line of what) output.write(`${line}\n`)
+  // Loaded late: most commands never ask.
+  const { createInterface } = await import('node:readline/promises')
   const terminal = createInterface({ input: io.stdin, output })
   try {
     // Ctrl-C and Ctrl-D mean no.

@@ -7,7 +7,6 @@ import { resolve } from 'node:path'
 import type { TlsTrust } from '../../client/node.ts'
 import { parseNodeUrl, UsageError } from '../options/config.ts'
 import type { DerivedTopic } from '../options/topic.ts'
-import { deriveTopic, parseTopic } from '../options/topic.ts'
 import { openStretchCache } from '../options/topic-cache.ts'
 import { toHex } from '../raft/hex.ts'
 import {
@@ -144,6 +143,8 @@ export function connectUrls(text: string): string[] {
 }
 
 export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
+  // Loaded late: a command beside its node needs no topic.
+  const { deriveTopic, parseTopic } = await import('../options/topic.ts')
   return deriveTopic(parseTopic(topic).text, { cache: openStretchCache(nodeDisk, dataRoot(env)) })
 }
 

@@ -123,12 +123,11 @@ export function viewOf(invocation: Invocation): View {
     width: () => io.stdout.columns,
     print: (text) => new Promise((resolve) => io.stdout.write(text, () => resolve())),
     remark: (line) => void io.stderr.write(`${line}\n`),
-    confirm: isAsked(invocation)
-      ? async (what) => {
-          await confirmOnTerminal(invocation, what)
-          return true
-        }
-      : null,
+    // A getter, because `isAsked` opens stdin.
+    get confirm() {
+      if (!isAsked(invocation)) return null
+      return (what: readonly string[]) => confirmOnTerminal(invocation, what).then(() => true)
+    },
   }
 }
 

@@ -17,7 +17,8 @@ export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** The folder in which the runner has installed the package, for a `// packed` file. */
 export const INSTALLED = process.env.TEST_INSTALLED
 const PACKAGE = INSTALLED === undefined ? ROOT : join(INSTALLED, 'node_modules/raft-p2p')
-export const CLI = join(PACKAGE, 'dist/node/cli.js')
+export const CLI = join(PACKAGE, 'dist/node/raft-p2p.cjs')
+export const LIBRARY = join(PACKAGE, 'dist/client/node.js')
 
 /** Generous: passing never depends on it, only failing does. A busy machine gets more (support/patience.ts). */
 export const DEADLINE_MS = 30_000
@@ -51,7 +52,7 @@ export interface Exit {
 /** What the test runner tells V8 holds for nodes too: most live as short as a test. Benchmarks have none. */
 const V8_OPTIONS = process.execArgv.filter((option) => option.startsWith('--interrupt-budget'))
 
-/** The command line that runs dist/node/cli.js; the process id is the runtime's own, never a wrapper's. */
+/** The command line that runs the executable; the process id is the runtime's own, never a wrapper's. */
 export function runtimeCommand(runtime: RuntimeName): string[] {
   if (runtime === 'node') return [process.execPath, ...V8_OPTIONS, CLI]
   const binary = join(ROOT, 'node_modules/.bin', runtime)

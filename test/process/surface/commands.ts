@@ -1,4 +1,6 @@
 /** The commands of clients: what they print, and their exit codes. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { eventually, leaderOf, temporaryDirectory } from '../harness.ts'
 import { ask, cluster, dataOf, hasFields, type Part, run, runJson, start } from './product.ts'
@@ -19,6 +21,15 @@ export const COMMANDS: Part = {
       lines.map((line) => JSON.parse(line).type),
       ['put', 'put', 'delete'],
     )
+  },
+
+  async 'put loads the short bundle and three packages'() {
+    const script = join(temporaryDirectory(), 'loaded.cjs')
+    writeFileSync(script, `process.on('exit', () => console.log(...Object.keys(require.cache)))`)
+    const loaded = await run('put quick v', { env: { NODE_OPTIONS: `--require ${script}` } })
+    assert.equal(loaded.match(/cli[\w-]*\.cjs/g), ['cli-short.cjs'])
+    const packages = new Set(loaded.match(/(?<=node_modules\/)[\w@][^/]*/g))
+    assert.equal([...packages].sort(), ['commander', 'picocolors', 'raft-p2p', 'ws'])
   },
 
   async 'cas in its three forms, and txn'() {

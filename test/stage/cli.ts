@@ -1,6 +1,6 @@
 /** `npm run stage`: causes failures in real clusters, and prints what `status` says of each. */
 import { randomInt } from 'node:crypto'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { FAILURES, type Failure } from './failures.ts'
 import { Scene } from './scene.ts'
@@ -9,7 +9,7 @@ const failures = Object.entries<Failure>(FAILURES)
 const USAGE = `npm run stage -- <name>...|all [--on NODE]... [--mend] [--out DIR]
   --on NODE  ask this node (default: n2, which is healthy)
   --mend     then do what the screen says, and wait until the cluster is healthy
-  --out DIR  write the screens to files with random numbers, for a blind trial
+  --out DIR  save screen and dashboard under a random letter, for a blind trial (needs Chromium)
 ${failures.map(([name, { needs }]) => `\n  ${name}${needs ? ` (needs ${needs})` : ''}`).join('')}`
 
 const { values, positionals } = parseArgs({
@@ -26,7 +26,15 @@ if (chosen.length === 0 || positionals.some((name) => name !== 'all' && !(name i
   process.exit(2)
 }
 process.env.RAFT_P2P_DHT = 'off'
-const numbers = chosen.map((_, at) => String(at + 1).padStart(2, '0'))
+
+/** A random letter that no earlier run has taken, so that the name tells nothing of the failure. */
+function freePath(folder: string): string {
+  mkdirSync(folder, { recursive: true })
+  const paths = failures.map((_, at) => `${folder}/${(10 + at).toString(36)}`)
+  const free = paths.filter((path) => !existsSync(`${path}.txt`))
+  if (free.length === 0) throw new Error(`${folder} holds a whole trial: name another folder`)
+  return free[randomInt(free.length)] as string
+}
 
 async function stage(scene: Scene, { kind, cause }: Failure): Promise<void> {
   const mend = await cause(scene)
@@ -38,10 +46,10 @@ async function stage(scene: Scene, { kind, cause }: Failure): Promise<void> {
   }
   process.stdout.write(screen)
   if (values.out !== undefined) {
-    const file = `${values.out}/screen-${numbers.splice(randomInt(numbers.length), 1)}.txt`
-    mkdirSync(values.out, { recursive: true })
-    writeFileSync(file, screen)
-    console.log(`written to ${file}`)
+    const path = freePath(values.out)
+    writeFileSync(`${path}.txt`, screen, { flag: 'wx' })
+    await scene.photograph(values.on[0] ?? 'n2', `${path}.png`)
+    console.log(`written to ${path}.txt and .png`)
   }
   if (values.mend !== true) return
   await mend(finding)

@@ -1,6 +1,6 @@
 /** Real nodes for a staged failure, and what an operator does with them: the command line only. */
 import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { diagnose, type Finding } from '../../client/diagnosis.ts'
 import { randomTopic } from '../../client/secure/topic.ts'
@@ -10,6 +10,7 @@ import {
   eventually,
   type NodeOptions,
   NodeProcess,
+  ROOT,
   Running,
   runtimeCommand,
   temporaryDirectory,
@@ -79,6 +80,21 @@ export class Scene {
     const command = commands.find((one) => one.startsWith(`raft-p2p ${words}`))
     if (command === undefined) throw new Error(`no step says "${words}": ${commands.join('; ')}`)
     return this.#succeed(name, command.slice('raft-p2p '.length))
+  }
+
+  /** Saves the dashboard of this node as a PNG, while a client tries to write. */
+  async photograph(name: string, file: string): Promise<void> {
+    const { prefix = [] } = this.node(name).options
+    const link = (await this.#succeed(name, 'dashboard')).trim()
+    const program = [process.execPath, '--import', 'tsx', 'test/stage/picture.ts']
+    const browser = new Running({
+      command: [...prefix, ...program, link, resolve(file)],
+      cwd: ROOT,
+    })
+    while (browser.exit === null) {
+      await Promise.all([this.run(name, 'increment writes --timeout 1s'), sleep(POLL_MS)])
+    }
+    if (browser.exit.code !== 0) throw new Error(`no picture: ${browser.tail()}`)
   }
 
   write(): Promise<string> {

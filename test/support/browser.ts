@@ -42,7 +42,8 @@ export async function openPage(
       '--disable-background-networking',
       '--disable-gpu',
       '--no-proxy-server',
-      '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost',
+      // 10.77.0.* are the hosts of process/netns.ts.
+      '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost, EXCLUDE 10.77.0.*',
     ],
   })
   const page = await (await browser).newPage(options)

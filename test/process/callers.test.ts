@@ -1,4 +1,5 @@
 // timeout: 120 s
+// packed
 /** Programs on the node's own machine: those of its user need no token, those of others do, root included. */
 import { chownSync } from 'node:fs'
 import { suite } from 'uvu'

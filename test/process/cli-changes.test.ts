@@ -1,12 +1,14 @@
 // timeout: 120 s
 // long
+// packed
 /** `members`, `leader`, `config` and their refusals: what the command asks for, prints, and ends with. A service stands in. */
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { errorBody } from '../../client/protocol.ts'
 import { closeLabs, type Lab, openLab, TOKENS } from '../support/gateway-lab.ts'
-import { CLI, cleanUp, eventually, Running, raft, temporaryDirectory } from './harness.ts'
+import { CLI, cleanUp, Running, raft, temporaryDirectory } from './harness.ts'
+import { onTerminal } from './terminal.ts'
 
 const cli = suite('commands that change the cluster')
 cli.after.each(closeLabs)
@@ -52,20 +54,6 @@ cli('each command asks for its verb and says what was done', async () => {
   const args = { id: '4', dryRun: true, ifConfig: 16 }
   assert.equal(lab.service.admins.at(-1), { name: 'members.promote', args })
 })
-
-/** A person at a terminal, who answers what is asked. */
-async function onTerminal(args: readonly string[], answer: string): Promise<Running> {
-  const words = [process.execPath, CLI, ...args].map((word) => `'${word}'`).join(' ')
-  const terminal = new Running({
-    command: ['script', '--quiet', '--return', '--command', words, '/dev/null'],
-    stdin: true,
-    env,
-  })
-  await eventually('the question', () => /Type yes to go on: /.test(terminal.stdout))
-  terminal.write(`${answer}\r`)
-  await terminal.ended()
-  return terminal
-}
 
 cli('a member goes for good only after a person has read what happens and agreed', async () => {
   const lab = await openLab()

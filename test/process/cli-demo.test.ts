@@ -1,5 +1,6 @@
 // timeout: 150 s
 // long
+// packed
 /** However the demo ends, no process and no file stays behind; its dot commands do what they say to real processes. */
 import { randomUUID } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'

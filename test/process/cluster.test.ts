@@ -1,4 +1,5 @@
 // timeout: 120 s
+// packed
 /** Three `join demo` with nothing but a common data root are one cluster, and stay it through kill -9. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,5 @@
 // timeout: 240 s
+// packed
 /** All nodes killed with -9 at once under load, again and again: every acknowledged write is still there. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
 // timeout: 400 s
 // long
+// packed
 /** The dashboard in Chromium, served by three real nodes. The last tests kill them one by one. */
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'

@@ -77,6 +77,7 @@ demo('in a terminal: a prompt, a write, a killed leader, another write, Ctrl-C',
   const directory = temporaryDirectory()
   const env = { RAFT_TEST_MARK: mark, TMPDIR: directory }
   const terminal = new Terminal(`"${process.execPath}" "${CLI}" demo`, env)
+  await terminal.shows(/Dashboard: http:\/\/127\.0\.0\.1:\d+\/#token=/)
   await terminal.shows(/> $/)
   terminal.types('PUT pizzatoppings pepperoni cheddar\r')
   await terminal.shows(/Success! Set "pizzatoppings" to: "pepperoni cheddar"/)

@@ -1,4 +1,5 @@
 // timeout: 120 s
+// packed
 /** What goes wrong is said clearly, with the documented exit code, and nothing is lost by it. */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'

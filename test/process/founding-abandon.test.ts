@@ -9,6 +9,7 @@ import { newKeyPair } from '../../node/options/key-pair.ts'
 import { openIdentity } from '../../node/storage/identity.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { cleanUp, NodeProcess, QUICK_ELECTIONS, raft, temporaryDirectory } from './harness.ts'
+import { onTerminal } from './terminal.ts'
 
 const abandon = suite('founding abandon')
 abandon.after(cleanUp)
@@ -36,6 +37,8 @@ abandon('archives a stopped node with a pledge, after a confirmation, and no oth
   assert.is((await run('--confirm', 'cccccccc')).code, 'locked')
   await node.stop()
   assert.is((await run()).code, 'not-confirmed')
+  const typed = await onTerminal(['founding', 'abandon', '--data', data], 'yes', 'cccccccc')
+  assert.is(typed.exit?.code, 1, typed.tail())
   assert.is((await run('--confirm', 'cccccccc')).archived, `${data}/archive-1`)
 
   node.restart()

@@ -1,5 +1,6 @@
 // timeout: 180 s
 // long
+// packed
 /** Who has left its cluster starts blank in the same place, however it was asked to leave. */
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'

@@ -1,4 +1,5 @@
 // timeout: 120 s
+// packed
 /** A real reverse proxy on the node's own machine opens nothing: whoever comes through it needs a token. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
 // timeout: 180 s
 // long
+// packed
 /** Two of three nodes are gone: the third says so, refuses at once what needs a majority, and goes on when one comes back. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

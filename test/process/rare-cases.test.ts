@@ -3,7 +3,7 @@
 // packed
 /** Flags, events and endings of `join` that an ordinary cluster never shows, seen from outside. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -23,6 +23,7 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from './harness.ts'
+import { createLab, namespacesAllowed } from './netns.ts'
 
 const ALONE = ['--expect', '1', '--dht', 'off', '--no-lan', '--no-local', ...QUICK_ELECTIONS]
 let topic = ''
@@ -108,6 +109,20 @@ rare('a stand-by is promoted by hand, and a living leader refuses a vote', async
   assert.type(refusal.reason, 'string')
 })
 
+rare('doctor names a second cluster on the topic', async () => {
+  const start = (data: string, ...flags: string[]) =>
+    new NodeProcess({ topic, data, args: [...ALONE, ...flags] })
+  const data = temporaryDirectory()
+  const [first, second] = [start(temporaryDirectory()), start(data)]
+  await second.ready()
+  await second.stop()
+  const { running } = start(data, '--peer', (await first.ready()).replace('http', 'ws'))
+  await running.waitForEvent('alarm.raised', ({ kind }) => kind === 'second-cluster')
+  const { code, stdout } = await raft(['doctor', '--data', data])
+  assert.is(code, 1)
+  assert.match(stdout, /topic +Two clusters run on this topic/)
+})
+
 async function hangingNode(): Promise<Running> {
   const hangs = `console.log('hangs'); await new Promise(() => setInterval(() => {}, 1000))`
   const args = [...ALONE, '--machine', fileWith('hangs.mjs', hangs)]
@@ -144,6 +159,35 @@ rare('on a terminal the log is pretty, and coloured unless NO_COLOR is set', asy
     terminal.write('\u0003')
     assert.is((await terminal.ended()).code, 0)
     assert.is(terminal.stdout.includes('\u001b['), noColor === undefined, terminal.stdout)
+  }
+})
+
+rare('a bare join: its port, its folder, and its warnings alone at --log-level warn', async () => {
+  if (!namespacesAllowed()) return console.log('SKIP network namespaces: not permitted here')
+  const lab = await createLab(1)
+  const HOME = temporaryDirectory()
+  const start = (...flags: string[]) =>
+    new Running({
+      command: [...(lab.hosts[0]?.prefix ?? []), CLI, 'join', 'sesame', ...flags],
+      env: { HOME, XDG_DATA_HOME: undefined, RAFT_P2P_DATA_ROOT: undefined },
+    })
+  const first = start()
+  const { url, data } = await first.waitForEvent('node.listening')
+  assert.match(String(url), /:7700$/)
+  assert.match(String(data), `${HOME}/.local/share/raft-p2p/`)
+  // It links, so it has found another port.
+  const quiet = start('--log-level', 'warn')
+  await first.waitForEvent('link.up')
+  for (const node of [quiet, first]) assert.is((await node.stop()).code, 0)
+  await lab.close()
+  assert.equal([...new Set(quiet.events.map(({ level }) => level))], ['warn'])
+  for (const name of ['topic.phrase', 'gateway.clear-text']) {
+    assert.is(quiet.events.filter(({ event }) => event === name).length, 1, name)
+  }
+  for (const path of readdirSync(HOME, { recursive: true, encoding: 'utf8' })) {
+    const stat = statSync(join(HOME, path))
+    if (stat.isFile()) assert.is(stat.mode & 0o777, 0o600, path)
+    assert.not.match(path, 'sesame')
   }
 })
 

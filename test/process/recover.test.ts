@@ -1,5 +1,6 @@
 // timeout: 180 s
 // long
+// packed
 /** After a lost quorum one node goes on as a new cluster, with everything it had; the others enter it anew. */
 import {
   copyFileSync,

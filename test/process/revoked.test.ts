@@ -1,5 +1,6 @@
 // timeout: 240 s
 // long
+// packed
 /** The secret of a cluster is renewed: old tokens end, and the topic alone lets nobody in any more. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

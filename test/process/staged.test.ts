@@ -1,5 +1,6 @@
 // timeout: 400 s
 // long
+// packed
 /** The staged failures that need no special rights, in one cluster, and the operator's commands. */
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'

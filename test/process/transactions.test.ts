@@ -1,11 +1,22 @@
 // timeout: 120 s
 // long
+// packed
 /** Transactions of real clients while their leader is killed again and again: each runs once, and whole. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Client, connect } from '../../client/node.ts'
+import type { Client } from '../../client/node.ts'
 import { rounds } from '../support/short-run.ts'
-import { agreed, cleanUp, eventually, leaderOf, QUICK_ELECTIONS, startCluster } from './harness.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  LIBRARY,
+  leaderOf,
+  QUICK_ELECTIONS,
+  startCluster,
+} from './harness.ts'
+
+const { connect }: typeof import('../../client/node.ts') = await import(LIBRARY)
 
 const KILLS = rounds('kills of the leader during transactions', { short: 2, long: 6 })
 const WRITERS = 4

@@ -11,6 +11,7 @@ import {
   type NodeProcess,
   temporaryDirectory,
 } from '../harness.ts'
+import { onTerminal } from '../terminal.ts'
 import {
   ask,
   bearer,
@@ -171,7 +172,9 @@ export const ENDINGS: Part = {
     const [data, { clusterId }] = [await dataOf(node(1)), await node(1).status()]
     await node(1).kill()
     await run(`recover --data ${data}`, { code: 1 })
-    await run(`recover --data ${data} --confirm ${clusterId?.slice(0, 8)}`)
+    const word = clusterId?.slice(0, 8) ?? ''
+    const typed = await onTerminal(['recover', '--data', data], word, word)
+    assert.is(typed.exit?.code, 0, typed.tail())
     node(1).restart()
     assert.is(await get(await node(1).ready(), 'last'), 'words')
     assert.is(await dataOf(node(1)), data)

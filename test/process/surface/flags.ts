@@ -111,6 +111,7 @@ export const FLAGS: Part = {
         const { status, text } = await put(cluster.url, 'large', 'x'.repeat(1_000_000))
         return status === 507 && JSON.parse(text).code === 'disk-full'
       })
+      await node.running.waitForEvent('role.changed', ({ from }) => from === 'leader')
       await ask('GET /v1/kv/a?consistency=stale', 200)
       rmSync(join(data, 'filler'))
       await putUntilAcknowledged(cluster.url, 'a', 'after')

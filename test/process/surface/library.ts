@@ -37,6 +37,25 @@ export const LIBRARY: Part = {
     ])
   },
 
+  async 'raft-p2p/client: an own WebSocket sends the requests of one turn in one frame'() {
+    const printed = await printedBy(`
+      import { connect } from 'raft-p2p/client'
+      import Plain from 'ws'
+      const frames = []
+      class WebSocket extends Plain {
+        send(frame, ...more) {
+          frames.push(Buffer.from(frame).toString())
+          super.send(frame, ...more)
+        }
+      }
+      const db = await connect(['${cluster.url.replace('http', 'ws')}'], { WebSocket })
+      await db.put('session', '')
+      await Promise.all([1, 2, 3].map((at) => db.put('turn/' + at, '')))
+      console.log(frames.find((frame) => frame.includes('turn/')).match(/turn../g).join())
+      db.close()`)
+    assert.equal(printed, ['turn/1,turn/2,turn/3'])
+  },
+
   async 'raft-p2p and raft-p2p/testing: an own state machine, embedded and simulated'() {
     const options = {
       topic: (await run('topic')).trim(),

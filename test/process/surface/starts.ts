@@ -2,7 +2,7 @@
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { leaderOf, temporaryDirectory } from '../harness.ts'
+import { CLI, leaderOf, Running, temporaryDirectory } from '../harness.ts'
 import {
   ask,
   cluster,
@@ -28,6 +28,8 @@ export const STARTS: Part = {
   async 'a topic has a checksum, and a key is made once'() {
     assert.match(cluster.topic, /^rp1[a-z13-9]{58}$/)
     await run(`join rp1${[...cluster.topic.slice(3)].reverse().join('')}`, { code: 2 })
+    await run(`join ${'p'.repeat(128)} --print-config`)
+    await run(`join ${'p'.repeat(129)} --print-config`, { code: 2 })
     const line = `key --data ${temporaryDirectory()}`
     const key = await run(line)
     assert.match(key, /^[0-9a-f]{64}\n$/)
@@ -50,6 +52,23 @@ export const STARTS: Part = {
       JSON.stringify(shown),
     )
     assert.not.match(JSON.stringify(shown), cluster.topic)
+    assert.equal(
+      [shown['max-watches'], shown['max-clients'], shown['max-state']],
+      [1000, 10_000, 2 ** 30],
+    )
+  },
+
+  async 'the DHT is public for a generated topic, and private for a phrase'() {
+    for (const [topic, dht] of [
+      [cluster.topic, 'public'],
+      ['phrase', 'private'],
+    ] as const) {
+      // --print-config starts no node.
+      const command = ['env', '-u', 'RAFT_P2P_DHT', CLI, 'join', topic, '--print-config']
+      const running = new Running({ command })
+      await running.ended()
+      assert.is(JSON.parse(running.stdout).dht, dht)
+    }
   },
 
   async 'a blank node lives, is not ready, and says what it waits for'() {

@@ -171,6 +171,6 @@ function quorumLost({ name, members, alarms }: NodeStatus): Partial<Finding> {
       'the survivor with the longest log. Writes that only the others had are lost',
     'raft-p2p recover',
   )
-  const back = step(`Bring ${names} back (see below). Writes go on by themselves, and none is lost`)
+  const back = step(`Bring ${names} back (see below). Then writes work again, and none is lost`)
   return { severity: 'critical', problem, steps: [back, ask, recover] }
 }

@@ -92,6 +92,16 @@ dashboard('the link signs in for this tab, and the charts show writes', async ()
   await isAccessible()
 })
 
+dashboard('a critical finding leads the page, and the table marks a member at fault', async () => {
+  const status = await db.status()
+  const since = new Date().toISOString()
+  const alarms = ['clone', 'certificate'].map((kind) => ({ kind, detail: '', since }))
+  await page.route('**/v1/status', (route) => route.fulfill({ json: { ...status, alarms } }))
+  await shows(page, 'Health', 'Act now')
+  await shows(page, 'Log and members', `${status.name} certificate${status.memberId}`)
+  await page.unrouteAll({ behavior: 'wait' })
+})
+
 dashboard('keys are a tree, and neither keys nor values become HTML', async () => {
   await db.putMany(Array.from({ length: 250 }, (_, at) => ({ key: `many/${at}`, value: '' })))
   await db.put(`pages/${HOSTILE}`, HOSTILE, { mediaType: 'text/html' })

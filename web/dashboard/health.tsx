@@ -25,10 +25,12 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
   }
   if (status === null) return <Banner tone="muted" headline="Connecting" summary="" />
   const { health, nextFailure, findings } = diagnose(status)
+  // Enough votes must not reassure an operator while data is in danger.
+  const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   return (
     <Banner
-      tone={TONES[health]}
-      headline={headlineOf(health, status)}
+      tone={isCritical ? 'bad' : TONES[health]}
+      headline={isCritical ? 'Act now' : headlineOf(health, status)}
       summary={nextFailure}
       aside={`as ${status.name} sees it`}
     >

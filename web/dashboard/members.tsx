@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
+import { diagnose } from '../../client/diagnosis.ts'
 import { Card, Command, Confirmation, numberText, Problem, Table } from './elements.tsx'
 import { problemOf, type Store } from './hooks.ts'
 import { membersByName } from './statuses.ts'
@@ -23,10 +24,22 @@ interface Action {
 export type Columns = Readonly<Record<string, (member: MemberStatus) => ComponentChildren>>
 
 export function MemberTable({ status, more }: { status: NodeStatus; more: Columns }) {
+  const { findings } = diagnose(status)
   const columns: Columns = {
-    Member: ({ name }) => <b>{name}</b>,
+    Member: ({ name, link }) => {
+      const fault = link !== 'down' && findings.find(({ members }) => members.includes(name))
+      return (
+        <>
+          <b>{name}</b> {fault && <span class="tag warn">{fault.kind}</span>}
+        </>
+      )
+    },
+    // Findings name members by it, and member 2 need not be the node called n2.
+    Id: ({ memberId }) => memberId,
     Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
-    Link: ({ link }) => <span class={link === 'down' ? 'tag bad' : ''}>{link}</span>,
+    [`Link from ${status.name}`]: ({ link }) => (
+      <span class={link === 'down' ? 'tag bad' : ''}>{link}</span>
+    ),
     'Round trip': ({ rttMs }) => numberText(rttMs, 'ms'),
     'Entries behind': ({ lag }) => numberText(lag),
     ...more,
@@ -52,7 +65,6 @@ export function Members({ store, status }: { store: Store; status: NodeStatus })
     </button>
   )
   const more: Columns = {
-    Id: ({ memberId }) => memberId,
     Address: ({ url }) => <code>{url}</code>,
     Actions: (member) => <div class="actions">{actionsFor(member, status).map(button)}</div>,
   }

@@ -13,7 +13,7 @@ import { leaderName, membersByName } from './statuses.ts'
 const CHARTS: Readonly<Record<string, readonly Line[]>> = {
   'Requests a second': [
     { label: 'writes', field: 'writes' },
-    { label: 'attempted reads', field: 'reads' },
+    { label: 'reads', field: 'reads' },
   ],
   'Commit, ms': [
     { label: 'mean', field: 'commitMeanMs' },

@@ -1,6 +1,5 @@
 // timeout: 240 s
 // long
-// packed
 /** What one command finds of the nodes of this machine, all find: a service has `--data DIR`, and its operator says nothing. */
 import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'

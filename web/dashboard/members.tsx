@@ -27,7 +27,10 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
   const { findings } = diagnose(status)
   const columns: Columns = {
     Member: ({ name, link }) => {
-      const fault = link !== 'down' && findings.find(({ members }) => members.includes(name))
+      // After a lost disk two members have one name, and the new one is healthy.
+      const isUnique = status.members.filter((one) => one.name === name).length === 1
+      const fault =
+        isUnique && link !== 'down' && findings.find(({ members }) => members.includes(name))
       return (
         <>
           <b>{name}</b> {fault && <span class="tag warn">{fault.kind}</span>}

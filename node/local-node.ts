@@ -368,6 +368,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         const log = openLog(how)
         return {
           recovered: log.recovered,
+          releaseRecovered: () => log.releaseRecovered(),
+          read: (range, done) => log.read(range, this.#guard(done)),
           save: (batch, done, progress = () => {}) =>
             log.save(batch, this.#guard(done), this.#guard(progress)),
           compact: (to) => log.compact(to),

@@ -17,6 +17,8 @@ export const LIMITS = {
   maxSaveBytes: 4 * 1024 * 1024,
   /** Proposed but not yet durable. Beyond it writes answer `overloaded`, so that a hung disk cannot fill the heap. */
   unsavedBytesMax: 64 * 1024 * 1024,
+  /** Applied entries that stay in memory. A follower that is further behind gets its entries from the disk. */
+  appliedBytesMax: 256 * 1024,
 
   /** One Append message; at least one entry is always sent, so that a large value passes. */
   appendBytesMax: 1024 * 1024,
@@ -35,17 +37,18 @@ export const LIMITS = {
 
   /** Entries applied since the last snapshot that start the next one. Each holds all writes of a turn. A flag sets it. */
   snapshotEntries: 100_000,
-  /** ... or this many bytes of them in memory: a second or two of replay at a restart, and a bound on the heap. */
-  snapshotLogBytes: 64 * 1024 * 1024,
-  /** But they must also have this part of the last snapshot's bytes, so that a write does not get dearer as the state grows, */
+  /** But they must also have this part of the last snapshot's bytes, so that a write does not get dearer as the state grows. */
   snapshotLogShare: 0.5,
-  /** ... unless they have this many bytes, all of which are in memory. */
-  snapshotLogBytesMax: 128 * 1024 * 1024,
+  /** Fewer entries start one when they have this many times the bytes of the state (thesis 5.1.2), within the two bounds below. */
+  snapshotLogFactor: 8,
+  snapshotLogBytes: 64 * 1024 * 1024,
+  /** A restart reads the log into memory and applies it: a few seconds for this many bytes. */
+  snapshotLogBytesMax: 256 * 1024 * 1024,
   /** Newest entries that stay in the log after a snapshot covers them: a follower that was briefly away, a second under full load, needs no snapshot. */
   snapshotTailEntries: 10_000,
   snapshotTailBytes: 16 * 1024 * 1024,
   /** While a follower fetches a snapshot, the log after it is kept, as long as the whole log is smaller than this. */
-  snapshotPinnedBytesMax: 256 * 1024 * 1024,
+  snapshotPinnedBytesMax: 512 * 1024 * 1024,
   /** What one pull asks for. A heartbeat waits for at most one chunk, 5 ms at 100 Mbit/s. */
   snapshotChunkBytes: 64 * 1024,
   /** Unanswered pulls: 4 fill 25 MB/s at 10 ms, and are all that the transfer ever adds to a leader's queues. */

@@ -49,6 +49,7 @@ export function checkState(core: CoreView): void {
     log.stableIndex >= log.snapshotIndex || log.unsavedBase !== null,
     'a snapshot past the durable log',
   )
+  invariant(log.unloadedIndex <= log.appliedIndex, 'unloaded beyond the applied index')
   invariant(log.lastTerm <= term, 'the log holds a term later than the current one')
   invariant(
     (role === 'leader') === (leader === self),
@@ -92,9 +93,9 @@ export function checkTransition(before: RecordedState, core: CoreView): void {
 export function checkDeeply(core: CoreView): void {
   checkState(core)
   const { log, tracker, role } = core
-  let previousTerm = log.termAt(log.firstIndex - 1) ?? 0
+  let previousTerm = log.termAt(log.unloadedIndex) ?? 0
   let configurations = 0
-  for (let index = log.firstIndex; index <= log.lastIndex; index++) {
+  for (let index = log.unloadedIndex + 1; index <= log.lastIndex; index++) {
     const entry = log.entryAt(index)
     invariant(entry !== undefined && entry.index === index, 'the log has a gap')
     invariant(entry.term >= previousTerm, 'terms in a log never fall')

@@ -7,7 +7,7 @@ import { invariant } from './assert.ts'
 import type { ConfChange } from './change.ts'
 import { isJoint } from './change.ts'
 import { PAYLOAD_BYTES_MAX } from './entry-codec.ts'
-import type { RaftLog } from './log.ts'
+import { type RaftLog, sliceOf } from './log.ts'
 import { mark } from './marks.ts'
 import type { AppendResponse, HeartbeatResponse, RaftMessage } from './messages.ts'
 import type { Progress, WindowLimits } from './progress.ts'
@@ -264,6 +264,34 @@ export class Leadership {
     for (const [peer, progress] of this.#tracker.progress) this.#replicate(peer, progress)
   }
 
+  /** For each follower that has room for entries which are on disk only: the first of them. */
+  get loads(): Index[] {
+    const loads: Index[] = []
+    for (const progress of this.#tracker.progress.values()) {
+      if (this.#waitsForDisk(progress)) loads.push(progress.nextIndex)
+    }
+    return loads
+  }
+
+  /** Sends these consecutive entries to each follower that waits for one of them. */
+  loaded(entries: readonly Entry[]): void {
+    const first = (entries[0] as Entry).index
+    const to = first + entries.length - 1
+    const bytesMax = this.#options.appendBytesMax
+    for (const [peer, progress] of this.#tracker.progress) {
+      if (progress.nextIndex < first) continue
+      while (this.#waitsForDisk(progress) && progress.nextIndex <= to) {
+        mark('leadership: entries are sent from the disk')
+        const from = progress.nextIndex
+        this.#sendEntries(peer, progress, sliceOf(entries, { from, to, bytesMax }))
+      }
+    }
+  }
+
+  #waitsForDisk({ state, paused, nextIndex }: Progress): boolean {
+    return state === 'replicate' && !paused && nextIndex <= this.#log.unloadedIndex
+  }
+
   noteCommitted(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.term === this.#term) this.#uncommittedBytes -= entry.payload.length
@@ -337,23 +365,31 @@ export class Leadership {
       if (!progress.paused) this.#sendAppend(peer, progress)
       return
     }
-    while (!progress.paused && progress.nextIndex <= this.#log.lastIndex) {
+    while (this.#hasEntriesFor(progress)) {
       this.#sendAppend(peer, progress)
     }
     // Tell an up-to-date follower of the commit at once: its reads and its clients wait for it.
-    if (progress.nextIndex <= this.#log.lastIndex) mark('leadership: a window is full')
+    if (progress.paused) mark('leadership: a window is full')
     const known = Math.min(this.#log.commitIndex, progress.nextIndex - 1)
     if (progress.askAgain) mark('leadership: a follower is asked where it stands')
     if (progress.commitSent < known || progress.askAgain) this.#sendAppend(peer, progress)
   }
 
+  /** The follower has room, and its next entry is in memory. */
+  #hasEntriesFor({ paused, nextIndex }: Progress): boolean {
+    return !paused && nextIndex > this.#log.unloadedIndex && nextIndex <= this.#log.lastIndex
+  }
+
   #sendAppend(peer: PeerId, progress: Progress): void {
+    const entries = this.#hasEntriesFor(progress)
+      ? this.#log.slice(progress.nextIndex, this.#log.lastIndex, this.#options.appendBytesMax)
+      : []
+    this.#sendEntries(peer, progress, entries)
+  }
+
+  #sendEntries(peer: PeerId, progress: Progress, entries: readonly Entry[]): void {
     const prevIndex = progress.nextIndex - 1
     const prevTerm = this.#log.termAt(prevIndex) as Term
-    const entries =
-      progress.paused || prevIndex >= this.#log.lastIndex
-        ? []
-        : this.#log.slice(prevIndex + 1, this.#log.lastIndex, this.#options.appendBytesMax)
     const commit = this.#log.commitIndex
     this.#send(peer, { type: 'append', term: this.#term, prevIndex, prevTerm, entries, commit })
     const lastIndex = prevIndex + entries.length

@@ -1,11 +1,12 @@
 /**
- * The log of one node: the entries after its base, in memory. One prefix is stable (durable on this disk), another is committed;
+ * The log of one node: the entries after its base. One prefix is stable (durable on this disk), another is committed;
  * a follower may hear of a commit before its own save ends. A snapshot holds everything up to the base. The log keeps some
  * entries that the snapshot covers as well, so that a follower that is a little behind needs no snapshot.
  *
  *   base | firstIndex .. snapshotIndex | .. lastIndex    in the newest snapshot | not
  *   firstIndex .. stableIndex | .. lastIndex             stable | unstable
  *   firstIndex .. appliedIndex .. commitIndex | ..       committed | not yet
+ *   firstIndex .. unloadedIndex | .. lastIndex           on disk only | in memory too
  */
 import { invariant } from './assert.ts'
 import { decodeConfigurationRecord } from './configuration.ts'
@@ -19,7 +20,11 @@ export interface ConfigurationAt {
 }
 
 export class RaftLog {
-  /** #entries[i] has index #base.index + 1 + i. */
+  /** Of the entries from `firstIndex` to `unloadedIndex`: their terms, and the sizes of their payloads. */
+  #unloadedTerms: Term[] = []
+  #unloadedSizes: number[] = []
+  #unloadedBytes = 0
+  /** #entries[i] has index unloadedIndex + 1 + i. */
   #entries: Entry[]
   /** The last entry that was compacted away; {0, 0}: none. Its term is kept, so that an Append can follow it. */
   #base: EntryId
@@ -85,7 +90,7 @@ export class RaftLog {
     return this.#snapshotIndex
   }
 
-  /** Of all entries in memory. */
+  /** Of all entries. */
   get payloadBytes(): number {
     return this.#payloadBytes
   }
@@ -99,12 +104,17 @@ export class RaftLog {
     return this.#base.index + 1
   }
 
+  /** Entries up to here are applied and durable, and not in memory any more. */
+  get unloadedIndex(): Index {
+    return this.#base.index + this.#unloadedTerms.length
+  }
+
   get lastIndex(): Index {
-    return this.#base.index + this.#entries.length
+    return this.unloadedIndex + this.#entries.length
   }
 
   get lastTerm(): Term {
-    return this.#entries.at(-1)?.term ?? this.#base.term
+    return this.termAt(this.lastIndex) as Term
   }
 
   /** Everything up to here is durable on this node's disk. Below the base only while the base is not durable. */
@@ -138,11 +148,19 @@ export class RaftLog {
   /** Undefined outside the log. The base has its term too, so that an Append can follow it. */
   termAt(index: Index): Term | undefined {
     if (index === this.#base.index) return this.#base.term
-    return this.#entries[index - this.firstIndex]?.term
+    if (index > this.unloadedIndex) return this.entryAt(index)?.term
+    return this.#unloadedTerms[index - this.firstIndex]
   }
 
+  /** The size of its payload; 0 outside the log. */
+  bytesAt(index: Index): number {
+    if (index > this.unloadedIndex) return this.entryAt(index)?.payload.length ?? 0
+    return this.#unloadedSizes[index - this.firstIndex] ?? 0
+  }
+
+  /** Undefined when it is not in memory. */
   entryAt(index: Index): Entry | undefined {
-    return this.#entries[index - this.firstIndex]
+    return this.#entries[index - this.unloadedIndex - 1]
   }
 
   matches(id: EntryId): boolean {
@@ -156,16 +174,8 @@ export class RaftLog {
 
   /** Entries from..to inclusive, as many as fit into `bytesMax`, and at least one. */
   slice(from: Index, to: Index, bytesMax: number): Entry[] {
-    invariant(from >= this.firstIndex && to <= this.lastIndex, 'slice outside the log')
-    const start = from - this.firstIndex
-    let end = start
-    let bytes = 0
-    while (end <= to - this.firstIndex) {
-      bytes += (this.#entries[end] as Entry).payload.length
-      if (bytes > bytesMax && end > start) break
-      end++
-    }
-    return this.#entries.slice(start, end)
+    invariant(from > this.unloadedIndex && to <= this.lastIndex, 'slice outside the log in memory')
+    return sliceOf(this.#entries, { from, to, bytesMax })
   }
 
   /** Appends one entry at the end. */
@@ -196,12 +206,27 @@ export class RaftLog {
     invariant(from > this.#commitIndex, 'a committed entry would be truncated')
     mark('log: a suffix is truncated')
     if (from <= this.#stableIndex) mark('log: a stable suffix is truncated')
-    for (const entry of this.#entries.splice(from - this.firstIndex)) {
+    for (const entry of this.#entries.splice(from - this.unloadedIndex - 1)) {
       this.#payloadBytes -= entry.payload.length
       this.#unappliedBytes -= entry.payload.length
     }
     this.#stableIndex = Math.min(this.#stableIndex, from - 1)
     while ((this.#configurations.at(-1)?.index ?? 0) >= from) this.#configurations.pop()
+  }
+
+  /** When the applied entries in memory have more than `bytesMax`, drops the oldest durable ones until half of that is left. */
+  unload(bytesMax: number): void {
+    const appliedBytes = this.#payloadBytes - this.#unappliedBytes
+    if (appliedBytes - this.#unloadedBytes <= bytesMax) return
+    const to = Math.min(this.#appliedIndex, this.#stableIndex)
+    let count = 0
+    while (this.unloadedIndex < to && appliedBytes - this.#unloadedBytes > bytesMax / 2) {
+      const { term, payload } = this.#entries[count++] as Entry
+      this.#unloadedTerms.push(term)
+      this.#unloadedSizes.push(payload.length)
+      this.#unloadedBytes += payload.length
+    }
+    this.#entries.splice(0, count)
   }
 
   /** A snapshot of the state as of `index` is durable on this disk. */
@@ -217,9 +242,14 @@ export class RaftLog {
   compactTo(index: Index): void {
     if (index <= this.#base.index) return
     invariant(index <= this.#snapshotIndex, 'compacted beyond the snapshot')
+    const count = index - this.#base.index
     this.#base = { term: this.termAt(index) as Term, index }
-    const kept = this.#entries.findIndex((entry) => entry.index > index)
-    const forgotten = this.#entries.splice(0, kept === -1 ? this.#entries.length : kept)
+    const unloaded = this.#unloadedTerms.splice(0, count).length
+    for (const bytes of this.#unloadedSizes.splice(0, count)) {
+      this.#unloadedBytes -= bytes
+      this.#payloadBytes -= bytes
+    }
+    const forgotten = this.#entries.splice(0, count - unloaded)
     for (const { payload } of forgotten) this.#payloadBytes -= payload.length
     const newest = this.configurationAt(index)
     this.#configurations = this.#configurations.filter((one) => one.index >= (newest?.index ?? 0))
@@ -234,6 +264,9 @@ export class RaftLog {
     invariant(configuration.index <= id.index, 'a snapshot carries a later configuration')
     // Promises for entries of the old log now wait until the snapshot's base is durable.
     this.#stableIndex = Math.min(this.#stableIndex, id.index - 1)
+    this.#unloadedTerms = []
+    this.#unloadedSizes = []
+    this.#unloadedBytes = 0
     this.#entries = []
     this.#payloadBytes = 0
     this.#unappliedBytes = 0
@@ -305,4 +338,21 @@ export class RaftLog {
     invariant(record !== null, `entry ${entry.index} is not a valid configuration`)
     this.#configurations.push({ index: entry.index, record })
   }
+}
+
+/** Of consecutive entries those from..to inclusive, as many as fit into `bytesMax`, and at least one. */
+export function sliceOf(
+  entries: readonly Entry[],
+  { from, to, bytesMax }: { readonly from: Index; readonly to: Index; readonly bytesMax: number },
+): Entry[] {
+  const firstIndex = entries[0]?.index ?? from
+  const start = from - firstIndex
+  let end = start
+  let bytes = 0
+  while (end <= to - firstIndex) {
+    bytes += (entries[end] as Entry).payload.length
+    if (bytes > bytesMax && end > start) break
+    end++
+  }
+  return entries.slice(start, end)
 }

@@ -50,6 +50,8 @@ export interface RaftOptions extends LeadershipOptions {
   readonly random: Random
   /** Payload bytes of one save. */
   readonly saveBytesMax: number
+  /** Payload bytes of applied entries that stay in memory. Default: all, so that Ready.loads stays empty. */
+  readonly appliedBytesMax?: number
   /** Entries handed out for applying in one Ready, if they are small (APPLY_BYTES_MAX). */
   readonly applyCountMax: number
   /** Nothing is applied behind such an entry in the same turn, because it may take long for its size. */
@@ -300,6 +302,13 @@ export class Raft {
     this.#disk.progressed()
   }
 
+  /** Consecutive entries from the disk, at least one, as Ready.loads asked for. They are sent, and not kept. */
+  loaded(entries: readonly Entry[]): void {
+    const isSame = entries.every((entry) => this.#log.matches(entry))
+    invariant(isSame, 'the disk holds other entries than the log')
+    this.#leadership?.loaded(entries)
+  }
+
   /** Ends the leadership for a reason that only the driver can see. Does nothing on other roles. */
   resign(reason: ResignReason): void {
     if (this.#role === 'leader') this.#resign(reason)
@@ -331,6 +340,7 @@ export class Raft {
   ready(): Ready {
     this.#leadership?.sendDue()
     if (this.#leadership?.mustStepDown) this.#stepDownAfterRemoval(this.#leadership)
+    this.#log.unload(this.#options.appliedBytesMax ?? Number.POSITIVE_INFINITY)
     this.#invariants.check(this)
     const { applyCountMax, endsTurn } = this.#options
     const committed = this.#log.takeCommitted(applyCountMax, APPLY_BYTES_MAX, endsTurn)
@@ -339,6 +349,7 @@ export class Raft {
     const ready: Ready = {
       changes: this.#outcomes,
       save: this.#disk.take(),
+      loads: this.#leadership?.loads ?? [],
       messages: this.#messages,
       committed,
       reads: this.#leadership?.takeReads() ?? [],

@@ -6,7 +6,7 @@ import type { Outgoing } from './messages.ts'
 import type { ReadReady } from './read-rounds.ts'
 import type { ChangeOutcome } from './reconfiguration.ts'
 import type { SnapshotOffer } from './snapshots.ts'
-import type { Entry, EntryId, HardState, PeerId, Term } from './types.ts'
+import type { Entry, EntryId, HardState, Index, PeerId, Term } from './types.ts'
 
 export interface Save {
   readonly hardState: HardState
@@ -19,6 +19,8 @@ export interface Save {
 export interface Ready {
   readonly messages: readonly Outgoing[]
   readonly save: Save | null
+  /** Followers wait for the entries from these indexes on, which are on disk only. The driver reads some and calls `loaded`. */
+  readonly loads: readonly Index[]
   readonly committed: readonly Entry[]
   readonly reads: readonly ReadReady[]
   /** Reads that this node cannot answer, because it is not the leader any more. */

@@ -12,6 +12,7 @@ export interface ReplicaEffects {
   readonly frames: ReadonlyMap<PeerId, readonly PeerFrame[]>
   /** At most one is in flight: none is offered before `saved` or `saveFailed`. */
   readonly save: Save | null
+  readonly loads: Ready['loads']
   /** Snapshots that this node may fetch from a leader. Pass a loaded one to `installed`. */
   readonly offers: readonly SnapshotOffer[]
   readonly answers: readonly GivenAnswer[]
@@ -95,11 +96,12 @@ export class Outbox {
 
   /** Returns the effects of this turn and begins a new one. */
   take(ready: Ready, alarms: ReplicaEffects['alarms'], more: boolean): ReplicaEffects {
-    const { save, offers, wakeInMs } = ready
+    const { save, loads, offers, wakeInMs } = ready
     // Written out field by field: this runs every turn, and spreading objects is slow.
     const taken = {
       frames: this.#frames.size === 0 ? NO_FRAMES : this.#frames,
       save,
+      loads,
       offers,
       answers: this.#answers,
       events: this.#events,

@@ -57,6 +57,7 @@ import type { Link, PeerFrame, Transport, TransportEvents } from '../transport/t
 import { Admission } from './admission.ts'
 import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
+import { LogLoader } from './log-loader.ts'
 import { type Gauges, MemberReports } from './member-reports.ts'
 import { MemberVerbs } from './member-verbs.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
@@ -146,6 +147,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #limits: RuntimeLimits
   #replica: Replica | null = null
   #logStorage: LogStorage | null = null
+  #loader: LogLoader | null = null
   #recoveredAccess = clientAccess(undefined, 0)
   #snapshots: SnapshotDriver | null = null
   /** By request id. */
@@ -272,6 +274,7 @@ export class Runtime implements Service, TransportEvents {
     this.#replica?.raft.roundTrip(this.#peers.rttMsMax)
     this.#replica?.tick()
     this.#snapshots?.tick()
+    this.#loader?.tick()
     this.#admission.tick()
     this.#alarms.tick(this.#parts, this.#replica)
     if (this.#replica !== null) raiseFeatureLevel(this.#replica, this.#peers)
@@ -535,10 +538,11 @@ export class Runtime implements Service, TransportEvents {
     if (replica === null) return
     const { meter } = this.#parts
     meter?.drainBegins(replica.raft.log.appliedIndex)
-    const { frames, save, offers, answers, events, alarms, wakeInMs, more } = replica.drain()
+    const { frames, save, loads, offers, answers, events, alarms, wakeInMs, more } = replica.drain()
     meter?.drained(replica.raft.log.appliedIndex, answers.length > 0)
     for (const [peer, list] of frames) this.#sendTo(peer, list)
     if (save !== null) this.#save(replica, save)
+    for (const from of loads) this.#loader?.load(from)
     this.#snapshots?.step(offers)
     if (alarms !== null) this.#alarms.replace(AUTOPILOT_ALARMS, alarms)
     this.#noteLeaderView(replica.raft.role === 'leader' ? null : replica.view)
@@ -654,6 +658,13 @@ export class Runtime implements Service, TransportEvents {
       const { electionMs, heartbeatMs, seed, autopilot } = this.#parts
       const settings = { self: this.#self, machine, electionMs, heartbeatMs, seed, autopilot }
       this.#replica = new Replica(replicaOptions(settings, this.#limits, start, restored))
+      storage.releaseRecovered()
+      this.#loader = new LogLoader({
+        raft: this.#replica.raft,
+        storage,
+        unreadable: (index, error) => snapshots.replaceUnreadable(index, error),
+        wake: () => this.#wake(),
+      })
       snapshots.attach(this.#replica)
       this.#wake()
     })
@@ -753,6 +764,7 @@ export function replicaOptions(
       appendBytesMax: limits.appendBytesMax,
       saveBytesMax: limits.maxSaveBytes,
       uncommittedBytesMax: limits.unsavedBytesMax,
+      appliedBytesMax: limits.appliedBytesMax,
       applyCountMax: limits.applyCountMax,
     },
     applied,

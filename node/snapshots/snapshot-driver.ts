@@ -67,7 +67,7 @@ export class SnapshotDriver {
   #cancelRestoring = (): void => {}
   /** Cancels the verification of the newest file, which runs before that file is used as a backup. */
   #stopChecking: (() => void) | null = null
-  /** Bytes of the log in memory that the newest snapshot covers. */
+  /** Bytes of the log that the newest snapshot covers. */
   #bytesBefore = 0
   /** The size of the log when the state was captured that is being written. */
   #bytesAtCapture = 0
@@ -77,6 +77,8 @@ export class SnapshotDriver {
   #failuresInRow = 0
   /** The newest file is damaged: take another snapshot, even if little has changed. */
   #needsAnother = false
+  /** An entry that could not be read from the disk. While the log holds it, no tail is kept. */
+  #unreadableIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
   readonly #backups: Backups
@@ -155,7 +157,7 @@ export class SnapshotDriver {
     this.#replica = replica
     const { log } = replica.raft
     for (let index = log.firstIndex; index <= log.snapshotIndex; index++) {
-      this.#bytesBefore += log.entryAt(index)?.payload.length ?? 0
+      this.#bytesBefore += log.bytesAt(index)
     }
     this.#compact(replica)
   }
@@ -198,6 +200,14 @@ export class SnapshotDriver {
     this.#parts.note('info', 'snapshot.installed', { index, term, sizeBytes })
   }
 
+  /** A follower needs an entry that this disk does not give back. Once the log is compacted beyond it, the follower gets a snapshot. */
+  replaceUnreadable(index: Index, { message: reason }: StorageError): void {
+    if (this.#replica === null || this.#isClosed || index <= this.#unreadableIndex) return
+    this.#parts.note('warn', 'log.unreadable', { index, reason })
+    this.#unreadableIndex = index
+    this.#compact(this.#replica)
+  }
+
   /** Answers with a snapshot that holds everything applied by now. Returns a function that cancels. */
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {
     const index = this.#replica?.raft.log.appliedIndex ?? 0
@@ -238,7 +248,7 @@ export class SnapshotDriver {
 
   // --- taking -------------------------------------------------------------------------------------------------------
 
-  #isDue({ raft: { log } }: Replica): boolean {
+  #isDue({ raft: { log }, quota }: Replica): boolean {
     const count = log.appliedIndex - log.snapshotIndex
     if (
       (count === 0 && !this.#needsAnother) ||
@@ -249,19 +259,22 @@ export class SnapshotDriver {
     // A newer state is being fetched.
     if (this.#fetching.progress !== null || log.unsavedBase !== null) return false
     if (this.#needsAnother || this.#backups.isRequested) return true
-    return this.#isLongEnough(count, log.payloadBytes - this.#bytesBefore)
+    if (this.#unreadableIndex > log.snapshotIndex) return true
+    const logBytes = log.payloadBytes - this.#bytesBefore
+    return this.#hasEnoughEntries(count, logBytes) || this.#hasEnoughBytes(logBytes, quota)
   }
 
-  /**
-   * The log is worth a snapshot. A snapshot writes the whole state, so a large one is due only when the log has grown with it: at most
-   * two bytes of snapshot are written for a byte of log, until the log reaches its bounds.
-   */
-  #isLongEnough(count: number, logBytes: number): boolean {
-    const { snapshotEntries, snapshotLogBytes, snapshotLogShare, snapshotLogBytesMax } =
-      this.#parts.limits
-    if (logBytes >= snapshotLogBytesMax || count >= ENTRIES_MAX_TIMES * snapshotEntries) return true
-    const shareBytes = snapshotLogShare * (this.#newest?.sizeBytes ?? 0)
-    return logBytes >= shareBytes && (count >= snapshotEntries || logBytes >= snapshotLogBytes)
+  /** A snapshot writes the whole state, so a large one is due only when the log has grown with it. */
+  #hasEnoughEntries(count: number, logBytes: number): boolean {
+    const { snapshotEntries, snapshotLogShare } = this.#parts.limits
+    const hasShare = logBytes >= snapshotLogShare * (this.#newest?.sizeBytes ?? 0)
+    return count >= (hasShare ? 1 : ENTRIES_MAX_TIMES) * snapshotEntries
+  }
+
+  #hasEnoughBytes(logBytes: number, quota: Replica['quota']): boolean {
+    const { snapshotLogBytes, snapshotLogFactor, snapshotLogBytesMax } = this.#parts.limits
+    if (logBytes >= snapshotLogBytesMax) return true
+    return logBytes >= snapshotLogBytes && logBytes >= snapshotLogFactor * quota.size.bytes
   }
 
   #take(replica: Replica): void {
@@ -304,12 +317,13 @@ export class SnapshotDriver {
     let to = Math.max(log.base.index, log.snapshotIndex - snapshotTailEntries)
     let bytes = 0
     for (let index = log.snapshotIndex; index > to; index--) {
-      bytes += log.entryAt(index)?.payload.length ?? 0
+      bytes += log.bytesAt(index)
       if (bytes > snapshotTailBytes) to = index
     }
     // Keep the entries behind a snapshot that a follower still pulls. Without them it would need the next snapshot, again and again.
     const pulled = this.#sending.lowestPulledIndex
     if (pulled !== null && pulled < to && log.payloadBytes < snapshotPinnedBytesMax) to = pulled
+    if (this.#unreadableIndex > log.base.index) to = log.snapshotIndex
     if (to <= log.base.index) return
     const bytesAll = log.payloadBytes
     raft.compactTo(to)

@@ -4,7 +4,8 @@
  */
 
 import { mark } from '../raft/marks.ts'
-import type { Index } from '../raft/types.ts'
+import type { Entry, Index } from '../raft/types.ts'
+import type { BatchPlaces } from './batch-places.ts'
 import type { Disk } from './disk.ts'
 import { corrupt, Replay } from './replay.ts'
 import {
@@ -31,6 +32,8 @@ export interface SegmentPlace {
 }
 
 export interface RecoveredLog extends Recovered {
+  readonly entries: Entry[]
+  readonly batches: BatchPlaces
   /** The number of the last batch. */
   readonly sequence: number
   /** The checksum of the last one. */
@@ -83,6 +86,7 @@ export function recoverLog(
     base,
     firstIndex: base.index + 1,
     entries,
+    batches: replay.places,
     tornTailCut: repairs.some((repair) => repair.cuts),
     sequence: replay.sequence,
     previous: replay.previous,

@@ -4,6 +4,7 @@
  */
 import { mark } from '../raft/marks.ts'
 import type { Entry, EntryId, HardState, Index } from '../raft/types.ts'
+import { BatchPlaces } from './batch-places.ts'
 import {
   decodeRecord,
   type LogRecord,
@@ -25,6 +26,7 @@ export interface SegmentRead {
 
 export class Replay {
   hardState: HardState | null = null
+  readonly places = new BatchPlaces()
   sequence = 0
   previous: number
   #base: EntryId = { term: 0, index: 0 }
@@ -66,7 +68,7 @@ export class Replay {
       if (!decoded.ok) break
       const { record } = decoded
       this.#checkStart(path, record, last === null)
-      this.#apply(path, record)
+      this.#apply(path, seed, record)
       if (record.base !== null) lastIndex = 0
       lastIndex = Math.max(lastIndex, record.entries.at(-1)?.index ?? 0)
       last = record
@@ -127,7 +129,7 @@ export class Replay {
     }
   }
 
-  #apply(path: string, record: LogRecord): void {
+  #apply(path: string, seed: number, record: LogRecord): void {
     if (record.base !== null) {
       mark('recovery: the log begins with a base')
       this.#base = record.base
@@ -135,6 +137,7 @@ export class Replay {
       this.#entries = []
       this.#compacted = null
       this.#baseIn = path
+      this.places.clear()
     }
     const [first] = record.entries
     if (first !== undefined) {
@@ -149,8 +152,11 @@ export class Replay {
       this.#entries.length = kept
       for (const entry of record.entries) {
         const { term, index, kind, payload } = entry
-        this.#entries.push({ term, index, kind, payload: payload.slice() })
+        this.#entries.push({ term, index, kind, payload: new Uint8Array(payload) })
       }
+      const { at, end, entries } = record
+      const lastIndex = first.index + entries.length - 1
+      this.places.add({ path, seed, at, end, firstIndex: first.index, lastIndex })
     }
     if (record.hardState !== null) this.hardState = record.hardState
     this.sequence = record.sequence

@@ -30,6 +30,14 @@ export interface Recovered {
   readonly tornTailCut: boolean
 }
 
+/** Both inclusive. */
+export interface LogRange {
+  readonly from: Index
+  readonly to: Index
+}
+
+export type EntriesRead = (result: readonly Entry[] | StorageError) => void
+
 /**
  * Exactly one save is in flight at a time: calling `save` again before `done` is a bug (assertion).
  * `done(null)` means the batch is durable. A failed write before the fsync leaves the log as it was and may be
@@ -37,6 +45,13 @@ export interface Recovered {
  */
 export interface LogStorage {
   readonly recovered: Recovered
+  /** Empties `recovered.entries`, so that their memory can go. */
+  releaseRecovered(): void
+  /**
+   * Reads the first entries of the range beside the saves: at least one, and a few megabytes at most. The range is durable, committed and
+   * not compacted. If it is compacted before `done`, the read may fail. A failure harms no save.
+   */
+  read(range: LogRange, done: EntriesRead): void
   /** `progress`: the disk works, but the save has not begun, because room is still being made for it. */
   save(batch: Save, done: (error: StorageError | null) => void, progress?: () => void): void
   /**

@@ -5,7 +5,8 @@
  */
 
 import { mark } from '../raft/marks.ts'
-import type { EntryId, HardState, Index } from '../raft/types.ts'
+import type { Entry, EntryId, HardState, Index } from '../raft/types.ts'
+import type { BatchPlaces } from './batch-places.ts'
 import type { Disk, DiskFile } from './disk.ts'
 import { type RecoveredLog, recoverLog, type SegmentPlace } from './recovery.ts'
 import {
@@ -22,6 +23,8 @@ import {
 } from './segment.ts'
 import {
   checkSave,
+  type EntriesRead,
+  type LogRange,
   type LogStorage,
   type Recovered,
   type Save,
@@ -33,7 +36,7 @@ const SEGMENT_BYTES_MIN = 2 * SEGMENT_HEADER_BYTES
 /** The next segment is made when this part of the present one is used: early enough to be ready, and idle nodes make none. */
 const PREALLOCATE_AT = 1 / 4
 /** So many compacted segments are kept to be written again, which costs a disk less than new ones. The others are removed. */
-const REUSED_MAX = 4
+const REUSED_MAX = 16
 /** Batches up to this size share one buffer; a larger one gets its own, which is not kept. */
 const KEPT_BUFFER_BYTES = 1 << 20
 
@@ -79,6 +82,7 @@ interface PendingSave {
   readonly batch: Save
   readonly bytes: Uint8Array
   readonly checksum: number
+  readonly seed: number
   /** It does not go behind the last batch, but is the first one of the next segment. */
   readonly startsSegment: boolean
   readonly done: (error: StorageError | null) => void
@@ -86,12 +90,15 @@ interface PendingSave {
 }
 
 class Wal implements LogStorage {
-  readonly recovered: Recovered
+  readonly recovered: Recovered & { readonly entries: Entry[] }
+  readonly #batches: BatchPlaces
   readonly #disk: Disk
   readonly #directory: string
   readonly #storageId: string
   readonly #segmentBytes: number
   #kept = new Uint8Array(1 << 12)
+  /** Of the segment that took the last batch. */
+  #seed = { number: 0, seed: 0 }
 
   /** Full segments, the oldest first. */
   readonly #old: SegmentPlace[]
@@ -137,6 +144,7 @@ class Wal implements LogStorage {
     }
     const { hardState, base, firstIndex, entries, tornTailCut, active, spares } = recovered
     this.recovered = { hardState, base, firstIndex, entries, tornTailCut }
+    this.#batches = recovered.batches
     this.#old = [...recovered.old]
     this.#active = active === null ? null : this.#opened(active, active.position)
     this.#spares = spares.map((spare) => this.#opened(spare, SEGMENT_HEADER_BYTES))
@@ -149,13 +157,23 @@ class Wal implements LogStorage {
     this.#hardState = hardState
   }
 
+  releaseRecovered(): void {
+    this.recovered.entries.length = 0
+  }
+
+  read(range: LogRange, done: EntriesRead): void {
+    this.#batches.read(this.#disk, range, done)
+  }
+
   save(batch: Save, done: (error: StorageError | null) => void, progress = () => {}): void {
     if (this.#closing) throw new Error('bug: save after close')
     if (this.#pending !== null) throw new Error('bug: a save is in flight already')
     checkSave(batch, { floor: this.#floor, lastIndex: this.#last.index })
     const active = this.#active
     const startsSegment = active === null || !this.#fits(batch, active)
-    this.#pending = { batch, startsSegment, done, progress, ...this.#encoded(batch, startsSegment) }
+    const seed = this.#seedOf((active?.number ?? 0) + Number(startsSegment))
+    const { bytes, checksum } = this.#encoded(batch, startsSegment, seed)
+    this.#pending = { batch, startsSegment, done, progress, bytes, checksum, seed }
     if (this.#fatal !== null) this.#finishSoon(this.#fatal)
     else if (isEmpty(batch)) this.#finishSoon(null)
     else this.#place(this.#pending)
@@ -164,6 +182,7 @@ class Wal implements LogStorage {
   compact(to: Index): void {
     if (to > this.#last.index) throw new Error(`bug: compact to ${to} of ${this.#last.index}`)
     this.#floor = Math.max(this.#floor, to)
+    this.#batches.forgetUpTo(to)
     this.#noRoomBehind = false
     this.#tend()
   }
@@ -179,15 +198,21 @@ class Wal implements LogStorage {
     return active.position + recordBytes(batch, null) <= active.sizeBytes
   }
 
-  #encoded(batch: Save, startsSegment: boolean): { bytes: Uint8Array; checksum: number } {
+  #seedOf(number: number): number {
+    if (this.#seed.number !== number) {
+      this.#seed = { number, seed: recordSeed(this.#storageId, number) }
+    }
+    return this.#seed.seed
+  }
+
+  #encoded(batch: Save, startsSegment: boolean, seed: number) {
     const start = startsSegment ? this.#last : null
     const hardState = batch.hardState ?? (startsSegment ? this.#hardState : null)
     const { entries, base } = batch
     const full = base === undefined ? { hardState, entries } : { hardState, entries, base }
     const bytes = this.#buffer(recordBytes(full, start))
-    const number = (this.#active?.number ?? 0) + Number(startsSegment)
     const checksum = encodeRecord(bytes, full, {
-      seed: recordSeed(this.#storageId, number),
+      seed,
       sequence: this.#sequence + 1,
       previous: this.#previous,
       start,
@@ -390,7 +415,8 @@ class Wal implements LogStorage {
   }
 
   #advance(pending: PendingSave, segment: Segment): void {
-    const { batch, bytes, checksum } = pending
+    const { batch, bytes, checksum, seed } = pending
+    const { path, position: at } = segment
     segment.position += bytes.length
     this.#sequence++
     this.#previous = checksum
@@ -401,6 +427,9 @@ class Wal implements LogStorage {
     if (last !== undefined) {
       this.#last = { term: last.term, index: last.index }
       segment.lastIndex = Math.max(segment.lastIndex, last.index)
+      const firstIndex = last.index - batch.entries.length + 1
+      const end = segment.position
+      this.#batches.add({ path, seed, at, end, firstIndex, lastIndex: last.index })
     }
   }
 
@@ -420,6 +449,7 @@ class Wal implements LogStorage {
     mark('wal: a base replaces the log')
     this.#last = { ...base }
     this.#floor = base.index
+    this.#batches.clear()
     segment.lastIndex = 0
     for (const [i, old] of this.#old.entries()) this.#old[i] = { ...old, lastIndex: 0 }
   }

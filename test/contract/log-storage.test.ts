@@ -1,8 +1,9 @@
 /** What every LogStorage must do, run against the log in memory and the log on disk. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Entry } from '../../node/raft/types.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
-import type { LogStorage, Save } from '../../node/storage/storage.ts'
+import { type LogStorage, type Save, StorageError } from '../../node/storage/storage.ts'
 import { openWal } from '../../node/storage/wal.ts'
 import { MemoryLog } from '../support/memory-log.ts'
 import {
@@ -49,6 +50,19 @@ function diskPlace(): Place {
 async function reopened(place: Place, log: LogStorage): Promise<LogStorage> {
   await close(log)
   return place.open()
+}
+
+async function readAll(log: LogStorage, first: number, to: number): Promise<Entry[]> {
+  const all: Entry[] = []
+  for (let from = first; from <= to; from = first + all.length) {
+    const read = await new Promise<readonly Entry[] | StorageError>((done) =>
+      log.read({ from, to }, done),
+    )
+    if (read instanceof StorageError) throw read
+    assert.ok(read.length > 0)
+    all.push(...read)
+  }
+  return all
 }
 
 function contract(name: string, makePlace: () => Place) {
@@ -302,6 +316,41 @@ function contract(name: string, makePlace: () => Place) {
     const again = place.open()
     assert.is(again.recovered.entries.length, 1)
     await close(again)
+  })
+
+  contracted('reads every range as it is now, over segments and replaced entries', async () => {
+    const place = makePlace()
+    let log = place.open()
+    const model: Entry[] = []
+    const batches = [
+      [1, 4],
+      [5, 6],
+      [3, 5],
+      [6, 9],
+      [6, 6],
+      [7, 12],
+      [13, 13],
+      [12, 15],
+    ] as const
+    for (const [at, [from, to]] of batches.entries()) {
+      const batch = entries(from, to, at + 1, 400)
+      await saved(log, { hardState: hardState(at + 1, 0) })
+      await saved(log, { entries: batch })
+      model.splice(from - 1, model.length, ...batch)
+    }
+    for (const first of [1, 1, 8]) {
+      log.compact(first - 1)
+      for (let from = first; from <= 15; from++) {
+        for (const to of [from, 15])
+          assert.equal(await readAll(log, from, to), model.slice(from - 1, to))
+      }
+      log = await reopened(place, log)
+      log.releaseRecovered()
+      assert.equal(log.recovered.entries, [])
+    }
+    await saved(log, { base: { term: 9, index: 13 }, entries: entries(14, 16, 9) })
+    assert.equal(await readAll(log, 14, 16), entries(14, 16, 9))
+    await close(log)
   })
 
   contracted.run()

@@ -156,6 +156,8 @@ class Member {
         tornTailCut: false,
       },
       save: (batch, done) => void this.saves.push({ batch, done }),
+      releaseRecovered: () => {},
+      read: () => assert.unreachable('this log stays in memory'),
       compact: () => {},
       close: (done) => done(),
     }

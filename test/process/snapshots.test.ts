@@ -2,7 +2,7 @@
 // long
 // packed
 /** A node that was away for longer than the others keep their logs fetches a snapshot, over real links, and stands on it after a restart. */
-import { readdirSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, writeSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -74,5 +74,37 @@ snapshots('a node that was away for long gets a snapshot, and keeps it', async (
     return snapshot?.state === 'idle'
   })
 })
+
+snapshots(
+  "a follower catches up from the leader's disk, and by a snapshot if that is damaged",
+  async () => {
+    const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+    const folders = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
+    const nodes = folders.map((data) => new NodeProcess({ data, args: ['--no-lan'], env }))
+    await agreed(nodes)
+    const leader = await leaderOf(nodes)
+    const away = nodes.find((node) => node !== leader) as NodeProcess
+    const missWrites = async (name: string, meanwhile = () => {}): Promise<number> => {
+      await away.kill()
+      const keys = [1, 2, 3, 4].map((number) => `${name}-${number}`)
+      for (const key of keys) await putUntilAcknowledged(await leader.url(), key, key + VALUE)
+      meanwhile()
+      away.restart()
+      const url = await away.ready()
+      for (const key of keys) assert.is(await get(url, key), key + VALUE)
+      return (await statusOf(url)).snapshotIndex
+    }
+    assert.is(await missWrites('first'), 0)
+
+    const snapshotIndex = await missWrites('second', () => {
+      const file = openSync(`${folders[nodes.indexOf(leader)]}/wal/0000000001.wal`, 'r+')
+      writeSync(file, 'rot', 5.5 * VALUE.length)
+      closeSync(file)
+    })
+    assert.ok(snapshotIndex > 0)
+    const { reason } = await leader.running.waitForEvent('log.unreadable')
+    assert.match(reason as string, 'bad checksum')
+  },
+)
 
 snapshots.run()

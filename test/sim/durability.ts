@@ -34,11 +34,11 @@ export class DurableLog {
   /** This disk has the entry at `index`, of that term, in its log or in the snapshot before it, which holds what is committed. */
   holds(index: Index, term: Term | undefined): boolean {
     if (index < this.#base.index) return true
-    const own = index === this.#base.index ? this.#base : this.#entryAt(index)
+    const own = index === this.#base.index ? this.#base : this.entryAt(index)
     return own !== undefined && own.term === term
   }
 
-  #entryAt(index: Index): Entry | undefined {
+  entryAt(index: Index): Entry | undefined {
     return this.#entries[index - this.#base.index - 1]
   }
 
@@ -64,6 +64,8 @@ export class DurableLog {
     else this.#checkRecovered(log)
     return {
       recovered: log.recovered,
+      releaseRecovered: () => log.releaseRecovered(),
+      read: (range, done) => log.read(range, done),
       save: (batch, done, progress) => {
         this.#doubts.push({ ...batch, entries: [...batch.entries] })
         const ended = (error: StorageError | null): void => {
@@ -119,7 +121,7 @@ export class DurableLog {
     }
     if (base.index + entries.length !== this.lastIndex) return false
     return entries.every((entry) => {
-      const kept = this.#entryAt(entry.index)
+      const kept = this.entryAt(entry.index)
       return (
         kept !== undefined &&
         entry.index === kept.index &&

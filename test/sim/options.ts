@@ -174,7 +174,8 @@ const TOO_BAD: readonly FaultKind[] = [
 /** `nodes` fixes the number of founders, with no candidate beside them. */
 export function drawOptions(seed: number, preset: Preset, nodes: number | null = null): SimOptions {
   const drawn = withQuota(drawWorld(seed, preset, nodes), new Dice(seed + QUOTA_DICE))
-  const options = withApps(withHostility(drawn, new Dice(seed + HOSTILE_DICE)), seed)
+  const hostile = withHostility(drawn, new Dice(seed + HOSTILE_DICE))
+  const options = withLogOnDisk(withApps(hostile, seed), new Dice(seed ^ 0x10ad))
   // With dice of their own, so that all else about a world is what it was.
   const dice = new Dice(seed ^ 0x5a95)
   if (dice.below(4) === 0) return options
@@ -184,6 +185,12 @@ export function drawOptions(seed: number, preset: Preset, nodes: number | null =
     // A restart cures a state that went wrong only as long as it is made anew from the log: a snapshot of it would stay wrong.
     faults: { ...options.faults, corruptState: 0 },
   }
+}
+
+/** In half of the worlds applied entries leave memory so soon that a follower which was away gets them from the leader's disk. */
+function withLogOnDisk(options: SimOptions, dice: Dice): SimOptions {
+  if (dice.below(2) === 0) return options
+  return { ...options, limits: { ...options.limits, appliedBytesMax: dice.pick([0, 2000]) } }
 }
 
 function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptions {
@@ -344,7 +351,8 @@ function drawSnapshotLimits(dice: Dice): Partial<RuntimeLimits> {
     snapshotRetryMs: dice.pick([1000, 10_000]),
     snapshotSendIdleMs: dice.pick([1000, 30_000]),
     snapshotLogShare: dice.pick([0, 0, 0.5]),
-    snapshotLogBytesMax: dice.pick([3000, 128 << 20]),
+    snapshotLogBytesMax: dice.pick([3000, 256 << 20]),
+    snapshotLogFactor: dice.pick([0, 0, 8]),
   }
 }
 

@@ -248,7 +248,7 @@ export class Oracle {
     if (same < terms.length) checkDeeply(raft)
     terms.length = same
     for (let index = same + 1; index <= log.lastIndex; index++) {
-      const entry = log.entryAt(index) as Entry
+      const entry = this.#entryOf(raft, index)
       const previousTerm = terms[index - 2] ?? 0
       terms.push(entry.term)
       const key = index * TERMS_MAX + entry.term
@@ -261,6 +261,11 @@ export class Oracle {
         wrong('log-matching', `entry ${index} of term ${entry.term} differs on ${name}`)
       }
     }
+  }
+
+  /** From memory, or as the disk has confirmed it. */
+  #entryOf(raft: Raft, index: Index): Entry {
+    return (raft.log.entryAt(index) ?? this.#durable(raft.self)?.entryAt(index)) as Entry
   }
 
   /** A log begins behind what is committed, and nowhere else; what lies before is known from when it was committed. */
@@ -283,7 +288,7 @@ export class Oracle {
     const first = Math.max(cursor.commitIndex, log.base.index) + 1
     for (let index = first; index <= log.commitIndex; index++) {
       const known = this.#committed[index - 1]
-      const entry = log.entryAt(index) as Entry
+      const entry = this.#entryOf(raft, index)
       if (known === undefined) this.#commit(raft, entry)
       else if (known.entry.term !== entry.term || !isSame(known.entry, entry)) {
         const name = process.machine.options.name

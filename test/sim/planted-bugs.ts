@@ -48,6 +48,21 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     breaks: 'rule 2',
   },
   {
+    name: 'an entry leaves memory before it is durable',
+    file: 'node/raft/log.ts',
+    find: 'const to = Math.min(this.#appliedIndex, this.#stableIndex)',
+    replace: 'const to = this.#appliedIndex',
+    breaks: 'docs/wal.md',
+  },
+  {
+    name: 'a replaced entry is read back from the disk',
+    file: 'node/storage/batch-places.ts',
+    find: '    if (before !== undefined) before.lastIndex = batch.firstIndex - 1\n',
+    replace: '',
+    breaks: 'docs/wal.md',
+    preset: 'hell',
+  },
+  {
     name: 'the log calls a batch durable before the fsync has ended',
     file: 'node/storage/wal.ts',
     find: '    segment.file.write([pending.bytes], segment.position, (error) => {\n      this.#writing = false\n',

@@ -5,6 +5,8 @@
 import type { Entry, EntryId, HardState, Index } from '../../node/raft/types.ts'
 import {
   checkSave,
+  type EntriesRead,
+  type LogRange,
   type LogStorage,
   type Recovered,
   type Save,
@@ -27,7 +29,7 @@ const NOTHING: Recovered = {
 }
 
 export class MemoryLog implements LogStorage {
-  readonly recovered: Recovered
+  recovered: Recovered
   readonly #soon: (callback: () => void) => void
   #hardState: HardState | null
   #base: EntryId
@@ -42,6 +44,16 @@ export class MemoryLog implements LogStorage {
     this.#hardState = this.recovered.hardState
     this.#base = this.recovered.base
     this.#entries = [...this.recovered.entries]
+  }
+
+  releaseRecovered(): void {
+    this.recovered = { ...this.recovered, entries: [] }
+  }
+
+  read({ from, to }: LogRange, done: EntriesRead): void {
+    const entries = this.#entries.filter(({ index }) => index >= from && index <= to)
+    if (entries[0]?.index !== from) throw new Error(`bug: entry ${from} is not in the log`)
+    this.#soon(() => done(entries))
   }
 
   save(batch: Save, done: (error: StorageError | null) => void): void {

@@ -18,6 +18,7 @@ function coreAt() {
     commitIndex: 5,
     appliedIndex: 3,
     snapshotIndex: 0,
+    unloadedIndex: 0,
     lastTerm: 2,
     terms: Array.from({ length: 20 }, (): Term => 1),
     termAt: (index: number): Term | undefined => log.terms[index],

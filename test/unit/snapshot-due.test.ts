@@ -1,6 +1,8 @@
 /** When a snapshot is due: by how much the log has grown, beside what the last snapshot has cost. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { KvMachine } from '../../node/state/kv.ts'
+import { StorageError } from '../../node/storage/storage.ts'
 import { settled } from '../support/snapshot-node.ts'
 
 const due = suite('a snapshot is due')
@@ -38,6 +40,23 @@ due('or four times the entries that it takes otherwise, however small they are',
   assert.equal(files(), [20])
   growTo(40)
   assert.equal(files(), [40])
+})
+
+due('by bytes alone only when the log has several times those of the state', () => {
+  const machine = Object.defineProperty(new KvMachine(), 'bytes', { value: 10 })
+  const { growTo, files } = settled({ machine, limits: { snapshotLogBytes: 20 } })
+  growTo(21, 79)
+  assert.equal(files(), [20])
+  growTo(22, 1)
+  assert.equal(files(), [22])
+})
+
+due('when an entry cannot be read from the disk', () => {
+  const { growTo, turns, files, driver, replica } = settled()
+  growTo(23)
+  driver.replaceUnreadable(22, new StorageError('corrupt-log', 'damaged'))
+  turns()
+  assert.equal([files(), replica.raft.log.base.index], [[23], 23])
 })
 
 due.run()

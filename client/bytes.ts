@@ -23,7 +23,7 @@ const NOTHING = new Uint8Array(0)
 const SPARE_BYTES_MIN = 256
 const SPARE_BYTES_MAX = 64 * 1024
 /** The gateway has a writer open for each client that it answers in a turn. */
-const SPARES_MAX = 64
+const SPARES_MAX = 128
 /** The engine keeps a smaller array inside its object, where it costs less than a copy from a spare. */
 const OWN_BUFFER_BYTES_MIN = 64
 
@@ -76,8 +76,8 @@ export class ByteWriter {
   u64(value: number): this {
     if (!Number.isSafeInteger(value) || value < 0) throw outOfRange(value, 53)
     const at = this.#reserve(8)
-    this.patchU32(at, Math.floor(value / TWO_32))
-    this.patchU32(at + 4, value >>> 0)
+    setU32(this.#bytes, at, value < TWO_32 ? 0 : Math.floor(value / TWO_32))
+    setU32(this.#bytes, at + 4, value)
     return this
   }
 
@@ -96,11 +96,12 @@ export class ByteWriter {
   /** Overwrites an u32 written earlier, for lengths known only later. */
   patchU32(at: number, value: number): void {
     if (value >>> 0 !== value) throw outOfRange(value, 32)
-    const bytes = this.#bytes
-    bytes[at] = value >>> 24
-    bytes[at + 1] = value >>> 16
-    bytes[at + 2] = value >>> 8
-    bytes[at + 3] = value
+    setU32(this.#bytes, at, value)
+  }
+
+  /** The array that is written into, with its room. A write may replace it. */
+  get room(): Uint8Array {
+    return this.#bytes
   }
 
   /** What was written from here on, as a view that later writes leave as it is. */
@@ -110,32 +111,56 @@ export class ByteWriter {
 
   /** Exactly what was written. The writer is empty again. */
   finish(): Uint8Array {
-    const bytes = this.#bytes
     const length = this.#length
+    const isFull = length === this.#bytes.length
+    const written = isFull ? this.#bytes : this.#bytes.slice(0, length)
+    this.#empty({ isSpare: !isFull })
+    return written
+  }
+
+  /** As `finish`, for bytes that are soon let go: see `encodeBriefly`. */
+  finishBriefly(): Uint8Array {
+    if (this.#length > BRIEF_BYTES_MAX) return this.finish()
+    const written = encodeBriefly(writeRaw, this.since(0))
+    this.#empty({ isSpare: true })
+    return written
+  }
+
+  #empty({ isSpare }: { readonly isSpare: boolean }): void {
+    const { length } = this.#bytes
+    const isUseful = length >= SPARE_BYTES_MIN && length <= SPARE_BYTES_MAX
+    if (isSpare && isUseful && spares.length < SPARES_MAX) spares.push(this.#bytes)
     this.#bytes = NOTHING
     this.#length = 0
-    if (length === bytes.length) return bytes
-    const isSpare = bytes.length >= SPARE_BYTES_MIN && bytes.length <= SPARE_BYTES_MAX
-    if (isSpare && spares.length < SPARES_MAX) spares.push(bytes)
-    return bytes.slice(0, length)
   }
 
   #reserve(count: number): number {
     const at = this.#length
     const needed = at + count
-    if (needed > this.#bytes.length) {
-      const grown = new Uint8Array(Math.max(needed, this.#bytes.length * 2))
-      grown.set(this.#bytes.subarray(0, at))
-      this.#bytes = grown
-    }
+    if (needed > this.#bytes.length) this.#grow(needed)
     this.#length = needed
     return at
   }
+
+  #grow(neededBytes: number): void {
+    const grown = new Uint8Array(Math.max(neededBytes, this.#bytes.length * 2))
+    grown.set(this.since(0))
+    this.#bytes = grown
+  }
+}
+
+/** The low 32 bits of the value. */
+export function setU32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24
+  bytes[at + 1] = value >>> 16
+  bytes[at + 2] = value >>> 8
+  bytes[at + 3] = value
 }
 
 const BLOCK_BYTES = 16 * 1024
+const BRIEF_BYTES_MAX = 1024
 /** Most requests fit into what is left of a block below this. */
-const BLOCK_FULL_BYTES = BLOCK_BYTES - 1024
+const BLOCK_FULL_BYTES = BLOCK_BYTES - BRIEF_BYTES_MAX
 let block = new ByteWriter(BLOCK_BYTES)
 
 /**
@@ -150,6 +175,10 @@ export function encodeBriefly<T>(
   const start = block.length
   write(block, value)
   return block.since(start)
+}
+
+function writeRaw(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.raw(bytes)
 }
 
 function outOfRange(value: number, bits: number): RangeError {
@@ -246,12 +275,14 @@ export class ByteReader {
 
   #take(count: number): number {
     const at = this.#at
-    if (count > this.#end - at) {
-      throw new MalformedError(`${count} bytes wanted, ${this.#end - at} left`)
-    }
+    if (count > this.#end - at) throw tooShort(count, this)
     this.#at = at + count
     return at
   }
+}
+
+function tooShort(count: number, { remaining }: ByteReader): MalformedError {
+  return new MalformedError(`${count} bytes wanted, ${remaining} left`)
 }
 
 /** Bytewise order, a shorter prefix first: the order of keys everywhere. */

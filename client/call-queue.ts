@@ -11,6 +11,10 @@ export class CallQueue {
   #calls: Call[] = []
   #head = 0
 
+  get isEmpty(): boolean {
+    return this.#returned.length === 0 && this.#calls.length === 0
+  }
+
   push(call: Call): void {
     this.#calls.push(call)
   }

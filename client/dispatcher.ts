@@ -149,6 +149,7 @@ export class Dispatcher implements ConnectorEvents {
 
   flushSoon(): void {
     if (this.#flushing) return
+    if (this.#writes.isEmpty && this.#others.isEmpty && this.#opening === null) return
     this.#flushing = true
     // All calls of one turn leave together.
     queueMicrotask(() => {

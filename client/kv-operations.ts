@@ -269,6 +269,7 @@ export interface KvEvent {
 // --- encoding of operations -----------------------------------------------------------------------------------------
 
 const CONDITIONS = ['none', 'value', 'revision', 'absent', 'exists'] as const
+const NO_CONDITION = { type: 'none' } as const
 const CONDITION_BITS = 0x0f
 const HAS_LEASE = 0x10
 const HAS_MEDIA_TYPE = 0x20
@@ -322,6 +323,7 @@ function readCondition(reader: ByteReader, code: number) {
   const type = CONDITIONS[code]
   switch (type) {
     case 'none':
+      return NO_CONDITION
     case 'absent':
     case 'exists':
       return { type }
@@ -566,8 +568,8 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   const succeeded = status === 'done'
   if (status === 'malformed')
     return { succeeded, revision: 0, existed: false, ...only(reader, reason) }
-  const result = { succeeded, revision: reader.u64(), existed: reader.flag(), ...reason }
-  if (reader.remaining === 0) return result
+  const result = { succeeded, revision: reader.u64(), existed: reader.flag() }
+  if (reader.remaining === 0) return succeeded ? result : { ...result, ...reason }
   const count = wholeNumberOf(reader.rest())
   if (count === null || !succeeded) throw new MalformedError('the answer holds no count')
   return { ...result, count }

@@ -198,8 +198,9 @@ export function toPut(
   if (lease !== undefined && !(Number.isSafeInteger(lease) && lease >= 0)) {
     throw new TypeError(`${lease} is not a lease`)
   }
-  const attributes = { ...(lease && { lease }), ...(mediaType && { mediaType }) }
-  return { type: 'put', key: bytesOf(key), value: bytesOf(value), condition, ...attributes }
+  const put = { type: 'put', key: bytesOf(key), value: bytesOf(value), condition } as const
+  if (!lease && !mediaType) return put
+  return { ...put, ...(lease && { lease }), ...(mediaType && { mediaType }) }
 }
 
 function toIncrement(key: BytesLike, by = 1): KvOperation {

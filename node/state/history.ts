@@ -17,7 +17,7 @@ import {
   writeItem,
 } from '../../client/protocol.ts'
 
-import { hashBytes, type Lanes, MultisetHash } from './hash.ts'
+import { hashViewed, type Lanes, MultisetHash, viewOf } from './hash.ts'
 
 /** Used when the cluster's settings name no limit. */
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
@@ -52,12 +52,13 @@ export interface Change {
 }
 
 export class History {
-  #blocks: readonly Block[]
+  #blocks: Block[]
   #owner: object = {}
   /** A forgotten block, to write the next one into: new memory would cost more than all the rest. */
   #spare: Uint8Array | null = null
   /** The newest block, which takes the next event. */
   #open: ByteWriter
+  #viewed: { readonly room: Uint8Array; readonly view: DataView } | null = null
   #openHash: MultisetHash
   /** Over all items in all blocks. */
   readonly #hash: MultisetHash
@@ -68,7 +69,7 @@ export class History {
 
   /** An empty history, or the clone of another, which copies one block. */
   constructor(from?: History) {
-    this.#blocks = from === undefined ? [] : from.#blocks
+    this.#blocks = from === undefined ? [] : from.#blocks.slice()
     this.#open = new ByteWriter()
     if (from !== undefined) this.#open.raw(from.#open.since(0))
     this.#openHash = new MultisetHash(from === undefined ? undefined : from.#openHash.lanes)
@@ -125,7 +126,9 @@ export class History {
     const itemStart = writeEventHead(open.u32(bytes - 4), type)
     writeItem(open, item)
     const encoded = open.since(itemStart)
-    const lanes = hashBytes(encoded, 0, itemBytes)
+    if (this.#viewed?.room !== open.room)
+      this.#viewed = { room: open.room, view: viewOf(open.room) }
+    const lanes = hashViewed(this.#viewed.view, itemStart, itemStart + itemBytes)
     this.#count(lanes)
     if (previous !== null) {
       open.raw(before)
@@ -169,7 +172,7 @@ export class History {
     const bytes = this.#open.since(0)
     const { lanes } = this.#openHash
     const block = { bytes, lanes, lastRevision: this.#lastRevision, owner: this.#owner }
-    this.#blocks = [...this.#blocks, block]
+    this.#blocks.push(block)
     this.#open = new ByteWriter(this.#spare ?? BLOCK_BYTES)
     this.#spare = null
     this.#openHash = new MultisetHash()
@@ -186,7 +189,7 @@ export class History {
       // The next block may begin with the rest of this revision, and a transaction is seen whole or not at all.
       this.#firstRevision = lastRevision + 1
     }
-    if (count > 0) this.#blocks = this.#blocks.slice(count)
+    this.#blocks.splice(0, count)
   }
 
   // --- snapshots ------------------------------------------------------------------------------------------------
@@ -200,6 +203,7 @@ export class History {
   /** Takes the next block, and copies it, unless it is only checked. Throws MalformedError. */
   read(block: Uint8Array, isKept = true): void {
     this.#seal()
+    const view = viewOf(block)
     const reader = new ByteReader(block)
     while (reader.remaining > 0) {
       const eventBytes = reader.u32()
@@ -215,8 +219,8 @@ export class History {
       const hasPrevious = itemEnd < end
       if (hasPrevious) skipItem(reader)
       if (reader.at !== end) throw new MalformedError(`an event does not have ${eventBytes} bytes`)
-      this.#count(hashBytes(block, itemStart, itemEnd))
-      if (hasPrevious) this.#count(hashBytes(block, itemEnd, end))
+      this.#count(hashViewed(view, itemStart, itemEnd))
+      if (hasPrevious) this.#count(hashViewed(view, itemEnd, end))
     }
     if (isKept) this.#open.raw(block)
     this.#bytes += block.length
@@ -236,7 +240,7 @@ export class History {
  * without a look at more than their length (u32) and, behind their type (u8), their revision (u64).
  */
 function placeOf(block: Uint8Array, revision: number): number {
-  const view = new DataView(block.buffer, block.byteOffset, block.length)
+  const view = viewOf(block)
   let at = 0
   while (at < block.length) {
     if (view.getUint32(at + 5) * 2 ** 32 + view.getUint32(at + 9) >= revision) break

@@ -1,32 +1,69 @@
 /**
  * Where each key was last seen: a table of small numbers by the hash of the key. It answers in one step where an ordered search takes
- * twenty, and it is only a hint. Keys with the same hash take each other's slot and a place may be out of date, so the caller looks
- * there first. A client that makes up keys with equal hashes gets the ordered search, not a slow table. Pure.
+ * twenty, and it is only a hint. A full bucket gives up a key, and a place may be out of date, so the caller looks there first. A client
+ * that makes up keys with equal hashes gets the ordered search, not a slow table. Pure.
  */
-const SLOTS_MIN = 256
-/** Four bytes each. */
-const SLOTS_MAX = 2 ** 24
-/** So that nine of ten keys have a slot for themselves. */
-const SLOTS_PER_KEY = 4
+
+/** Eight pairs of a hash and a place, the empty ones last: 64 bytes, which a processor fetches in one go. */
+const BUCKET_WORDS = 16
+const BUCKETS_MAX = 2 ** 20
+/** So that more than 98 of 100 keys have room in their bucket. */
+const KEYS_PER_BUCKET = 4
+const NONE = new Int32Array(0)
 
 export class KeyPlaces {
-  /** A power of two long. */
-  #slots = new Uint32Array(SLOTS_MIN)
-  /** The table before this one. Copying it into a larger one would take too long for one turn of the event loop. */
-  #before = new Uint32Array(1)
+  /** The number of its buckets is a power of two. */
+  #table = new Int32Array(BUCKET_WORDS)
+  /** The table before this one. Each `note` moves one of its buckets: all at once would take too long for one turn of the event loop. */
+  #before = NONE
+  #movedWords = 0
 
   /** 0: not seen. */
   get(hash: number): number {
-    const place = this.#slots[hash & (this.#slots.length - 1)] as number
-    return place === 0 ? (this.#before[hash & (this.#before.length - 1)] as number) : place
+    const place = placeIn(this.#table, hash)
+    return place === 0 && this.#before !== NONE ? placeIn(this.#before, hash) : place
   }
 
   /** `keys`: how many there are in all. */
   note(hash: number, place: number, keys: number): void {
-    if (this.#slots.length < keys * SLOTS_PER_KEY && this.#slots.length < SLOTS_MAX) {
-      this.#before = this.#slots
-      this.#slots = new Uint32Array(2 * this.#slots.length)
+    const buckets = this.#table.length / BUCKET_WORDS
+    if (this.#before !== NONE) this.#moveBucket()
+    else if (keys > buckets * KEYS_PER_BUCKET && buckets < BUCKETS_MAX) {
+      this.#before = this.#table
+      this.#movedWords = 0
+      this.#table = new Int32Array(2 * this.#table.length)
     }
-    this.#slots[hash & (this.#slots.length - 1)] = place
+    store(this.#table, hash, place)
   }
+
+  #moveBucket(): void {
+    const before = this.#before
+    for (let at = this.#movedWords; at < this.#movedWords + BUCKET_WORDS; at += 2) {
+      const hash = before[at] as number
+      const place = before[at + 1] as number
+      if (place !== 0 && placeIn(this.#table, hash) === 0) store(this.#table, hash, place)
+    }
+    this.#movedWords += BUCKET_WORDS
+    if (this.#movedWords === before.length) this.#before = NONE
+  }
+}
+
+/** The pair with this hash, or else an empty one, or else the one to give up. */
+function pairOf(table: Int32Array, hash: number): number {
+  const start = Math.imul(hash, BUCKET_WORDS) & (table.length - 1)
+  for (let at = start; at < start + BUCKET_WORDS; at += 2) {
+    if (table[at] === hash || table[at + 1] === 0) return at
+  }
+  return start + 2 * (hash >>> 29)
+}
+
+function placeIn(table: Int32Array, hash: number): number {
+  const at = pairOf(table, hash)
+  return table[at] === hash ? (table[at + 1] as number) : 0
+}
+
+function store(table: Int32Array, hash: number, place: number): void {
+  const at = pairOf(table, hash)
+  table[at] = hash
+  table[at + 1] = place
 }

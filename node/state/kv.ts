@@ -52,7 +52,7 @@ import {
   type WideOperation,
   wholeNumberOf,
 } from '../../client/protocol.ts'
-import { hashBytes, hashItem, MultisetHash } from './hash.ts'
+import { hashItem, hashViewed, MultisetHash, viewOf } from './hash.ts'
 import { type Change, History } from './history.ts'
 import { LEASE_BYTES, Leases, leasedKeyBytes } from './leases.ts'
 import type { ChangeHistory, StateMachine } from './machine.ts'
@@ -521,6 +521,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       else if (type === END) machine.#readEnd(reader, items)
       else if (type !== ITEMS || reader.remaining === 0) throw new MalformedError('no items')
       if (type !== ITEMS) return
+      const view = viewOf(piece)
       while (reader.remaining > 0) {
         const start = piece.length - reader.remaining
         const item = itemFrom(reader)
@@ -534,7 +535,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
         }
         machine.#revision = Math.max(machine.#revision, item.revision)
         if (item.lease > 0) machine.#leases.attach(item.lease, item.key)
-        const lanes = hashBytes(encoded, 0, encoded.length)
+        const lanes = hashViewed(view, start, reader.at)
         if (isKept) machine.#items.set(machine.#items.find(item.key), { encoded, lanes })
         else machine.#items.countOnly({ encoded, lanes })
         items++

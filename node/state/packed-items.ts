@@ -11,7 +11,7 @@
  *
  * Two ways lead to a key: the place where it was last seen (key-places.ts), and the ordered search for the block that holds it.
  */
-import { compareBytes } from '../../client/bytes.ts'
+import { compareBytes, setU32 } from '../../client/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange, type KvItem } from '../../client/protocol.ts'
 import { hashBytes, type Lanes, MultisetHash } from './hash.ts'
 import type { Encoded } from './history.ts'
@@ -394,7 +394,9 @@ function resize(
   const used = block.used - before + after
   const isMuchTooLarge = block.bytes.length > 2 * roomFor(used)
   if (used > block.bytes.length || isMuchTooLarge) {
-    const grown = new Uint8Array(roomFor(used))
+    // Keys that come in order fill a block at its end, and each smaller array would be garbage at once.
+    const isFilling = at > 0 && at === starts.length
+    const grown = new Uint8Array(roomFor(isFilling ? Math.min(2 * used, BLOCK_BYTES_MAX) : used))
     grown.set(block.bytes.subarray(0, start))
     grown.set(block.bytes.subarray(start + before, block.used), start + after)
     block.bytes = grown
@@ -410,8 +412,8 @@ function resize(
 function store(block: Block, at: number, { encoded, lanes }: Encoded): PackedItem {
   const { bytes } = block
   const start = block.starts[at] as number
-  writeU32(bytes, start, lanes.a)
-  writeU32(bytes, start + 4, lanes.b)
+  setU32(bytes, start, lanes.a)
+  setU32(bytes, start + 4, lanes.b)
   bytes.set(encoded, start + HASH_BYTES)
   return itemAt(block, at)
 }
@@ -480,13 +482,6 @@ function valueBytesAt(bytes: Uint8Array, start: number): number {
 function itemBytesAt(bytes: Uint8Array, start: number): number {
   const content = keyBytesAt(bytes, start) + valueBytesAt(bytes, start)
   return HEADER_BYTES + content + mediaBytesAt(bytes, start)
-}
-
-function writeU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24
-  bytes[at + 1] = value >>> 16
-  bytes[at + 2] = value >>> 8
-  bytes[at + 3] = value
 }
 
 function readU32(bytes: Uint8Array, at: number): number {

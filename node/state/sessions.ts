@@ -20,7 +20,8 @@ import {
 } from '../../client/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import { hashItem, hashRecord, type Lanes, MultisetHash } from './hash.ts'
-import { bytesOfReply, type KeptReply, SessionReplies } from './kept-reply.ts'
+import { bytesOfReply, type KeptReply } from './kept-reply.ts'
+import { SessionReplies } from './session-replies.ts'
 import { MAX_STATE_BYTES, stateLimits } from './state-limits.ts'
 
 /**

@@ -28,7 +28,7 @@ export interface Channel {
   start(events: ChannelEvents): void
   /** Zeros for the next `write`, which then needs no copy and may change them. */
   allocate?(sizeBytes: number): Uint8Array
-  /** False: taken, but wait for `drain` before the next one. */
+  /** Only after `open`. False: taken, but wait for `drain` before the next one. */
   write(bytes: Uint8Array): boolean
   /** Written, and not yet handed to the system. */
   readonly pendingBytes: number

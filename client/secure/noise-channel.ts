@@ -10,8 +10,6 @@ export const HELLO_BYTES_MAX = 16 * 1024
 /** A handshake and a proof need less than 1 KiB; the hello may already stand behind them in one chunk. */
 const UNTRUSTED_MESSAGE_BYTES_MAX = HELLO_BYTES_MAX + 1024
 const UNTRUSTED_BYTES_MAX = HELLO_BYTES_MAX + 8 * 1024
-/** Noise puts a length (3), a tag (1) and a MAC (16) around each message. */
-const NOISE_OVERHEAD_BYTES = 20
 const LENGTH_BYTES = 3
 
 /** What Noise asks of the stream below it; any node:stream Duplex is one. Emits data, end, drain, error, close, and may emit sent. */
@@ -28,14 +26,16 @@ export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
 
 interface NoiseStream extends Pick<EventEmitter, 'on'> {
   alloc(sizeBytes: number): Uint8Array
-  write(bytes: Uint8Array): boolean
+  /**
+   * Encrypts and hands the message to the raw stream in this call. `write` would do so after the turn, and an Append would wait for all
+   * other work of the leader. `done` comes at once if the raw stream has room, else when it has.
+   */
+  _write(bytes: Uint8Array, done: (error?: Error | null) => void): void
   pause(): unknown
   resume(): unknown
   destroy(): unknown
   readonly remotePublicKey: Uint8Array
   readonly handshakeHash: Uint8Array
-  /** Encrypted bytes that were handed to the raw stream. */
-  readonly rawBytesWritten: number
 }
 
 export interface KeyPair {
@@ -47,7 +47,6 @@ export class NoiseChannel implements Channel {
   readonly #raw: ByteStream
   readonly #noise: NoiseStream
   #events: ChannelEvents | null = null
-  #writtenBytes = 0
   #closed = false
   // What an untrusted end has sent: in all, of the length now being read, and what is left of the message behind it.
   #rawBytes = 0
@@ -74,9 +73,6 @@ export class NoiseChannel implements Channel {
       // Not as a Buffer: its `slice` does not copy, and code that keeps a payload relies on a copy.
       if (!this.#closed) this.#events?.message(new Uint8Array(buffer, byteOffset, byteLength))
     })
-    this.#noise.on('drain', () => {
-      if (!this.#closed) this.#events?.drain()
-    })
     this.#noise.on('error', () => this.#ended(true))
     this.#noise.on('close', () => this.#ended(false))
     raw.on('error', (error: NodeJS.ErrnoException) => {
@@ -95,7 +91,7 @@ export class NoiseChannel implements Channel {
   }
 
   get pendingBytes(): number {
-    return this.#writtenBytes - this.#noise.rawBytesWritten + this.#raw.writableLength
+    return this.#raw.writableLength
   }
 
   allocate(sizeBytes: number): Uint8Array {
@@ -104,8 +100,15 @@ export class NoiseChannel implements Channel {
 
   write(bytes: Uint8Array): boolean {
     if (this.#closed) return false
-    this.#writtenBytes += bytes.length + NOISE_OVERHEAD_BYTES
-    return this.#noise.write(bytes)
+    let hasRoom = false
+    let hasReturned = false
+    this.#noise._write(bytes, (error) => {
+      if (error) this.#raw.destroy(error)
+      else if (!hasReturned) hasRoom = true
+      else if (!this.#closed) this.#events?.drain()
+    })
+    hasReturned = true
+    return hasRoom
   }
 
   pause(): void {

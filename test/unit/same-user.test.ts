@@ -29,7 +29,8 @@ async function pair(listen = '127.0.0.1', host = listen): Promise<Pair> {
   servers.push(server)
   await new Promise<void>((resolve) => server.listen({ host: listen, port: 0 }, resolve))
   const { port } = server.address() as { port: number }
-  const client = connect({ host, port })
+  // A socket that is bound first shares its port with no other connection, so that a successor can bind it again.
+  const client = connect({ host, port, ...(host === '127.0.0.1' && { localAddress: host }) })
   client.on('error', () => {})
   sockets.push(client)
   return { client, accepted: await eventually('a connection', () => accepted[0]) }

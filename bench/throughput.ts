@@ -40,7 +40,8 @@ const README_TEXT = `## How fast it is
 Three nodes share one machine with their clients. So do the members of etcd, and the *floor*: the least that a Node program must do for the
 same promise. [How it is measured](docs/benchmarks.md); \`npm run bench\` renews this table.`
 const PUBLISHED = join(ROOT, 'docs/benchmarks')
-const WARM_UP_MS = 500
+/** As long as the floor's own load generator takes. */
+const WARM_UP_MS = 1500
 /** Until each client has its first answer. */
 const WARM_UP_MS_A_CLIENT = 0.02
 const FILLING = { clients: 256, warmUpMs: 0, measureMs: 0 } as const

@@ -22,10 +22,8 @@ export type { WatchRead } from './replica/watch-history.ts'
 
 /** Encoded Commands (client/protocol.ts) that came from one client in one turn. */
 export interface CommandRun {
-  /** Never changes: the service may keep it. Holds little besides the commands. */
-  readonly bytes: Uint8Array
-  /** Command i lies in `bytes` from `bounds[2 * i]` to `bounds[2 * i + 1]`. */
-  readonly bounds: readonly number[]
+  /** They never change: the service may keep them. They fill at least half of their buffer. */
+  readonly commands: readonly Uint8Array[]
   readonly timeoutMs: number
 }
 

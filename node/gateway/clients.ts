@@ -176,9 +176,9 @@ interface Run {
   readonly requestIds: number[]
   /** How many have none. */
   left: number
-  readonly bytes: ByteWriter
-  /** As in CommandRun. */
-  readonly bounds: number[]
+  /** The encoded commands or queries, as views of their frame, until they go to the service. */
+  views: Uint8Array[]
+  sizeBytes: number
   readonly timeoutMs: number
   cancel: () => void
 }
@@ -188,8 +188,13 @@ const ANSWERED = -1
 const RUN_BYTES_MAX = 8 * 1024
 
 function newRun(type: Run['type'], timeoutMs: number): Run {
-  const bytes = new ByteWriter(RUN_BYTES_MAX)
-  return { type, requestIds: [], left: 0, bytes, bounds: [], timeoutMs, cancel: nothing }
+  return { type, requestIds: [], left: 0, views: [], sizeBytes: 0, timeoutMs, cancel: nothing }
+}
+
+/** Copies side by side in `bytes`. */
+function copiesIn(bytes: Uint8Array, views: readonly Uint8Array[]): Uint8Array[] {
+  const writer = new ByteWriter(bytes)
+  return views.map((view) => writer.raw(view).since(writer.length - view.length))
 }
 
 function nothing(): void {}
@@ -400,16 +405,14 @@ class ClientConnection {
     request: Pick<Run, 'timeoutMs'> & { readonly requestId: number; readonly bytes: Uint8Array },
   ): void {
     const { length } = request.bytes
-    const isFull = (this.#run?.bytes.length ?? 0) + length > RUN_BYTES_MAX
+    const isFull = (this.#run?.sizeBytes ?? 0) + length > RUN_BYTES_MAX
     // A read comes to the service behind the writes that stand before it.
     const isOther = this.#run?.type !== type || this.#run.timeoutMs !== request.timeoutMs
     if (isFull || isOther) this.#submit()
     this.#run ??= newRun(type, request.timeoutMs)
-    const { requestIds, bytes, bounds } = this.#run
-    requestIds.push(request.requestId)
-    bounds.push(bytes.length, bytes.length + length)
-    // The bytes outlive the frame they came in.
-    bytes.raw(request.bytes)
+    this.#run.requestIds.push(request.requestId)
+    this.#run.views.push(request.bytes)
+    this.#run.sizeBytes += length
     this.#run.left++
     this.#openInRuns++
   }
@@ -420,30 +423,33 @@ class ClientConnection {
     if (run === null) return
     this.#run = null
     this.#runs.add(run)
-    const { type, bounds, timeoutMs } = run
+    const { type, views, sizeBytes, timeoutMs } = run
     const { service } = this.#parts
-    const bytes = run.bytes.finish()
+    run.views = []
     if (type === 'command') {
-      run.cancel = service.requestAll({ bytes, bounds, timeoutMs }, (position, answer) => {
+      // A view keeps all bytes in memory that came with it.
+      const fillsFrame = (views[0] as Uint8Array).buffer.byteLength <= 2 * sizeBytes
+      const commands = fillsFrame ? views : copiesIn(new Uint8Array(sizeBytes), views)
+      run.cancel = service.requestAll({ commands, timeoutMs }, (position, answer) => {
         this.#settle(run, position, answer)
       })
       return
     }
+    const bytes = new Uint8Array(sizeBytes)
+    const queries = copiesIn(bytes, views)
     const query = { type: 'query', query: bytes, consistency: type, timeoutMs } as const
     const request = { ...query, isDeferred: true, reads: run.left }
-    run.cancel = service.request(request, (answer) => this.#read(run, bytes, answer))
+    run.cancel = service.request(request, (answer) => this.#read(run, queries, answer))
   }
 
   /** Answers the reads of a run, each when there is room for its answer. */
-  #read(run: Run, bytes: Uint8Array, given: ServiceAnswer): void {
-    const { bounds, requestIds } = run
+  #read(run: Run, queries: readonly Uint8Array[], given: ServiceAnswer): void {
     const read = given.ok ? given.read : undefined
-    for (let at = 0; at < requestIds.length; at++) {
+    for (const [at, query] of queries.entries()) {
       if (read === undefined) {
         this.#settle(run, at, given)
         continue
       }
-      const query = bytes.subarray(bounds[2 * at], bounds[2 * at + 1])
       const isTaken = this.#reader.ask(query.length, () => {
         if (!this.#runs.has(run)) return 0
         const answer = read(query)
@@ -635,7 +641,7 @@ class ClientConnection {
     const turn = this.#turn
     this.#turn = null
     if (turn === null || this.#ended) return
-    const frame = turn.finish()
+    const frame = turn.finishBriefly()
     this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
     const { queueBytesMax } = this.#parts.limits
     if (!this.#paused && this.#socket.bufferedAmount > queueBytesMax / 2) {

@@ -42,7 +42,7 @@ export class OpenTelemetryTraces implements Traces {
         return this.#traced('read', ROOT_CONTEXT, request.reads ?? 1, ask)(answer)
       },
       requestAll: (run, answer) => {
-        const count = run.bounds.length / 2
+        const count = run.commands.length
         const askAll: Ask = (done) => {
           let left = count
           let failure: ServiceAnswer | null = null

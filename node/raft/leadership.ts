@@ -255,6 +255,9 @@ export class Leadership {
     const agreed = this.#tracker.agreed(this.#log.stableIndex)
     if (agreed <= this.#log.commitIndex || this.#log.termAt(agreed) !== this.#term) return
     this.#log.commitTo(agreed)
+    for (const progress of this.#tracker.progress.values()) {
+      progress.isSpare = progress.matchIndex < agreed
+    }
   }
 
   /** Call it once a turn. Starts a read round if one is due, and sends each follower the entries that fit into its window. */

@@ -158,6 +158,12 @@ export class Raft {
     return this.#role === 'leader' ? 0 : this.#campaign.elapsed
   }
 
+  /** As leader: the last commit did not need this follower. */
+  isSpare(peer: PeerId): boolean {
+    const progress = this.#tracker.progress.get(peer)
+    return progress?.state === 'replicate' && progress.isSpare
+  }
+
   // --- inputs -------------------------------------------------------------------------------------------------
 
   /**
@@ -334,6 +340,17 @@ export class Raft {
     this.#tracker.useConfiguration(snapshot.configuration.record.configuration)
     if (this.#leader !== null) this.#accept(this.#leader, this.term, snapshot.id.index)
     return true
+  }
+
+  /**
+   * As follower: the part of the next Ready that the leader waits for. A driver may take it first, so that disk and network work while it
+   * applies entries. Null: there is none.
+   */
+  urgent(): Pick<Ready, 'messages' | 'save'> | null {
+    const isIdle = this.#messages.length === 0 && this.#log.stableIndex === this.#log.lastIndex
+    if (this.#role !== 'follower' || isIdle) return null
+    this.#invariants.check(this)
+    return { messages: this.#messages.splice(0), save: this.#disk.take() }
   }
 
   /** Returns the effects to perform, and forgets them. */

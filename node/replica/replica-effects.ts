@@ -25,6 +25,8 @@ export interface ReplicaEffects {
   readonly more: boolean
 }
 
+export type UrgentEffects = Pick<ReplicaEffects, 'frames' | 'save'>
+
 export interface GivenAnswer extends Pick<Pending, 'requestId' | 'position'> {
   readonly answer: ServiceAnswer
 }
@@ -94,12 +96,20 @@ export class Outbox {
     this.#events.push(replicaEventOf(event, memberOf))
   }
 
+  takeFrames(): ReplicaEffects['frames'] {
+    const frames = this.#frames
+    if (frames.size === 0) return NO_FRAMES
+    this.#frames = new Map()
+    if (this.#replies.size > 0) this.#replies = new Map()
+    return frames
+  }
+
   /** Returns the effects of this turn and begins a new one. */
   take(ready: Ready, alarms: ReplicaEffects['alarms'], more: boolean): ReplicaEffects {
     const { save, loads, offers, wakeInMs } = ready
     // Written out field by field: this runs every turn, and spreading objects is slow.
     const taken = {
-      frames: this.#frames.size === 0 ? NO_FRAMES : this.#frames,
+      frames: this.takeFrames(),
       save,
       loads,
       offers,
@@ -109,8 +119,6 @@ export class Outbox {
       alarms,
       more,
     }
-    if (this.#frames.size > 0) this.#frames = new Map()
-    if (this.#replies.size > 0) this.#replies = new Map()
     this.#answers = []
     this.#events = []
     return taken

@@ -32,7 +32,7 @@ import { StateComparison } from './divergence.ts'
 import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
 import { type LeaderView, LeaderViews } from './leader-view.ts'
 import { LinearizableReads } from './linearizable-reads.ts'
-import { Outbox, type ReplicaEffects } from './replica-effects.ts'
+import { Outbox, type ReplicaEffects, type UrgentEffects } from './replica-effects.ts'
 import {
   noteSent,
   type Pending,
@@ -351,6 +351,14 @@ export class Replica {
   /** Answers every open request with `closing`. */
   close(): void {
     this.#answers.close()
+  }
+
+  /** The effects that need not wait until `drain` has applied entries (Raft.urgent). */
+  drainUrgent(): UrgentEffects | null {
+    const urgent = this.#raft.urgent()
+    if (urgent === null) return null
+    for (const { to, message } of urgent.messages) this.#out.send(to, { type: 'raft', message })
+    return { frames: this.#out.takeFrames(), save: urgent.save }
   }
 
   drain(): ReplicaEffects {

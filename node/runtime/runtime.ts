@@ -33,6 +33,7 @@ import type { AutopilotDefaults } from '../replica/autopilot-driver.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import { PassingMap } from '../replica/passing-map.ts'
 import { Replica, type ReplicaOptions } from '../replica/replica.ts'
+import type { UrgentEffects } from '../replica/replica-effects.ts'
 import { Watches } from '../replica/watch-history.ts'
 import type {
   Alarm,
@@ -57,6 +58,7 @@ import type { Link, PeerFrame, Transport, TransportEvents } from '../transport/t
 import { Admission } from './admission.ts'
 import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
+import { HeldAppends } from './held-appends.ts'
 import { LogLoader } from './log-loader.ts'
 import { type Gauges, MemberReports } from './member-reports.ts'
 import { MemberVerbs } from './member-verbs.ts'
@@ -93,7 +95,7 @@ export interface RuntimeParts {
   readonly wakeIn: (delayMs: number, run: () => void) => () => void
   /** Called once a turn before the effects are drained: a tick that is nearly due may ride along. */
   readonly turn: () => void
-  /** Monotonic, ms. Only for what is shown. */
+  /** Monotonic, ms. No rule of consensus depends on it. */
   readonly nowMs: () => number
   readonly wallClock: () => Date
   /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
@@ -153,6 +155,7 @@ export class Runtime implements Service, TransportEvents {
   /** By request id. */
   readonly #answers = new PassingMap<number, Asked>()
   #nextRequestId = 1
+  readonly #held = new Map<PeerId, HeldAppends>()
   readonly #watches = new Watches()
   #draining = false
   #cancelWake = (): void => {}
@@ -316,6 +319,8 @@ export class Runtime implements Service, TransportEvents {
     const peer = peerIdOf(link.hello)
     // A link to the same key may remain and belong to another disk: then this peer is gone.
     if (!last && this.#peers.linkTo(peer) !== null) return
+    this.#held.get(peer)?.drop()
+    this.#held.delete(peer)
     this.#admission.linkDown(peer)
     this.#quorum.linkEnded(peer)
     this.#replica?.linkClosed(peer, CLOSED_BY_US.has(reason))
@@ -366,14 +371,10 @@ export class Runtime implements Service, TransportEvents {
   }
 
   requestAll(
-    { bytes, bounds, timeoutMs }: CommandRun,
+    { commands, timeoutMs }: CommandRun,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void {
-    const requests: ServiceRequest[] = []
-    for (let at = 0; at < bounds.length; at += 2) {
-      const command = bytes.subarray(bounds[at], bounds[at + 1])
-      requests.push({ type: 'command', command, timeoutMs })
-    }
+    const requests = commands.map((command) => ({ type: 'command' as const, command, timeoutMs }))
     return this.#ask(requests, answer)
   }
 
@@ -536,12 +537,14 @@ export class Runtime implements Service, TransportEvents {
     this.#founding.drain()
     const replica = this.#replica
     if (replica === null) return
+    const { appliedIndex, commitIndex } = replica.raft.log
+    if (appliedIndex < commitIndex) this.#drainUrgent(replica)
     const { meter } = this.#parts
-    meter?.drainBegins(replica.raft.log.appliedIndex)
-    const { frames, save, loads, offers, answers, events, alarms, wakeInMs, more } = replica.drain()
+    meter?.drainBegins(appliedIndex)
+    const effects = replica.drain()
+    const { loads, offers, answers, events, alarms, wakeInMs, more } = effects
     meter?.drained(replica.raft.log.appliedIndex, answers.length > 0)
-    for (const [peer, list] of frames) this.#sendTo(peer, list)
-    if (save !== null) this.#save(replica, save)
+    this.#sendAndSave(replica, effects)
     for (const from of loads) this.#loader?.load(from)
     this.#snapshots?.step(offers)
     if (alarms !== null) this.#alarms.replace(AUTOPILOT_ALARMS, alarms)
@@ -602,6 +605,27 @@ export class Runtime implements Service, TransportEvents {
     })
   }
 
+  #drainUrgent(replica: Replica): void {
+    const urgent = this.#closed ? null : replica.drainUrgent()
+    if (urgent !== null) this.#sendAndSave(replica, urgent)
+  }
+
+  #sendAndSave(replica: Replica, { frames, save }: UrgentEffects): void {
+    for (const [peer, list] of frames) this.#heldFor(peer).send(list, replica.raft.isSpare(peer))
+    if (save !== null) this.#save(replica, save)
+  }
+
+  #heldFor(peer: PeerId): HeldAppends {
+    let held = this.#held.get(peer)
+    if (held === undefined) {
+      held = new HeldAppends(this.#parts, (frames) => {
+        if (!this.#closed) this.#sendTo(peer, frames)
+      })
+      this.#held.set(peer, held)
+    }
+    return held
+  }
+
   #sendTo(peer: PeerId, frames: readonly PeerFrame[]): void {
     const link = this.#peers.linkTo(peer)
     if (link === null) return
@@ -615,6 +639,7 @@ export class Runtime implements Service, TransportEvents {
         this.#alarms.clear('disk-full')
         replica.saved()
         this.#snapshots?.saved(batch)
+        this.#drainUrgent(replica)
       } else if (error.code === 'disk-full') {
         this.#alarms.raise('disk-full', 'the disk has no room; writes are refused until there is')
         replica.saveFailed()

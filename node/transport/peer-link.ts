@@ -21,7 +21,6 @@ import {
   MalformedFrame,
   type WireFrame,
 } from './codec.ts'
-import { CommitNotices } from './commit-notices.ts'
 import type { ExchangeTurns } from './exchange-turns.ts'
 import { decodeHello, encodeHello } from './hello.ts'
 import type { LinkTable } from './link-table.ts'
@@ -108,7 +107,6 @@ export class PeerLink implements Link {
   #bulk: WireFrame[] = []
   #chunks: WireFrame[] = []
   #waitingBytes = 0
-  readonly #notices: CommitNotices
   #blocked = false
   #pingNonce = 0
   /** When each unanswered ping left: on a slow link several are under way. */
@@ -139,7 +137,6 @@ export class PeerLink implements Link {
       reported = true
     }
     const { clock, handshakeMs } = parts.options
-    this.#notices = new CommitNotices(clock, (frames) => this.#sendNow(frames))
     this.answeredMs = clock.nowMs()
     this.receivedMs = this.answeredMs
     this.#cancelTimer = clock.later(handshakeMs, () =>
@@ -197,10 +194,6 @@ export class PeerLink implements Link {
    * change any more.
    */
   send(frames: readonly WireFrame[]): boolean {
-    return PROVED.has(this.#stage) && this.#notices.send(frames)
-  }
-
-  #sendNow(frames: readonly WireFrame[]): boolean {
     if (!PROVED.has(this.#stage)) return false
     let bytes = 0
     for (const frame of frames) {

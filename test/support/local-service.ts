@@ -71,14 +71,13 @@ export class LocalService implements Service {
   }
 
   requestAll(
-    { bytes, bounds, timeoutMs }: CommandRun,
+    { commands, timeoutMs }: CommandRun,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void {
     const cancels: (() => void)[] = []
-    for (let at = 0; at < bounds.length; at += 2) {
-      const command = bytes.subarray(bounds[at], bounds[at + 1])
+    for (const [at, command] of commands.entries()) {
       const request = { type: 'command', command, timeoutMs } as const
-      cancels.push(this.request(request, (given) => answer(at / 2, given)))
+      cancels.push(this.request(request, (given) => answer(at, given)))
     }
     return () => {
       for (const cancel of cancels) cancel()

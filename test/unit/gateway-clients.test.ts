@@ -179,13 +179,13 @@ ws('the leader is told at once and whenever it changes', async () => {
   })
 })
 
-ws('the command that is kept is not the frame it came in', async () => {
+ws('a command that is kept does not keep a frame full of other bytes', async () => {
   const lab = await openLab()
   const client = await new TestClient(lab).open()
   const id = await session(client)
   lab.service.holding = true
-  const ids = client.send(put(id, 1, 'a', 'one'), put(id, 2, 'b', 'two'))
-  await eventually('the requests', () => lab.service.held.length === 2)
+  const ids = client.send(put(id, 1, 'a', 'one'), put(id, 2, 'b', 'two'), get('c'.repeat(99)))
+  await eventually('the requests', () => lab.service.held.length === 3)
   lab.service.release()
   await client.answerTo(ids[1] as number)
   const kept = lab.service.seen.flatMap((one) => (one.type === 'command' ? [one.command] : []))

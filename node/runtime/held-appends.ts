@@ -1,0 +1,113 @@
+/**
+ * Holds back for a moment the Appends to one follower that no write waits for, and joins them with the next ones. Each Append costs both
+ * ends a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Two kinds are held:
+ *
+ * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later.
+ *
+ * Entries for a *spare* follower, without which the last commit was reached, while entries follow each other closely. Example: n1 leads, and committed entry 7 with n2 before n3
+ * answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is committed with n3 a few ms later, and from
+ * then on n2 is the spare one.
+ *
+ * An Append never waits beside or behind another frame: that may be the answer to a read which needs it.
+ */
+import type { PeerFrame } from '../frames.ts'
+import { mark } from '../raft/marks.ts'
+import type { Append } from '../raft/messages.ts'
+
+/** One wait. A link is busy when the next entries followed its last notice within this time. */
+export const HOLD_MS = 4
+/** An Append waits again if the leader was still committing without it in the second half of its wait. */
+const WAITS_MAX = 3
+/** A larger Append gains nothing from company. */
+export const HELD_BYTES_MAX = 128 * 1024
+
+interface Timers {
+  nowMs(): number
+  wakeIn(delayMs: number, run: () => void): unknown
+}
+
+export class HeldAppends {
+  readonly #timers: Timers
+  readonly #send: (frames: readonly PeerFrame[]) => void
+  #held: Append | null = null
+  /** Waits of the held Append that have ended. */
+  #waits = 0
+  /** The timer runs on when an Append leaves early: setting one for each write would cost more. */
+  #hasTimer = false
+  #noticeMs = Number.NEGATIVE_INFINITY
+  #entriesMs = Number.NEGATIVE_INFINITY
+  /** The commit index of the last Append, and when it rose. */
+  #commit = 0
+  #commitMs = Number.NEGATIVE_INFINITY
+  #isBusy = false
+
+  constructor(timers: Timers, send: (frames: readonly PeerFrame[]) => void) {
+    this.#timers = timers
+    this.#send = send
+  }
+
+  /** Takes the frames of a turn, in order. */
+  send(frames: readonly PeerFrame[], isSpare: boolean): void {
+    const next = frames.length === 1 ? appendIn(frames[0]) : null
+    if (next === null) return this.#release(frames)
+    const nowMs = this.#timers.nowMs()
+    const mayEntriesWait = isSpare && nowMs - this.#entriesMs < HOLD_MS
+    const mayNoticeWait = this.#isBusy
+    this.#note(next, nowMs)
+    const append = this.#held === null ? next : joined(this.#held, next)
+    if (append === null || bytesOf(append) > HELD_BYTES_MAX) return this.#release(frames)
+    this.#held = append
+    const mayWait = append.entries.length > 0 ? mayEntriesWait : mayNoticeWait
+    if (mayWait) this.#wait()
+    else this.#release([])
+  }
+
+  /** What is held is lost, as on a link that closes. */
+  drop(): void {
+    this.#held = null
+    this.#waits = 0
+  }
+
+  #wait(): void {
+    if (this.#hasTimer) return
+    this.#hasTimer = true
+    this.#timers.wakeIn(HOLD_MS, () => {
+      this.#hasTimer = false
+      if (this.#held === null) return
+      const isCommitting = this.#timers.nowMs() - this.#commitMs < HOLD_MS / 2
+      if (isCommitting && ++this.#waits < WAITS_MAX) this.#wait()
+      else this.#release([])
+    })
+  }
+
+  #note({ entries, commit }: Append, nowMs: number): void {
+    if (commit > this.#commit) this.#commitMs = nowMs
+    this.#commit = commit
+    this.#isBusy = entries.length > 0 && nowMs - this.#noticeMs < HOLD_MS
+    if (entries.length > 0) this.#entriesMs = nowMs
+    else this.#noticeMs = nowMs
+  }
+
+  #release(behind: readonly PeerFrame[]): void {
+    const message = this.#held
+    this.drop()
+    this.#send(message === null ? behind : [{ type: 'raft', message }, ...behind])
+  }
+}
+
+/** One Append that says what both do. Null: the second does not continue the first. */
+function joined(first: Append, second: Append): Append | null {
+  const { term, prevIndex, prevTerm, entries } = first
+  if (second.term !== term || second.prevIndex !== prevIndex + entries.length) return null
+  mark('appends: a held Append is joined with the next')
+  const all = entries.concat(second.entries)
+  return { type: 'append', term, prevIndex, prevTerm, entries: all, commit: second.commit }
+}
+
+function bytesOf({ entries }: Append): number {
+  return entries.reduce((sum, { payload }) => sum + payload.length, 0)
+}
+
+function appendIn(frame: PeerFrame | undefined): Append | null {
+  return frame?.type === 'raft' && frame.message.type === 'append' ? frame.message : null
+}

@@ -167,8 +167,10 @@ function loadSegment(
   number: number,
   storageId: string,
 ): { bytes: Uint8Array; header: SegmentHeader } {
-  const bytes = disk.read(path)
-  if (bytes === null) throw corrupt(path, 0, 'the segment has vanished')
+  const file = disk.read(path)
+  if (file === null) throw corrupt(path, 0, 'the segment has vanished')
+  // Not a Buffer, whose `slice` is no copy: a key that the state keeps would keep the whole segment.
+  const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
   const header = decodeSegmentHeader(bytes)
   // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.
   if (typeof header === 'string') throw corrupt(path, 0, header)

@@ -1,6 +1,7 @@
 /**
  * Puts the batches of the segments together, in order, and refuses what does not continue what was read before. It knows nothing of
- * files but their names for messages. Payloads are copied out of the segment, so that its buffer can go.
+ * files but their names for messages. Payloads are views of their segment: the system gets one large buffer back when they are applied,
+ * and would not get thousands of small copies back.
  */
 import { mark } from '../raft/marks.ts'
 import type { Entry, EntryId, HardState, Index } from '../raft/types.ts'
@@ -150,10 +151,7 @@ export class Replay {
         throw corrupt(path, record.at, `batch ${record.sequence} leaves a gap in the log`)
       }
       this.#entries.length = kept
-      for (const entry of record.entries) {
-        const { term, index, kind, payload } = entry
-        this.#entries.push({ term, index, kind, payload: new Uint8Array(payload) })
-      }
+      for (const entry of record.entries) this.#entries.push(entry)
       const { at, end, entries } = record
       const lastIndex = first.index + entries.length - 1
       this.places.add({ path, seed, at, end, firstIndex: first.index, lastIndex })

@@ -10,6 +10,8 @@ export const HELLO_BYTES_MAX = 16 * 1024
 /** A handshake and a proof need less than 1 KiB; the hello may already stand behind them in one chunk. */
 const UNTRUSTED_MESSAGE_BYTES_MAX = HELLO_BYTES_MAX + 1024
 const UNTRUSTED_BYTES_MAX = HELLO_BYTES_MAX + 8 * 1024
+/** Noise puts a length (3), a tag (1) and a MAC (16) around each message. */
+const NOISE_OVERHEAD_BYTES = 20
 const LENGTH_BYTES = 3
 
 /** What Noise asks of the stream below it; any node:stream Duplex is one. Emits data, end, drain, error, close, and may emit sent. */
@@ -47,6 +49,10 @@ export class NoiseChannel implements Channel {
   readonly #raw: ByteStream
   readonly #noise: NoiseStream
   #events: ChannelEvents | null = null
+  /** The raw stream has no room. Messages wait here, where they are counted: on Bun it would call them sent. */
+  #isFull = false
+  #waiting: Uint8Array[] = []
+  #waitingBytes = 0
   #closed = false
   // What an untrusted end has sent: in all, of the length now being read, and what is left of the message behind it.
   #rawBytes = 0
@@ -91,7 +97,7 @@ export class NoiseChannel implements Channel {
   }
 
   get pendingBytes(): number {
-    return this.#raw.writableLength
+    return this.#waitingBytes + this.#raw.writableLength
   }
 
   allocate(sizeBytes: number): Uint8Array {
@@ -100,15 +106,28 @@ export class NoiseChannel implements Channel {
 
   write(bytes: Uint8Array): boolean {
     if (this.#closed) return false
-    let hasRoom = false
+    if (this.#isFull) {
+      this.#waiting.push(bytes)
+      this.#waitingBytes += bytes.length + NOISE_OVERHEAD_BYTES
+      return false
+    }
     let hasReturned = false
+    this.#isFull = true
     this.#noise._write(bytes, (error) => {
-      if (error) this.#raw.destroy(error)
-      else if (!hasReturned) hasRoom = true
-      else if (!this.#closed) this.#events?.drain()
+      if (error) return void this.#raw.destroy(error)
+      this.#isFull = false
+      if (hasReturned) this.#drained()
     })
     hasReturned = true
-    return hasRoom
+    return !this.#isFull
+  }
+
+  #drained(): void {
+    const waiting = this.#waiting
+    this.#waiting = []
+    this.#waitingBytes = 0
+    for (const bytes of waiting) this.write(bytes)
+    if (!this.#isFull && !this.#closed) this.#events?.drain()
   }
 
   pause(): void {

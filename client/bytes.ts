@@ -111,27 +111,14 @@ export class ByteWriter {
 
   /** Exactly what was written. The writer is empty again. */
   finish(): Uint8Array {
+    const bytes = this.#bytes
     const length = this.#length
-    const isFull = length === this.#bytes.length
-    const written = isFull ? this.#bytes : this.#bytes.slice(0, length)
-    this.#empty({ isSpare: !isFull })
-    return written
-  }
-
-  /** As `finish`, for bytes that are soon let go: see `encodeBriefly`. */
-  finishBriefly(): Uint8Array {
-    if (this.#length > BRIEF_BYTES_MAX) return this.finish()
-    const written = encodeBriefly(writeRaw, this.since(0))
-    this.#empty({ isSpare: true })
-    return written
-  }
-
-  #empty({ isSpare }: { readonly isSpare: boolean }): void {
-    const { length } = this.#bytes
-    const isUseful = length >= SPARE_BYTES_MIN && length <= SPARE_BYTES_MAX
-    if (isSpare && isUseful && spares.length < SPARES_MAX) spares.push(this.#bytes)
     this.#bytes = NOTHING
     this.#length = 0
+    if (length === bytes.length) return bytes
+    const isSpare = bytes.length >= SPARE_BYTES_MIN && bytes.length <= SPARE_BYTES_MAX
+    if (isSpare && spares.length < SPARES_MAX) spares.push(bytes)
+    return bytes.slice(0, length)
   }
 
   #reserve(count: number): number {
@@ -158,9 +145,8 @@ export function setU32(bytes: Uint8Array, at: number, value: number): void {
 }
 
 const BLOCK_BYTES = 16 * 1024
-const BRIEF_BYTES_MAX = 1024
 /** Most requests fit into what is left of a block below this. */
-const BLOCK_FULL_BYTES = BLOCK_BYTES - BRIEF_BYTES_MAX
+const BLOCK_FULL_BYTES = BLOCK_BYTES - 1024
 let block = new ByteWriter(BLOCK_BYTES)
 
 /**
@@ -175,10 +161,6 @@ export function encodeBriefly<T>(
   const start = block.length
   write(block, value)
   return block.since(start)
-}
-
-function writeRaw(writer: ByteWriter, bytes: Uint8Array): void {
-  writer.raw(bytes)
 }
 
 function outOfRange(value: number, bits: number): RangeError {

@@ -206,7 +206,7 @@ export class Connection {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
     this.#frame = null
-    this.#socket.send(frame.finishBriefly())
+    this.#socket.send(frame.finish())
     return true
   }
 

@@ -641,7 +641,7 @@ class ClientConnection {
     const turn = this.#turn
     this.#turn = null
     if (turn === null || this.#ended) return
-    const frame = turn.finishBriefly()
+    const frame = turn.finish()
     this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
     const { queueBytesMax } = this.#parts.limits
     if (!this.#paused && this.#socket.bufferedAmount > queueBytesMax / 2) {

@@ -17,7 +17,7 @@ interface Axis {
   readonly label: (point: Case & { readonly nodes: number; readonly at: number }) => string
 }
 
-/** Long enough to hold a snapshot of the standard state. */
+/** About every second round holds a snapshot of the standard state. */
 const SECONDS = 8
 const STANDARD = 'put:1000/100'
 const count = (number: number) => number.toLocaleString('en-US')

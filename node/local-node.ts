@@ -136,6 +136,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #meter = new Meter(() => performance.now())
   #discovery: CombinedDiscovery | null = null
   #swept = false
+  #space: FreeSpace | null = null
   #clock: Clock | null = null
   #timers: NodeJS.Timeout[] = []
   #port = 0
@@ -379,6 +380,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     }
   }
 
+  #freeBytes(): number | null {
+    this.#space ??= new FreeSpace(this.directory)
+    return this.#space.sample(performance.now())
+  }
+
   #halt(error: unknown): void {
     const { message, stack } = error instanceof Error ? error : new Error(String(error))
     this.#runtime.halt()
@@ -472,6 +478,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       turn: () => this.#clock?.turn(),
       nowMs: () => performance.now(),
       wallClock: () => new Date(),
+      freeBytes: () => this.#freeBytes(),
       certificateProblem: () => this.#certificate?.problemAt(Date.now()) ?? null,
       log: (level, event, fields) => {
         this.#meter.logged(event, { ...fields })
@@ -491,12 +498,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   #makeGauges(): Gauges {
     const load = new RecentLoad(this.#meter)
-    const space = new FreeSpace(this.directory)
     return {
       sample: () => ({
         ...load.sample(performance.now()),
         directory: this.directory,
-        freeBytes: space.sample(performance.now()),
+        freeBytes: this.#freeBytes(),
         clients: this.#gateway.clientCount,
       }),
       dialFailure: (url, withinMs) => this.#transport.dialFailure(url, withinMs),

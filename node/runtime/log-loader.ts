@@ -11,6 +11,8 @@ import { type LogStorage, StorageError } from '../storage/storage.ts'
 const READS_MAX = 2
 /** After a read that failed. */
 const PAUSE_TICKS = 10
+/** Failures in a row that may pass, such as a lack of file descriptors. A wrong checksum does not pass. */
+const FAILURES_MAX = 3
 
 export interface LogLoaderParts {
   readonly raft: Pick<Raft, 'log' | 'loaded'>
@@ -26,6 +28,7 @@ export class LogLoader {
   /** The first index of each read under way. */
   readonly #reading = new Set<Index>()
   #pauseTicks = 0
+  #failures = 0
 
   constructor(parts: LogLoaderParts) {
     this.#parts = parts
@@ -40,14 +43,17 @@ export class LogLoader {
     if (this.#pauseTicks > 0 || this.#reading.size >= READS_MAX || this.#reading.has(from)) return
     const { raft, storage, unreadable, wake } = this.#parts
     this.#reading.add(from)
-    storage.read({ from, to: raft.log.unloadedIndex }, (result) => {
+    // Beyond `unloadedIndex`, which rises during the read.
+    const to = Math.min(raft.log.appliedIndex, raft.log.stableIndex)
+    storage.read({ from, to }, (result) => {
       this.#reading.delete(from)
       wake()
       // Their segment may hold other batches by now.
       if (from < raft.log.firstIndex) return mark('loader: entries are compacted during their read')
+      this.#failures = result instanceof StorageError ? this.#failures + 1 : 0
       if (!(result instanceof StorageError)) return raft.loaded(result)
       this.#pauseTicks = PAUSE_TICKS
-      unreadable(from, result)
+      if (result.code === 'corrupt-log' || this.#failures > FAILURES_MAX) unreadable(from, result)
     })
   }
 }

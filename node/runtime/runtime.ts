@@ -112,6 +112,8 @@ export interface RuntimeParts {
   /** Both are absent in the simulator, which measures nothing. */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
+  /** Of the data directory's disk. Null or absent: unknown. */
+  readonly freeBytes?: () => number | null
   /** Absent: this node neither sends nor keeps reports. */
   readonly gauges?: Gauges
 }
@@ -671,6 +673,7 @@ export class Runtime implements Service, TransportEvents {
       clusterId: this.clusterId as string,
       limits: this.#limits,
       tickMs: this.tickMs,
+      freeBytes: () => this.#parts.freeBytes?.() ?? null,
       restorer: (use) => AppliedState.restorer(appliedOptions(machine, this.#limits), use),
       alarms: this.#alarms,
       send: (to, frames) => this.#sendTo(to, frames),

@@ -33,6 +33,8 @@ export interface SnapshotDriverParts {
   readonly clusterId: string
   readonly limits: SnapshotLimits
   readonly tickMs: number
+  /** Of the disk; null: unknown. */
+  readonly freeBytes: () => number | null
   readonly restorer: (use: RestorerUse) => StateRestorer
   readonly alarms: {
     raise(kind: string, detail: string): void
@@ -272,9 +274,14 @@ export class SnapshotDriver {
   }
 
   #hasEnoughBytes(logBytes: number, quota: Replica['quota']): boolean {
-    const { snapshotLogBytes, snapshotLogFactor, snapshotLogBytesMax } = this.#parts.limits
-    if (logBytes >= snapshotLogBytesMax) return true
-    return logBytes >= snapshotLogBytes && logBytes >= snapshotLogFactor * quota.size.bytes
+    const { limits, freeBytes } = this.#parts
+    if (logBytes >= limits.snapshotLogBytesMax) return true
+    if (logBytes < limits.snapshotLogBytes) return false
+    const { bytes } = quota.size
+    // A long log must not take the room of the snapshot that would shorten it.
+    const hasRoom =
+      (freeBytes() ?? Number.POSITIVE_INFINITY) > limits.snapshotLogBytesMax + 2 * bytes
+    return logBytes >= bytes * (hasRoom ? limits.snapshotLogFactor : limits.snapshotLogShare)
   }
 
   #take(replica: Replica): void {

@@ -87,6 +87,7 @@ export function foreign(index: number): { info: SnapshotInfo; bytes: Uint8Array 
 
 export interface FollowerOptions {
   readonly machine?: StateMachine
+  readonly freeBytes?: number
   readonly limits?: Partial<typeof limits>
 }
 
@@ -111,6 +112,7 @@ export function follower(options: FollowerOptions = {}) {
     clusterId: CLUSTER,
     limits: own,
     tickMs: 100,
+    freeBytes: () => options.freeBytes ?? null,
     restorer: (use) => AppliedState.restorer(appliedOptions(machine, limits), use),
     alarms: {
       raise: (kind, detail) => void alarms.set(kind, detail),

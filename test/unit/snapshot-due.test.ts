@@ -51,6 +51,13 @@ due('by bytes alone only when the log has several times those of the state', () 
   assert.equal(files(), [22])
 })
 
+due('but sooner on a disk with little room', () => {
+  const machine = Object.defineProperty(new KvMachine(), 'bytes', { value: 10 })
+  const { growTo, files } = settled({ machine, freeBytes: 1e8, limits: { snapshotLogBytes: 20 } })
+  growTo(21, 20)
+  assert.equal(files(), [21])
+})
+
 due('when an entry cannot be read from the disk', () => {
   const { growTo, turns, files, driver, replica } = settled()
   growTo(23)

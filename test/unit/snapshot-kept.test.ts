@@ -144,6 +144,7 @@ function restored(files: { readonly whole: number[]; readonly damaged: number[] 
   const id = { term: base === 0 ? 0 : 1, index: base }
   const ends: (number | string | null)[] = []
   const driver = new SnapshotDriver({
+    freeBytes: () => null,
     storage: new MemorySnapshots({ files: made.files, soon: later.soon }),
     logStorage: {
       recovered: { hardState: null, base: id, firstIndex: base + 1, entries, tornTailCut: false },

@@ -19,11 +19,12 @@ import { StageNode } from './stage-node.ts'
 
 export const ELECTION_MS = 600
 const WEATHER = { ...CALM, delayUsMin: 32_000, delayUsMax: 44_000 }
-/** Snapshots come early, and no session ends within a run. */
+/** Snapshots come early, the whole log can be shown, and no session ends within a run. */
 const LIMITS = {
   snapshotEntries: 100,
   snapshotTailEntries: 40,
   snapshotLogShare: 0,
+  appliedBytesMax: Number.POSITIVE_INFINITY,
   sessionTtlMs: 3_600_000,
 }
 

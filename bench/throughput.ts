@@ -17,7 +17,7 @@ import { type CaseResult, chart, lineOf, markdownTable, TITLES } from './report.
 
 const HELP = `npm run bench -- [flags]: puts and gets a second, and what each costs
 
-  --quick               the same as --set quick --seconds 1, without etcd, and the floor only once: 40 s
+  --quick               the same as --set quick --seconds 1, without etcd, and the floor only once
   --set NAME            ${Object.keys(SETS).join(', ')} (default: ${STANDARD_SET})
   --cases LIST          in place of a set: OPERATION:CLIENTS/CONNECTIONS[@VALUE_BYTES][#KEYS],... with the operations put,
                         get (linearizable), stale and mix (nine gets, one put)

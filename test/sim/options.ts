@@ -181,7 +181,7 @@ export function drawOptions(seed: number, preset: Preset, nodes: number | null =
   if (dice.below(4) === 0) return options
   return {
     ...options,
-    limits: { ...options.limits, ...drawSnapshotLimits(dice) },
+    limits: { ...options.limits, ...drawSnapshotLimits(dice, options) },
     // A restart cures a state that went wrong only as long as it is made anew from the log: a snapshot of it would stay wrong.
     faults: { ...options.faults, corruptState: 0 },
   }
@@ -337,14 +337,16 @@ function drawLimits(dice: Dice): Partial<RuntimeLimits> {
 }
 
 /** Nodes take snapshots all the time, and keep so little of their logs that whoever was away needs one. */
-function drawSnapshotLimits(dice: Dice): Partial<RuntimeLimits> {
+function drawSnapshotLimits(dice: Dice, { diskUsMin }: SimOptions): Partial<RuntimeLimits> {
+  // A slow disk reads 8 chunks a second, and two snapshots of a megabyte must fit into the kind phase.
+  const chunkBytesMin = diskUsMin >= SLOW_DISK_US ? 4000 : 1000
   return {
     snapshotEntries: dice.pick([2, 10, 30, 60, 200, 200]),
     snapshotLogBytes: dice.pick([1000, 10_000, 64 << 20, 64 << 20]),
     snapshotTailEntries: dice.pick([0, 0, 3, 20]),
     snapshotTailBytes: dice.pick([0, 500, 16 << 20]),
     snapshotPinnedBytesMax: dice.pick([0, 5000, 256 << 20]),
-    snapshotChunkBytes: dice.pick([1000, 4000, 64 << 10]),
+    snapshotChunkBytes: dice.pick([chunkBytesMin, 4000, 64 << 10]),
     snapshotPullsMax: dice.pick([1, 4]),
     snapshotPullAgainMs: dice.pick([500, 2000]),
     snapshotPatienceMs: dice.pick([2000, 10_000]),

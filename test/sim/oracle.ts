@@ -88,6 +88,7 @@ export class Oracle {
 
   /** Of what is committed where the log does not reach back any more. */
   termAt(log: RaftLog, index: Index): Term | undefined {
+    if (index === 0) return 0
     return log.termAt(index) ?? this.#committed[index - 1]?.entry.term
   }
 

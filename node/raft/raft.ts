@@ -1,6 +1,6 @@
 /**
  * The consensus core (Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm", extended version; Ongaro's
- * thesis). All inputs arrive as calls, such as step, tick and propose. All effects leave in one Ready. It must never read
+ * thesis). All inputs arrive as calls, such as step, tick and propose. Effects leave in `ready` and `urgent`. It must never read
  * a clock, draw real randomness, do I/O or know its driver.
  *
  * Only becomeFollower, becomePreCandidate, becomeCandidate and becomeLeader change the role.

@@ -3,6 +3,7 @@
  * simulator drives it too. It must never decide anything about consensus, and never report a save that is not durable.
  *
  * All inputs of one turn of the event loop are taken in first; then, once, the effects are drained: that is the group commit.
+ * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
  */
 
 import { compacted, type ErrorBody, errorBody, type WatchCursor } from '../../client/protocol.ts'

@@ -84,11 +84,11 @@ snapshots(
     await agreed(nodes)
     const leader = await leaderOf(nodes)
     const away = nodes.find((node) => node !== leader) as NodeProcess
-    const missWrites = async (name: string, meanwhile = () => {}): Promise<number> => {
+    const missWrites = async (name: string, beforeRestart = () => {}): Promise<number> => {
       await away.kill()
       const keys = [1, 2, 3, 4].map((number) => `${name}-${number}`)
       for (const key of keys) await putUntilAcknowledged(await leader.url(), key, key + VALUE)
-      meanwhile()
+      beforeRestart()
       away.restart()
       const url = await away.ready()
       for (const key of keys) assert.is(await get(url, key), key + VALUE)

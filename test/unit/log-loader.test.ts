@@ -46,7 +46,7 @@ for (const [code, readsMax] of [
   })
 }
 
-test('a read may fail when its entries were compacted meanwhile', () => {
+test('the loader ignores a failed read of entries that the log has compacted', () => {
   const { log, loader, reads, told } = setUp()
   loader.load(2)
   log.noteSnapshot(5)

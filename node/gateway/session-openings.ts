@@ -3,7 +3,7 @@
  * an idle minute. An opening that goes on says from where it comes: when the cluster has too many sessions, it takes them from the
  * callers that opened the most (node/state/sessions.ts).
  */
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { COMMAND_HEADER_BYTES, decodeCommand, encodeCommand } from '../../client/protocol.ts'
 import type { Service, ServiceAnswer } from '../service.ts'
 import { errorBody } from './problem.ts'
@@ -24,7 +24,8 @@ export class SessionOpenings {
   readonly #service: Pick<Service, 'request'>
   readonly #limits: OpeningLimits
   readonly #address: number
-  readonly #connection = randomBytes(NUMBER_BYTES).readUIntBE(0, NUMBER_BYTES)
+  /** It enters the state. So it comes from the global `crypto`, which the simulator replaces. */
+  readonly #connection = Number.parseInt(crypto.randomUUID().slice(-2 * NUMBER_BYTES), 16)
   /** Sessions that may be opened now. */
   #left: number
   #countedMs = performance.now()

@@ -304,7 +304,8 @@ export function loadNewest(
       mark('snapshots: the newest snapshot cannot be read')
       damaged?.(info, result)
       try {
-        load(found.filter((other) => other.index < info.index))
+        // Another file may have the same index: it was written to replace this one, and the node died before it removed this one.
+        load(found.filter((other) => other !== info))
       } catch (error) {
         const { code, message } = error as StorageError
         done(new StorageError(code, `${result.message} ${message}`))

@@ -132,6 +132,11 @@ export class Oracle {
     }
   }
 
+  /** Of each state that a node was seen in. */
+  get stateHashes(): Iterable<string> {
+    return this.#hashes.values()
+  }
+
   /** What watches would read since the last look is what the model saw change, each event once. */
   #checkHistory(process: SimProcess, changes: ChangeHistory, cursor: Cursor): void {
     const from = Math.max(cursor.revision + 1, changes.firstRevision)

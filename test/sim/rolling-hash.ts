@@ -10,6 +10,10 @@ export class RollingHash {
     this.#b = (this.#b ^ (this.#a >>> 13)) | 0
   }
 
+  addText(text: string): void {
+    for (let at = 0; at < text.length; at++) this.add(at, text.charCodeAt(at))
+  }
+
   hex(): string {
     return [this.#a, this.#b].map((lane) => (lane >>> 0).toString(16).padStart(8, '0')).join('')
   }

@@ -80,7 +80,9 @@ export class VirtualGlobals {
     this.#replace(performance, { now: () => this.#owner.steadyMs() })
     this.#replace(Date, { now: () => this.#owner.dateMs() })
     this.#replace(Math, { random: () => dice.next() / TWO_TO_32 })
+    let uuids = 1000
     this.#replace(crypto, {
+      randomUUID: () => `00000000-0000-4000-8000-${(++uuids).toString(16).padStart(12, '0')}`,
       getRandomValues(values: Uint8Array | Uint32Array) {
         for (let at = 0; at < values.length; at++) values[at] = dice.next()
         return values

@@ -205,6 +205,8 @@ export class SimWorld {
       listenToMarks(null)
     }
     for (const [name, count] of this.#marks) this.#count(`mark ${name}`, count)
+    // Chance that does not come from the seed may change only bytes of the state, and not the order of events.
+    for (const hash of this.#oracle.stateHashes) this.#hash.addText(hash)
     const { kind, check, message: what } = this.#failure ?? {}
     return {
       failure: kind === undefined ? null : { kind, check: check as string, what: what as string },

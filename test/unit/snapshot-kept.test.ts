@@ -134,10 +134,16 @@ kept('the log behind a file that is pulled, for who has it and goes on from ther
 function restored(files: { readonly whole: number[]; readonly damaged: number[] }, base: number) {
   const later = new Later()
   const made = new MemorySnapshots({ soon: later.soon })
-  for (const index of [...files.whole, ...files.damaged]) {
+  // Of two files with one index, the damaged one is tried first.
+  for (const index of files.damaged) {
     const { info, bytes } = foreign(index)
     const at = bytes.length >> 1
-    if (files.damaged.includes(index)) bytes[at] = (bytes[at] as number) ^ 1
+    bytes[at] = (bytes[at] as number) ^ 1
+    const checksum = String(index).padStart(64, 'f')
+    made.files.whole.set(checksum, { info: { ...info, checksum }, bytes })
+  }
+  for (const index of files.whole) {
+    const { info, bytes } = foreign(index)
     made.files.whole.set(info.checksum, { info, bytes })
   }
   const entries = entriesTo(20).slice(base)
@@ -174,6 +180,10 @@ kept('a start passes over a damaged file where an older one or the log has the r
   assert.equal(restored({ whole: [5], damaged: [10, 15] }, 5), [5])
   assert.equal(restored({ whole: [], damaged: [10, 15] }, 0), [null])
   assert.equal(restored({ whole: [5], damaged: [15] }, 8), ['corrupt-snapshot'])
+})
+
+kept('a start takes the whole file that was written to replace a damaged one of its index', () => {
+  assert.equal(restored({ whole: [15], damaged: [15] }, 15), [15])
 })
 
 /** A folder on a disk that gives files their names at once, and tells it when the test says so. */

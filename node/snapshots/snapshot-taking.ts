@@ -96,6 +96,7 @@ export class SnapshotTaking {
   /** Idempotent. */
   abort(): void {
     this.#taking?.writer.abort()
+    this.#taking?.pieces.return?.()
     this.#taking?.cancelCheck()
     this.#taking = null
   }

@@ -35,7 +35,7 @@ export interface AppliedStateOptions {
  */
 export interface CapturedState {
   readonly index: Index
-  /** Call once. Lazy, so that other work runs between two pieces. */
+  /** Call once. Lazy, so that other work runs between two pieces. A caller that stops early ends the iterator with `return`. */
   pieces(): Iterable<Uint8Array>
 }
 
@@ -292,8 +292,14 @@ export class AppliedState {
     const measured = (bytes: number): void => {
       this.#machineBytes += bytes - before
     }
-    const pieces = (): Iterable<Uint8Array> =>
-      piecesOf(meta, [sessions.pieces(), measure(machine.pieces(), measured), keys.pieces()])
+    function* pieces(): Generator<Uint8Array> {
+      try {
+        const records = measure(machine.pieces(), measured)
+        yield* piecesOf(meta, [sessions.pieces(), records, keys.pieces()])
+      } finally {
+        machine.release?.()
+      }
+    }
     return { index: meta.index, pieces }
   }
 

@@ -16,22 +16,24 @@ import {
   writeEventHead,
   writeItem,
 } from '../../client/protocol.ts'
-
+import { Clones } from './clones.ts'
 import { hashViewed, type Lanes, MultisetHash, viewOf } from './hash.ts'
 
 /** Used when the cluster's settings name no limit. */
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 /** A block fits into one piece of a snapshot (pieces.ts). A larger event has a block of its own. */
 const BLOCK_BYTES = 60 * 1024
+/** A much larger spare would take memory that the limit does not count. */
+const SPARE_TIMES_MAX = 1.25
 const NOTHING = new Uint8Array(0)
 
-/** Its bytes never change while a history holds it. */
+/** Its content never changes while a history holds it. */
 interface Block {
-  readonly bytes: Uint8Array
+  bytes: Uint8Array
   /** The sum of the hashes of its items. */
   readonly lanes: Lanes
   readonly lastRevision: number
-  /** Only the history with this token writes into the block again when it is forgotten. Clones may still read it. */
+  /** No clone shares a block that has the present token of its history. */
   readonly owner: object
 }
 
@@ -54,6 +56,7 @@ export interface Change {
 export class History {
   #blocks: Block[]
   #owner: object = {}
+  readonly #clones: Clones
   /** A forgotten block, to write the next one into: new memory would cost more than all the rest. */
   #spare: Uint8Array | null = null
   /** The newest block, which takes the next event. */
@@ -78,7 +81,16 @@ export class History {
     this.#bytesMax = from === undefined ? HISTORY_BYTES_MAX : from.#bytesMax
     this.#firstRevision = from === undefined ? 1 : from.#firstRevision
     this.#lastRevision = from === undefined ? 0 : from.#lastRevision
-    if (from !== undefined) from.#owner = {}
+    this.#clones = from === undefined ? new Clones() : from.#clones
+    if (from === undefined) return
+    from.#owner = {}
+    this.#clones.add(this)
+  }
+
+  /** This clone is not used any more. */
+  release(): void {
+    this.#clones.remove(this)
+    this.#blocks = []
   }
 
   /** All changes from this revision on are here. */
@@ -121,7 +133,7 @@ export class History {
     const itemBytes = ITEM_HEADER_BYTES + key.length + mediaType.length + value.length
     const before = previous?.encoded ?? NOTHING
     const bytes = 4 + 1 + itemBytes + before.length
-    if (this.#open.length + bytes > BLOCK_BYTES) this.#seal()
+    if (this.#open.length + bytes > BLOCK_BYTES) this.#seal(bytes)
     const open = this.#open
     const itemStart = writeEventHead(open.u32(bytes - 4), type)
     writeItem(open, item)
@@ -167,13 +179,17 @@ export class History {
     }
   }
 
-  #seal(): void {
+  /** Begins a block that has room for at least `nextBytes`. */
+  #seal(nextBytes: number): void {
     if (this.#open.length === 0) return
     const bytes = this.#open.since(0)
     const { lanes } = this.#openHash
     const block = { bytes, lanes, lastRevision: this.#lastRevision, owner: this.#owner }
     this.#blocks.push(block)
-    this.#open = new ByteWriter(this.#spare ?? BLOCK_BYTES)
+    const wanted = Math.max(BLOCK_BYTES, nextBytes)
+    const spare = this.#spare ?? NOTHING
+    const fits = spare.length >= wanted && spare.length <= wanted * SPARE_TIMES_MAX
+    this.#open = new ByteWriter(fits ? spare : wanted)
     this.#spare = null
     this.#openHash = new MultisetHash()
   }
@@ -181,20 +197,27 @@ export class History {
   #forget(): void {
     let count = 0
     while (this.#bytes > this.#bytesMax && count < this.#blocks.length) {
-      const { bytes, lanes, lastRevision, owner } = this.#blocks[count++] as Block
-      this.#bytes -= bytes.length
-      this.#hash.remove(lanes)
-      const isBlock = bytes.buffer.byteLength >= BLOCK_BYTES && bytes.length <= BLOCK_BYTES
-      if (owner === this.#owner && isBlock) this.#spare = new Uint8Array(bytes.buffer)
+      const block = this.#blocks[count++] as Block
+      this.#bytes -= block.bytes.length
+      this.#hash.remove(block.lanes)
+      this.#spare ??= this.#roomOf(block)
       // The next block may begin with the rest of this revision, and a transaction is seen whole or not at all.
-      this.#firstRevision = lastRevision + 1
+      this.#firstRevision = block.lastRevision + 1
     }
     this.#blocks.splice(0, count)
   }
 
+  /** The memory of a forgotten block, for the next one. Clones that share the block get a copy (clones.ts). */
+  #roomOf(block: Block): Uint8Array | null {
+    const { bytes, owner } = block
+    if (this.#clones.has(this)) return null
+    if (owner !== this.#owner && !this.#clones.isEmpty) block.bytes = this.#clones.copyOf(bytes)
+    return new Uint8Array(bytes.buffer)
+  }
+
   // --- snapshots ------------------------------------------------------------------------------------------------
 
-  /** The blocks, for `read`. Called on a clone that does not change. */
+  /** The blocks, for `read`. Called on a clone that does not change. Each is valid until the original changes. */
   *pieces(): Generator<Uint8Array> {
     for (const { bytes } of this.#blocks) yield bytes
     if (this.#open.length > 0) yield this.#open.since(0)
@@ -202,7 +225,7 @@ export class History {
 
   /** Takes the next block, and copies it, unless it is only checked. Throws MalformedError. */
   read(block: Uint8Array, isKept = true): void {
-    this.#seal()
+    this.#seal(block.length)
     const view = viewOf(block)
     const reader = new ByteReader(block)
     while (reader.remaining > 0) {

@@ -249,6 +249,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return new KvMachine(this)
   }
 
+  release(): void {
+    this.#items.release()
+    this.#history.release()
+  }
+
   // --- operations -----------------------------------------------------------------------------------------------
 
   #run(operation: KvOperation): KvResult {
@@ -474,15 +479,19 @@ export class KvMachine implements StateMachine, ChangeHistory {
   *pieces(): Generator<Uint8Array> {
     yield new ByteWriter().u8(LEASES).raw(this.#leases.encode()).finish()
     for (const block of this.#history.pieces()) {
-      yield new ByteWriter(1 + block.length).u8(HISTORY).raw(block).finish()
+      // No ByteWriter: once it has seen a view of a resizable buffer, the engine checks for one at each write.
+      const record = new Uint8Array(1 + block.length)
+      record[0] = HISTORY
+      record.set(block, 1)
+      yield record
     }
     let items = new ByteWriter().u8(ITEMS)
-    for (const { encoded } of this.#items.entries()) {
-      if (items.length > 1 && items.length + encoded.length > RECORD_BYTES) {
+    for (const run of this.#items.runs()) {
+      if (items.length > 1 && items.length + run.length > RECORD_BYTES) {
         yield items.finish()
         items = new ByteWriter(RECORD_BYTES).u8(ITEMS)
       }
-      items.raw(encoded)
+      items.raw(run)
     }
     if (items.length > 1) yield items.finish()
     const { bytesMax, firstRevision } = this.#history

@@ -69,6 +69,8 @@ export interface StateMachine {
   hash(): string
   /** A copy-on-write clone, cheap enough to take while writes go on; a snapshot is written from it later. */
   clone(): StateMachine
+  /** Called once on a clone whose snapshot is written or given up. The original may stop copying for it. */
+  release?(): void
   /**
    * The whole state, for a snapshot, in pieces of any size up to RECORD_BYTES_MAX (pieces.ts). Called on a clone that does not
    * change. Other work runs between two pieces, so each should be quick to make (64 KiB, say).

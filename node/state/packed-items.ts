@@ -1,7 +1,7 @@
 /**
  * An ordered map of items, packed into blocks of bytes: a million small items are some ten thousand objects, not millions, so that
  * they take little more memory than their bytes and the garbage collector has nothing to walk. Copy-on-write by block: a clone costs
- * nothing, and the side that changes a shared block copies it first. Pure.
+ * nothing, and a shared block is copied before it changes. The original keeps its memory, and the clones get the copy (clones.ts). Pure.
  *
  * A block is a run of items in the order of their keys, without gaps:
  *   i32 lane a, i32 lane b (the hash of the rest), the item as clients get it (writeItem in client/kv-operations.ts)
@@ -13,6 +13,7 @@
  */
 import { compareBytes, setU32 } from '../../client/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange, type KvItem } from '../../client/protocol.ts'
+import { Clones } from './clones.ts'
 import { hashBytes, type Lanes, MultisetHash } from './hash.ts'
 import type { Encoded } from './history.ts'
 import { KeyPlaces } from './key-places.ts'
@@ -55,7 +56,7 @@ export interface Place {
   readonly at: number
 }
 
-/** An item where it lies. Key, value and `encoded` are views: valid until the next change of the map. */
+/** An item where it lies. Key, value and `encoded` are views: valid until the next change of the map or of its original. */
 export class PackedItem implements KvItem {
   readonly #bytes: Uint8Array
   readonly #start: number
@@ -125,6 +126,7 @@ export class PackedItems {
   readonly #places = new KeyPlaces()
   readonly #hash: MultisetHash
   #owner: Owner = {}
+  readonly #clones: Clones
   #size: number
   #contentBytes: number
   /** Reused by look-ups, which would otherwise allocate a pair each. */
@@ -137,9 +139,20 @@ export class PackedItems {
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
     this.#size = from === undefined ? 0 : from.#size
     this.#contentBytes = from === undefined ? 0 : from.#contentBytes
-    if (from === undefined) this.#add(LOWEST, emptyBlock(this.#owner))
+    this.#clones = from === undefined ? new Clones() : from.#clones
+    if (from === undefined) {
+      this.#add(LOWEST, emptyBlock(this.#owner))
+      return
+    }
     // Both sides now copy shared blocks before a change.
-    else from.#owner = {}
+    from.#owner = {}
+    this.#clones.add(this)
+  }
+
+  /** This clone is not used any more. */
+  release(): void {
+    this.#clones.remove(this)
+    this.#blocks.length = 0
   }
 
   get size(): number {
@@ -274,6 +287,20 @@ export class PackedItems {
     }
   }
 
+  /** The encoded items of each block, side by side and in order. A run is a copy, valid until the next one. */
+  *runs(): Generator<Uint8Array> {
+    let run = new Uint8Array(0)
+    for (const [, number] of this.#order.entries(LOWEST)) {
+      const { bytes, used, starts } = this.#blockOf(number)
+      if (run.length < bytes.length) run = new Uint8Array(bytes.length)
+      run.set(bytes)
+      for (const [at, start] of starts.entries()) {
+        run.copyWithin(start - at * HASH_BYTES, start + HASH_BYTES, starts[at + 1] ?? used)
+      }
+      yield run.subarray(0, used - starts.length * HASH_BYTES)
+    }
+  }
+
   #count(item: PackedItem | null, sign: 1 | -1): void {
     if (item === null) return
     this.#size += sign
@@ -293,13 +320,21 @@ export class PackedItems {
     return this.#blocks[number] as Block
   }
 
-  /** The block, or its copy if a clone shares it. */
+  /** A block that this map may change in place. */
   #own(number: number): Block {
     const block = this.#blockOf(number)
-    if (block.owner === this.#owner) return block
-    const own = copyOf(block, 0, block.starts.length, this.#owner)
+    if (block.owner === this.#owner || this.#clones.isEmpty) return block
+    const own = this.#clones.has(this)
+      ? copyOf(block, 0, block.starts.length, this.#owner)
+      : this.#takeFromClones(block)
     this.#blocks[number] = own
     return own
+  }
+
+  #takeFromClones(shared: Block): Block {
+    const { bytes, used, starts } = shared
+    shared.bytes = this.#clones.copyOf(bytes.subarray(0, used))
+    return { owner: this.#owner, bytes, used, starts: starts.slice() }
   }
 
   /** Returns its number. */

@@ -521,8 +521,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'sessions are left out of the snapshot',
     file: 'node/state/applied-state.ts',
-    find: 'piecesOf(meta, [sessions.pieces(), measure(',
-    replace: 'piecesOf({ ...meta, sessions: 0 }, [[], measure(',
+    find: 'piecesOf(meta, [sessions.pieces(), ',
+    replace: 'piecesOf({ ...meta, sessions: 0 }, [[], ',
     breaks: 'rule 10',
   },
   {

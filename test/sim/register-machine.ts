@@ -75,6 +75,10 @@ export class RegisterMachine implements StateMachine {
     return new RegisterMachine(this.#items.clone(), this.#spoiling)
   }
 
+  release(): void {
+    this.#items.release()
+  }
+
   pieces(): Iterable<Uint8Array> {
     const pieces = this.#items.pieces()
     return this.#spoiling?.spoils() === true ? [SPOILED, ...pieces] : pieces

@@ -1,0 +1,60 @@
+/**
+ * Knows the clones of one map or history, and holds the old bytes of the blocks that the original has changed since. Pure.
+ *
+ * Under load every block changes while a snapshot is written, so the state is in memory twice. The C library would keep that memory until the
+ * process ends. So the original stays where it is, and the copies go into a resizable buffer, whose pages return to the system when it shrinks.
+ */
+/// <reference lib="es2024.arraybuffer" />
+
+/** The first copies are plain arrays: a small state needs no address space of its own. */
+const PLAIN_BYTES = 256 * 1024
+/** So are the copies beyond this size. Shrinking the buffer clears it, which takes about 10 ms. */
+const BUFFER_BYTES_MAX = 64 * 1024 * 1024
+const STEP_BYTES = 1024 * 1024
+
+export class Clones {
+  /** Weak: a clone that is never released only makes the original go on copying. */
+  readonly #members = new WeakSet<object>()
+  #count = 0
+  #plainBytes = 0
+  #buffer: ArrayBuffer | null = null
+  #usedBytes = 0
+
+  get isEmpty(): boolean {
+    return this.#count === 0
+  }
+
+  has(clone: object): boolean {
+    return this.#members.has(clone)
+  }
+
+  add(clone: object): void {
+    this.#members.add(clone)
+    this.#count++
+  }
+
+  /** All copies end with the last clone. */
+  remove(clone: object): void {
+    if (!this.#members.delete(clone)) throw new Error('bug: only a clone is released, and once')
+    if (--this.#count > 0) return
+    this.#buffer?.resize(0)
+    this.#buffer = null
+    this.#plainBytes = 0
+    this.#usedBytes = 0
+  }
+
+  /** Only clones may keep the copy. */
+  copyOf(bytes: Uint8Array): Uint8Array {
+    const end = this.#usedBytes + bytes.length
+    if (this.#plainBytes < PLAIN_BYTES || end > BUFFER_BYTES_MAX) {
+      this.#plainBytes += bytes.length
+      return bytes.slice()
+    }
+    this.#buffer ??= new ArrayBuffer(0, { maxByteLength: BUFFER_BYTES_MAX })
+    if (end > this.#buffer.byteLength) this.#buffer.resize(Math.ceil(end / STEP_BYTES) * STEP_BYTES)
+    const copy = new Uint8Array(this.#buffer, this.#usedBytes, bytes.length)
+    copy.set(bytes)
+    this.#usedBytes = end
+    return copy
+  }
+}

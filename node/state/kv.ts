@@ -478,22 +478,24 @@ export class KvMachine implements StateMachine, ChangeHistory {
    */
   *pieces(): Generator<Uint8Array> {
     yield new ByteWriter().u8(LEASES).raw(this.#leases.encode()).finish()
+    // One array for all records: new ones would be as much garbage as the state has bytes.
+    let room: Uint8Array = NOTHING
     for (const block of this.#history.pieces()) {
       // No ByteWriter: once it has seen a view of a resizable buffer, the engine checks for one at each write.
-      const record = new Uint8Array(1 + block.length)
-      record[0] = HISTORY
-      record.set(block, 1)
-      yield record
+      if (room.length <= block.length) room = new Uint8Array(1 + block.length)
+      room[0] = HISTORY
+      room.set(block, 1)
+      yield room.subarray(0, 1 + block.length)
     }
-    let items = new ByteWriter().u8(ITEMS)
+    let items = new ByteWriter(room).u8(ITEMS)
     for (const run of this.#items.runs()) {
       if (items.length > 1 && items.length + run.length > RECORD_BYTES) {
-        yield items.finish()
-        items = new ByteWriter(RECORD_BYTES).u8(ITEMS)
+        yield items.since(0)
+        items = new ByteWriter(items.room).u8(ITEMS)
       }
       items.raw(run)
     }
-    if (items.length > 1) yield items.finish()
+    if (items.length > 1) yield items.since(0)
     const { bytesMax, firstRevision } = this.#history
     const end = new ByteWriter(1 + 4 * 8).u8(END).u64(this.size).u64(this.#revision)
     yield end.u64(bytesMax).u64(firstRevision).finish()

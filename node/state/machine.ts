@@ -73,7 +73,7 @@ export interface StateMachine {
   release?(): void
   /**
    * The whole state, for a snapshot, in pieces of any size up to RECORD_BYTES_MAX (pieces.ts). Called on a clone that does not
-   * change. Other work runs between two pieces, so each should be quick to make (64 KiB, say).
+   * change. Other work runs between two pieces, so each should be quick to make (64 KiB, say). The next piece may use the same memory.
    */
   pieces(): Iterable<Uint8Array>
   /** Makes another machine of this kind from pieces; the present state does not matter and stays. */

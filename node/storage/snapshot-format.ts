@@ -181,6 +181,11 @@ export class SnapshotReading {
    * nothing more may be pushed.
    */
   push(bytes: Uint8Array, piece: (bytes: Uint8Array) => void): string | null {
+    const wanted = this.wantedBytes
+    // Only the end of the unfinished piece is copied.
+    if (wanted > 1 && wanted < bytes.length) {
+      return this.push(bytes.subarray(0, wanted), piece) ?? this.push(bytes.subarray(wanted), piece)
+    }
     this.#rest = this.#rest.length === 0 ? bytes : joined(this.#rest, bytes)
     if (this.#sizeBytes < SNAPSHOT_BYTES_MIN) return `the file has only ${this.#sizeBytes} bytes`
     if (this.#at + this.#rest.length > this.#sizeBytes) return 'something follows its end'

@@ -81,7 +81,9 @@ export class RegisterMachine implements StateMachine {
 
   pieces(): Iterable<Uint8Array> {
     const pieces = this.#items.pieces()
-    return this.#spoiling?.spoils() === true ? [SPOILED, ...pieces] : pieces
+    return this.#spoiling?.spoils() === true
+      ? [SPOILED, ...Array.from(pieces, (piece) => piece.slice())]
+      : pieces
   }
 
   restorer(): Restorer {

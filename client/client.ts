@@ -40,6 +40,7 @@ import {
   encodeWideOperation,
   errorBody,
   errorOfRefusal,
+  KV_OPERATION_TYPES,
   type KvItem,
   type KvList,
   type KvOperation,
@@ -193,6 +194,9 @@ export interface Snapshot extends SnapshotInfo {
   /** The bytes in order, as a file for `raft-p2p snapshot restore`. To be read once. */
   readonly chunks: AsyncIterable<Uint8Array>
 }
+
+/** Made once: a function for each call would keep its key and value until the answer. */
+const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(type)]))
 
 /** Every operation of the key-value machine has a method of its name. */
 type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown>
@@ -658,11 +662,7 @@ export class Client implements OperationMethods {
 
   /** A write of one key without a condition: the same as a transaction of this step alone. */
   #step<Step extends KeyStep>(step: Step, options: CallOptions): Promise<StepResults[Step[0]]> {
-    const read = ({ body }: CallResult) => {
-      const result = decodeKvResult(body)
-      if (result.succeeded) return writtenBy(step, result) as StepResults[Step[0]]
-      throw new RaftError(errorOfRefusal(result.refused ?? 'malformed'))
-    }
+    const read = STEP_READERS.get(step[0]) as (answer: CallResult) => StepResults[Step[0]]
     return this.#write(() => toOperation(step), options, read)
   }
 
@@ -697,6 +697,14 @@ export class Client implements OperationMethods {
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+}
+
+function readerOf(type: KeyStep[0]) {
+  return ({ body }: CallResult) => {
+    const result = decodeKvResult(body)
+    if (result.succeeded) return writtenBy(type, result)
+    throw new RaftError(errorOfRefusal(result.refused ?? 'malformed'))
   }
 }
 

@@ -245,13 +245,13 @@ function resultFrom(step: Step, bytes: Uint8Array): StepResults[keyof StepResult
       return { items: items.map(copyOf), more }
     }
     default:
-      return writtenBy(step, decodeKvResult(bytes))
+      return writtenBy(step[0], decodeKvResult(bytes))
   }
 }
 
 /** What the caller of a step gets for the result of the machine. */
 export function writtenBy(
-  [type]: KeyStep,
+  type: KeyStep[0],
   { revision, count = 0, existed }: KvResult,
 ): StepResults[KeyStep[0]] {
   if (type === 'increment') return { revision, value: count }

@@ -362,17 +362,18 @@ export class AppliedState {
       mark('machine: a command is malformed')
       return NOTHING
     }
-    const run = (operation: Uint8Array): Uint8Array => {
-      this.#machineBytes += operation.length
-      return this.#machine.apply(operation)
-    }
     if (command.kind === 'keyed') {
       // After two moves of log time the key may be forgotten: the first notes its last use, a later one expires it.
       // No node has seen more moves than there were: with a number from the future a copy would run again once the key is forgotten.
       const isLate = this.#moves >= command.sequence + 2 || command.sequence > this.#moves
-      return this.#keys.apply(command.operation, isLate, run)
+      return this.#keys.apply(command.operation, isLate, this.#run)
     }
-    return this.#sessions.apply(command, run)
+    return this.#sessions.apply(command, this.#run)
+  }
+
+  readonly #run = (operation: Uint8Array): Uint8Array => {
+    this.#machineBytes += operation.length
+    return this.#machine.apply(operation)
   }
 
   /** Part of the replicated state: every member forgets the same replies at the same index. */

@@ -6,7 +6,7 @@
  * Invariant: a sequence below a session's floor does not run any more, and its reply may be gone. A sequence at or above it runs
  * exactly once, because its reply is kept until the floor passes it.
  *
- * Invariant: from the least to the most recently used, sessions stand in the order of `lastUsedMs`, those used since the last move
+ * Invariant: sessions stand in the order of `lastUsedMs`, those used since the last move
  * of log time behind all others. So the first one tells when something is due.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
@@ -60,6 +60,8 @@ interface Session {
   lastUsedMs: number
   /** Used since the last move. */
   used: boolean
+  /** A session that was used later has a higher one. Members agree on this order, not on the numbers. */
+  useNumber: number
   /** Encoded outcomes by sequence (kept-reply.ts), in the order in which they were applied. Only the first ones are forgotten. */
   readonly replies: SessionReplies
   /** What the hash of the table holds of this session: this floor, and so many of the first replies. */
@@ -83,7 +85,7 @@ const FLOOR = 3
 const LAST_USE = 4
 
 export class Sessions {
-  /** Least recently used first: a Map keeps the order in which keys were set. */
+  /** In the order of `lastUsedMs`: a Map keeps the order in which keys were set. */
   readonly #sessions: Map<number, Session>
   /** Without what has changed in the sessions of `#changed`. */
   readonly #hash: MultisetHash
@@ -91,8 +93,7 @@ export class Sessions {
   readonly #changed = new Set<number>()
   /** Replies since the last `#settle`. */
   #freshReplies = 0
-  /** The session that was used last, which is the last one of the Map. */
-  #lastUsedId = 0
+  #lastUseNumber: number
   #owner: object = {}
   /** Invariant: the sum over all sessions, and within its limit after each command. */
   #replyBytes: number
@@ -109,6 +110,7 @@ export class Sessions {
     this.#replyBytesMax =
       from === undefined ? stateLimits(MAX_STATE_BYTES).repliesBytesMax : from.#replyBytesMax
     this.#lastId = from === undefined ? 0 : from.#lastId
+    this.#lastUseNumber = from === undefined ? 0 : from.#lastUseNumber
     // Both sides now copy shared sessions before a change.
     if (from !== undefined) from.#owner = {}
   }
@@ -221,6 +223,7 @@ export class Sessions {
       floor: 0,
       lastUsedMs: 0,
       used: true,
+      useNumber: ++this.#lastUseNumber,
       replies: new SessionReplies(),
       hashedFloor: 0,
       hashedReplies: 0,
@@ -236,15 +239,18 @@ export class Sessions {
    * that was used last. So a caller never loses its place to one that has more, over however many connections.
    */
   #makeRoom(): void {
-    const lastUsedFirst = [...this.#sessions].reverse()
+    const lastUsedFirst = this.#inOrderOfUse().reverse()
     const byConnection = inTurns(lastUsedFirst, ([, { connection }]) => connection)
     const byAddress = inTurns(byConnection, ([, { address }]) => address)
     for (const [id] of byAddress.slice(SESSIONS_MAX - SESSIONS_GIVEN_UP)) this.#close(id)
   }
 
+  #inOrderOfUse(): [id: number, session: Session][] {
+    return [...this.#sessions].sort((a, b) => a[1].useNumber - b[1].useNumber)
+  }
+
   #put(id: number, session: Session): void {
     this.#sessions.set(id, session)
-    this.#lastUsedId = id
     this.#hash.add(hashOfFloor(id, session.floor))
     if (session.lastUsedMs > 0) this.#hash.add(hashOfLastUse(id, session.lastUsedMs))
     this.#hash.add(hashOfOpener(id, session))
@@ -344,10 +350,9 @@ export class Sessions {
       return encode('expired')
     }
     const session = this.#own(shared)
-    // The writes of a turn come client by client.
-    if (id !== this.#lastUsedId) this.#sessions.delete(id)
-    if (id !== this.#lastUsedId || session !== shared) this.#sessions.set(id, session)
-    this.#lastUsedId = id
+    if (!session.used) this.#sessions.delete(id)
+    if (!session.used || session !== shared) this.#sessions.set(id, session)
+    session.useNumber = ++this.#lastUseNumber
     session.used = true
     const known = session.replies.get(command.sequence)
     if (known !== undefined) {
@@ -376,6 +381,7 @@ export class Sessions {
       floor: session.floor,
       lastUsedMs: session.lastUsedMs,
       used: session.used,
+      useNumber: session.useNumber,
       replies: new SessionReplies(session.replies),
       hashedFloor: session.hashedFloor,
       hashedReplies: session.hashedReplies,
@@ -398,7 +404,7 @@ export class Sessions {
   /** Called on a clone that does not change. The order is kept: it decides which sessions close first. */
   *pieces(): Generator<Uint8Array> {
     let record = new ByteWriter().u8(LAST_ID).u64(this.#lastId)
-    for (const [id, session] of this.#sessions) {
+    for (const [id, session] of this.#inOrderOfUse()) {
       record.u8(SESSION).u64(id).raw(session.key).u64(session.address).u64(session.connection)
       record.u64(session.floor).u64(session.lastUsedMs)
       record.u8(session.used ? 1 : 0)
@@ -450,7 +456,8 @@ export class Sessions {
     const replies = new SessionReplies()
     const owner = this.#owner
     const hashed = { hashedFloor: floor, hashedReplies: 0 }
-    const rest = { floor, lastUsedMs, used, replies, ...hashed, replyBytes: 0, owner }
+    const useNumber = ++this.#lastUseNumber
+    const rest = { floor, lastUsedMs, used, useNumber, replies, ...hashed, replyBytes: 0, owner }
     const session = { key, address, connection, ...rest }
     if (this.#sessions.has(id)) throw new MalformedError(`session ${id} is there twice`)
     if (id > this.#lastId) throw new MalformedError(`session ${id} is from the future`)

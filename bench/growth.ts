@@ -14,6 +14,7 @@ interface Axis {
   /** One cluster for each of these sizes runs all cases, one after the other. */
   readonly nodes?: readonly number[]
   readonly cases: readonly string[]
+  readonly seconds?: number
   readonly label: (point: Case & { readonly nodes: number; readonly at: number }) => string
 }
 
@@ -48,6 +49,8 @@ const AXES: Readonly<Record<string, Axis>> = {
   overload: {
     title: 'open requests',
     cases: SETS.overload ?? [],
+    // Each round holds snapshots, and is longer than the time-out of a call.
+    seconds: 30,
     label: ({ clients }) => `${count(clients)} open`,
   },
   values: {
@@ -63,8 +66,8 @@ interface Run {
   readonly results: readonly CaseResult[]
 }
 
-function measure(nodes: number, cases: readonly string[]): Run {
-  const flags = { with: 'raft-p2p', rounds: 1, seconds: SECONDS, nodes, cases }
+function measure(nodes: number, { cases, seconds = SECONDS }: Axis): Run {
+  const flags = { with: 'raft-p2p', rounds: 1, seconds, nodes, cases }
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
   const script = [...process.execArgv, join(ROOT, 'bench/throughput.ts'), '--json']
   const run = JSON.parse(String(execFileSync(process.execPath, [...script, ...args]))) as Run
@@ -72,11 +75,12 @@ function measure(nodes: number, cases: readonly string[]): Run {
   return run
 }
 
-function draw(name: string, { title, nodes: sizes = [3], cases, label }: Axis): void {
+function draw(name: string, axis: Axis): void {
+  const { title, nodes: sizes = [3], label } = axis
   console.log(`\n${title}\n${TITLES}`)
   let caption = ''
   const bars = sizes.flatMap((nodes) => {
-    const { machine, results } = measure(nodes, cases)
+    const { machine, results } = measure(nodes, axis)
     caption = `Puts a second; nodes and load share ${machine.processors} x ${machine.processor}, Node ${process.versions.node}`
     return results.map(({ case: text, contender, figures: { perSecond } }, at) => {
       return { label: `${label({ nodes, at, ...readCase(text) })}:`, contender, perSecond }

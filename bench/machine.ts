@@ -56,6 +56,11 @@ export function memoryMb(pid: number, which: 'now' | 'peak' = 'now'): number {
   return numberIn(`/proc/${pid}/status`, pattern) / 1024
 }
 
+/** The part of `memoryMb` that is program code. Processes share it, and the kernel may take it from an idle one. */
+export function codeMb(pid: number): number {
+  return numberIn(`/proc/${pid}/status`, /^RssFile:\s+(\d+) kB/m) / 1024
+}
+
 export function sample(servers: readonly number[], client: number): Sample {
   const sumOf = (read: (pid: number) => number) => servers.reduce((sum, pid) => sum + read(pid), 0)
   const { busyMs, stolenMs } = machineCpu()

@@ -4,9 +4,9 @@
  *
  * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later.
  *
- * Entries for a *spare* follower, without which the last commit was reached, while entries follow each other closely. Example: n1 leads, and committed entry 7 with n2 before n3
- * answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is committed with n3 a few ms later, and from
- * then on n2 is the spare one.
+ * Entries for a *spare* follower, without which the last commit was reached, while entries follow each other closely.
+ * Example: n1 leads, and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append.
+ * If n2 stops, entry 8 is committed with n3 a few ms later, and from then on n2 is the spare one.
  *
  * An Append never waits beside or behind another frame: that may be the answer to a read which needs it.
  */

@@ -2,7 +2,7 @@
  * What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, the
  * gateway's tests stand in for it.
  */
-import type { ErrorBody, WatchCursor } from '../client/protocol.ts'
+import type { Command, ErrorBody, WatchCursor } from '../client/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../client/status.ts'
 import type { Index, Term } from './raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
@@ -24,6 +24,8 @@ export type { WatchRead } from './replica/watch-history.ts'
 export interface CommandRun {
   /** They never change: the service may keep them. They fill at least half of their buffer. */
   readonly commands: readonly Uint8Array[]
+  /** The same commands, if the caller has decoded them. */
+  readonly decoded?: readonly Command[] | undefined
   readonly timeoutMs: number
 }
 

@@ -6,6 +6,7 @@ import { ByteWriter, MalformedError } from '../../client/bytes.ts'
 import { decodeJson, encodeJson } from '../../client/json.ts'
 import {
   type Answer,
+  type Command,
   type Consistency,
   type ErrorBody,
   HOLD_LEASES,
@@ -23,6 +24,7 @@ import type { GatewayLimits } from './limits.ts'
 import { errorBody, errorBodyOf, refuse } from './problem.ts'
 import type { Reader, ReadTurns } from './read-turns.ts'
 import { type Checks, refusalOf, requireBound } from './request-checks.ts'
+import { RequestShares } from './request-shares.ts'
 import { isOpening, SessionOpenings } from './session-openings.ts'
 import { answerWatch } from './watch-answers.ts'
 
@@ -34,6 +36,8 @@ const TURN_BYTES = 1024
 const ANSWER_OVERHEAD_BYTES = 32
 const UNWATCHED = 'the client has ended this watch'
 const CROWDED = errorBody('overloaded', 'too many reads wait for clients that take no answers')
+/** Encoded once: under overload there are many. */
+const OVER_SHARE = encodeJson(errorBody('overloaded', 'this client has its share of a busy node'))
 
 /** The connection of a client: a WebSocket, or the same inside a link (client/secure/web-socket-over-channel.ts). */
 export interface ClientSocket {
@@ -59,6 +63,7 @@ export class Clients {
   readonly #limits: GatewayLimits
   readonly #checks: Checks
   readonly #reads: ReadTurns
+  readonly #shares: RequestShares
   readonly #clients = new Set<ClientConnection>()
   readonly #unsubscribe: () => void
   #emptied = (): void => {}
@@ -72,6 +77,7 @@ export class Clients {
     this.#limits = limits
     this.#checks = checks
     this.#reads = reads
+    this.#shares = new RequestShares(limits.sharedRequestsMax)
     this.#unsubscribe = service.onLeaderChange((leader) => {
       const answer = leaderAnswer(leader, this.#clients.size)
       for (const client of this.#clients) client.send(answer)
@@ -92,6 +98,7 @@ export class Clients {
       limits: this.#limits,
       checks: this.#checks,
       reads: this.#reads,
+      shares: this.#shares,
       reportJson: (report) => this.#reportJson(report),
       ended: () => {
         this.#clients.delete(client)
@@ -158,6 +165,7 @@ interface ClientParts {
   readonly limits: GatewayLimits
   readonly checks: Checks
   readonly reads: ReadTurns
+  readonly shares: RequestShares
   readonly reportJson: (report: Report) => Uint8Array
   readonly ended: () => void
 }
@@ -174,10 +182,12 @@ interface Run {
   readonly type: 'command' | Consistency
   /** By position; ANSWERED in place of those that have their answer. */
   readonly requestIds: number[]
-  /** How many have none. */
+  /** How many have none. 0 too when the run was given up. */
   left: number
   /** The encoded commands or queries, as views of their frame, until they go to the service. */
   views: Uint8Array[]
+  /** Of commands: what the views hold. */
+  decoded: Command[]
   sizeBytes: number
   readonly timeoutMs: number
   cancel: () => void
@@ -188,13 +198,26 @@ const ANSWERED = -1
 const RUN_BYTES_MAX = 8 * 1024
 
 function newRun(type: Run['type'], timeoutMs: number): Run {
-  return { type, requestIds: [], left: 0, views: [], sizeBytes: 0, timeoutMs, cancel: nothing }
+  return {
+    type,
+    requestIds: [],
+    left: 0,
+    views: [],
+    decoded: [],
+    sizeBytes: 0,
+    timeoutMs,
+    cancel: nothing,
+  }
 }
 
 /** Copies side by side in `bytes`. */
 function copiesIn(bytes: Uint8Array, views: readonly Uint8Array[]): Uint8Array[] {
   const writer = new ByteWriter(bytes)
   return views.map((view) => writer.raw(view).since(writer.length - view.length))
+}
+
+function isGathered({ type }: Request): boolean {
+  return type === 'command' || type === 'query'
 }
 
 function nothing(): void {}
@@ -210,7 +233,8 @@ class ClientConnection {
   readonly #reader: Reader
   readonly #openings: SessionOpenings
   readonly #pending = new Set<Pending>()
-  readonly #runs = new Set<Run>()
+  /** The oldest first. No Set, for the reason in node/replica/passing-map.ts. */
+  #runs: Run[] = []
   /** Requests of all runs that have no answer. */
   #openInRuns = 0
   /** The run that is being read. */
@@ -292,7 +316,7 @@ class ClientConnection {
 
   /** What was asked before is still answered: it may be the very request that renewed the secret. */
   #closeIfExpired(): void {
-    if (this.#isExpired && this.#openRequests === 0) this.leave(CLOSE.unauthorised, TOKEN_EXPIRED)
+    if (this.#isExpired && this.#openRequests() === 0) this.leave(CLOSE.unauthorised, TOKEN_EXPIRED)
   }
 
   leave(code: number = CLOSE.goingAway, reason = 'the node is stopping'): void {
@@ -330,8 +354,7 @@ class ClientConnection {
     }
     for (const request of requests) {
       if (this.#ended) return
-      const isGathered = request.type === 'command' || request.type === 'query'
-      if (!isGathered) this.#submit()
+      if (!isGathered(request)) this.#submit()
       this.#take(request)
     }
     this.#submit()
@@ -351,10 +374,13 @@ class ClientConnection {
     }
     if (this.#isExpired)
       return this.send(errorAnswer(requestId, errorBody('unauthorised', TOKEN_EXPIRED)))
-    if (this.#openRequests >= this.#parts.limits.inFlightMax) {
+    if (this.#openRequests() >= this.#parts.limits.inFlightMax) {
       const error = errorBody('overloaded', 'too many requests of this client without an answer')
       this.send(errorAnswer(requestId, error))
       return
+    }
+    if (isGathered(request) && !this.#parts.shares.admits(this.#openInRuns)) {
+      return this.send({ type: 'error', requestId, json: OVER_SHARE })
     }
     switch (request.type) {
       case 'command':
@@ -374,19 +400,16 @@ class ClientConnection {
 
   #command(request: Request & { type: 'command' }): void {
     const { limits, checks } = this.#parts
-    const error = this.#refuseWithout('write') ?? checks.command(request.command, limits)
-    if (error !== null) {
-      this.send(errorAnswer(request.requestId, error))
-      return
-    }
     const { requestId, command } = request
+    const checked = this.#refuseWithout('write') ?? checks.command(command, limits)
+    if ('code' in checked) return this.send(errorAnswer(requestId, checked))
     const timeoutMs = this.#timeout(request.timeoutMs)
     if (isOpening(command)) {
       this.#submit()
       const opening = { command: command.slice(), timeoutMs }
       return this.#open(requestId, opening)
     }
-    this.#gather('command', { requestId, timeoutMs, bytes: command })
+    this.#gather('command', { requestId, timeoutMs, bytes: command }).decoded.push(checked)
   }
 
   #open(requestId: number, opening: Parameters<SessionOpenings['request']>[0]): void {
@@ -403,7 +426,7 @@ class ClientConnection {
   #gather(
     type: Run['type'],
     request: Pick<Run, 'timeoutMs'> & { readonly requestId: number; readonly bytes: Uint8Array },
-  ): void {
+  ): Run {
     const { length } = request.bytes
     const isFull = (this.#run?.sizeBytes ?? 0) + length > RUN_BYTES_MAX
     // A read comes to the service behind the writes that stand before it.
@@ -414,7 +437,8 @@ class ClientConnection {
     this.#run.views.push(request.bytes)
     this.#run.sizeBytes += length
     this.#run.left++
-    this.#openInRuns++
+    this.#countInRuns(1)
+    return this.#run
   }
 
   /** Hands what was gathered to the service. */
@@ -422,17 +446,17 @@ class ClientConnection {
     const run = this.#run
     if (run === null) return
     this.#run = null
-    this.#runs.add(run)
-    const { type, views, sizeBytes, timeoutMs } = run
+    this.#runs.push(run)
+    const { type, views, decoded, sizeBytes, timeoutMs } = run
     const { service } = this.#parts
     run.views = []
+    run.decoded = []
     if (type === 'command') {
       // A view keeps all bytes in memory that came with it.
       const fillsFrame = (views[0] as Uint8Array).buffer.byteLength <= 2 * sizeBytes
       const commands = fillsFrame ? views : copiesIn(new Uint8Array(sizeBytes), views)
-      run.cancel = service.requestAll({ commands, timeoutMs }, (position, answer) => {
-        this.#settle(run, position, answer)
-      })
+      const all = { commands, decoded: fillsFrame ? decoded : undefined, timeoutMs }
+      run.cancel = service.requestAll(all, (at, answer) => this.#settle(run, at, answer))
       return
     }
     const bytes = new Uint8Array(sizeBytes)
@@ -451,7 +475,7 @@ class ClientConnection {
         continue
       }
       const isTaken = this.#reader.ask(query.length, () => {
-        if (!this.#runs.has(run)) return 0
+        if (run.left === 0) return 0
         const answer = read(query)
         this.#settle(run, at, answer)
         return answer.ok ? answer.body.length : 0
@@ -462,27 +486,32 @@ class ClientConnection {
 
   /** Answers one request of a run. */
   #settle(run: Run, position: number, answer: ServiceAnswer): void {
+    // An earlier answer of the run may have ended the connection.
+    if (run.left === 0) return
     const requestId = run.requestIds[position] as number
     run.requestIds[position] = ANSWERED
-    this.#openInRuns--
-    if (--run.left === 0) {
-      this.#runs.delete(run)
-      // An earlier table of the Set may keep the run for long, and through this function all its requests.
-      run.cancel = nothing
-    }
+    this.#countInRuns(-1)
+    if (--run.left === 0) this.#runs.splice(this.#runs.indexOf(run), 1)
     this.#answer({ requestId, isWrite: run.type === 'command' }, answer)
     this.#closeIfExpired()
   }
 
-  get #openRequests(): number {
+  #countInRuns(change: number): void {
+    this.#parts.shares.count(this.#openInRuns, this.#openInRuns + change)
+    this.#openInRuns += change
+  }
+
+  #openRequests(): number {
     return this.#pending.size + this.#openInRuns
   }
 
   #forgetRequests(): void {
     this.#pending.clear()
     this.#watches.clear()
-    this.#runs.clear()
-    this.#openInRuns = 0
+    for (const run of this.#runs) run.left = 0
+    this.#runs = []
+    this.#run = null
+    this.#countInRuns(-this.#openInRuns)
   }
 
   #query(request: Request & { type: 'query' }): void {

@@ -59,13 +59,21 @@ export class ReadTurns {
 
   /** For Reader alone, as are the methods below. */
   ask(reader: Reader, read: Waiting): boolean {
+    // Most reads find room and no queue.
+    if (
+      this.#queue.size === 0 &&
+      this.#hasRoom() &&
+      reader.unreadBytes < this.limits.readerBytesMax
+    ) {
+      this.#run(read)
+      return true
+    }
     const share = this.limits.waitingBytesMax / Math.max(1, this.#queue.size)
     const isCrowded = this.#waitingBytes + read.bytes > this.limits.waitingBytesMax
     if (isCrowded && reader.waitingBytes + read.bytes > share) return false
     reader.waiting.push(read)
     this.#countWaiting(reader, read.bytes)
     this.#queue.add(reader)
-    // The turn has room for most reads: they do not wait for another one.
     this.#serve()
     return true
   }
@@ -87,11 +95,16 @@ export class ReadTurns {
     this.#waitingBytes += bytes
   }
 
+  #hasRoom(): boolean {
+    const { turnBytesMax, unreadBytesMax } = this.limits
+    return this.#turnBytes < turnBytesMax && this.#unreadBytes < unreadBytesMax
+  }
+
   #serve(): void {
-    const { turnBytesMax, readerBytesMax, unreadBytesMax } = this.limits
+    const { readerBytesMax } = this.limits
     let blocked = 0
     for (const reader of this.#queue) {
-      if (this.#turnBytes >= turnBytesMax || this.#unreadBytes >= unreadBytesMax) break
+      if (!this.#hasRoom()) break
       // Readers that were moved to the end are met again; a round in which none has room is the last.
       if (blocked >= this.#queue.size) break
       this.#queue.delete(reader)
@@ -104,10 +117,14 @@ export class ReadTurns {
       const read = reader.waiting.shift() as Waiting
       if (reader.waiting.length > 0) this.#queue.add(reader)
       this.#countWaiting(reader, -read.bytes)
-      this.#turnBytes += READ_BYTES + read.run()
+      this.#run(read)
     }
+  }
+
+  #run(read: Waiting): void {
+    this.#turnBytes += READ_BYTES + read.run()
     // The turn ends for all that was spent in it, whether or not anything waits.
-    if (this.#turnBytes > 0) this.#schedule()
+    this.#schedule()
   }
 
   #schedule(): void {

@@ -27,9 +27,9 @@ export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | '
 /** Behind the hash of the name. */
 const REQUEST_HASH_START = 32
 
-/** What the gateway asks of the bytes for the state machine. Null: they may go on. */
+/** What the gateway asks of the bytes for the state machine. Without an error they may go on. */
 export interface Checks {
-  readonly command: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | null
+  readonly command: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | Command
   readonly query: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | null
 }
 
@@ -38,23 +38,25 @@ export const KEY_VALUE_CHECKS: Checks = { command: checkCommand, query: checkQue
 
 /** For the state machine of an embedding program. Only that machine knows what its bytes mean, so the gateway checks their size alone. */
 export const OPAQUE_CHECKS: Checks = {
-  command: (bytes, limits) =>
-    refusalOf(() => {
-      const command = decodeCommand(bytes)
-      requireSize('an operation', operationOf(command), limits.valueBytesMax)
-      requireHash(command)
-    }),
+  command: (bytes, limits) => checkCommand(bytes, limits, requireOpaque),
   query: (bytes, limits) => refusalOf(() => requireSize('a query', bytes, limits.valueBytesMax)),
 }
 
-/** Null when the command may go on. */
-export function checkCommand(bytes: Uint8Array, limits: SizeLimits): ErrorBody | null {
-  return refusalOf(() => {
+/** The decoded command, when it may go on. */
+export function checkCommand(
+  bytes: Uint8Array,
+  limits: SizeLimits,
+  requireFit = requireEncoded,
+): ErrorBody | Command {
+  try {
     const command = decodeCommand(bytes)
     const encoded = operationOf(command)
-    if (encoded !== null) requireEncoded(encoded, limits)
+    if (encoded !== null) requireFit(encoded, limits)
     requireHash(command)
-  })
+    return command
+  } catch (error) {
+    return asRefusal(error).body
+  }
 }
 
 /** Null when the query may go on. */
@@ -68,11 +70,10 @@ export function checkQuery(bytes: Uint8Array, limits: SizeLimits): ErrorBody | n
 /** The error of a check, or null. */
 export function refusalOf(check: () => void): ErrorBody | null {
   try {
-    wellFormed(check)
+    check()
     return null
   } catch (error) {
-    if (error instanceof Refusal) return error.body
-    throw error
+    return asRefusal(error).body
   }
 }
 
@@ -81,9 +82,15 @@ export function wellFormed<T>(make: () => T): T {
   try {
     return make()
   } catch (error) {
-    if (error instanceof MalformedError) throw refuse('bad-request', error.message)
-    throw error
+    throw asRefusal(error)
   }
+}
+
+/** Throws an error again that is not the client's fault. */
+function asRefusal(error: unknown): Refusal {
+  if (error instanceof MalformedError) return refuse('bad-request', error.message)
+  if (error instanceof Refusal) return error
+  throw error
 }
 
 // --- each of these throws a Refusal -----------------------------------------------------------------------------------
@@ -95,6 +102,10 @@ export function checkedOperation(encode: () => Uint8Array, limits: SizeLimits): 
     requireEncoded(encoded, limits)
     return encoded
   })
+}
+
+function requireOpaque(encoded: Uint8Array, limits: SizeLimits): void {
+  requireSize('an operation', encoded, limits.valueBytesMax)
 }
 
 function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {

@@ -289,7 +289,8 @@ export class Replica {
   request(requestId: number, request: ServiceRequest, position = 0): Pending {
     const { pendingRequestsMax, pendingRequestBytesMax, tickMs } = this.#options
     const { count, bytes } = this.#requests
-    const read = request.type === 'command' ? this.#writes.read(request.command) : null
+    const read =
+      request.type === 'command' ? this.#writes.read(request.command, request.decoded) : null
     const pending: Pending = {
       type: 'own',
       requestId,
@@ -542,7 +543,7 @@ export class Replica {
     const commands = same ? proposals.map(({ command }) => command) : undefined
     const outcomes = this.#applied.apply(entry, commands)
     this.#clock.applied(entry)
-    for (const [position, { requesters }] of proposals.entries()) {
+    proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
       // Another leader's entry has this index: the request is not in the log, or has another index. Or the answer was left out.
       const isLost = !same || outcome === undefined || outcome.length === 0
@@ -550,7 +551,7 @@ export class Replica {
         if (isLost || this.#comparison.quarantined) this.#redirect(requester)
         else this.#answers.done(requester, entry.index, outcome)
       }
-    }
+    })
   }
 
   #answerQuery(pending: Pending): void {

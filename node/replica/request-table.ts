@@ -8,7 +8,12 @@ import type { Index } from '../raft/types.ts'
 
 export type ServiceRequest =
   /** An encoded Command (client/protocol.ts). The bytes are kept: hand over a copy that never changes. */
-  | { readonly type: 'command'; readonly command: Uint8Array; readonly timeoutMs: number }
+  | {
+      readonly type: 'command'
+      readonly command: Uint8Array
+      readonly decoded?: Command | undefined
+      readonly timeoutMs: number
+    }
   | {
       readonly type: 'query'
       readonly query: Uint8Array

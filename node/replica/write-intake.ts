@@ -58,9 +58,9 @@ export class WriteIntake {
    * for what its peers forward. Example: n1 runs a new version and n2, the leader, an old one. n2 would append an operation that it does
    * not know, and the states of n1 and n2 would differ from then on. So n1 refuses it until the cluster uses the level of the operation.
    */
-  read(bytes: Uint8Array): Command | UnfitCommand {
+  read(bytes: Uint8Array, decoded?: Command): Command | UnfitCommand {
     if (bytes.length > COMMAND_BYTES_MAX) return { code: 'too-large', message: tooLarge(bytes) }
-    const command = readCommand(bytes)
+    const command = decoded ?? readCommand(bytes)
     if (command === null) return { code: 'bad-request', message: 'the command is malformed' }
     const { applied, committed } = this.#parts
     if (applied().levelOf(command) <= featureLevelOf(committed())) return command

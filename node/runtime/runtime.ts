@@ -374,10 +374,12 @@ export class Runtime implements Service, TransportEvents {
   }
 
   requestAll(
-    { commands, timeoutMs }: CommandRun,
+    { commands, decoded, timeoutMs }: CommandRun,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void {
-    const requests = commands.map((command) => ({ type: 'command' as const, command, timeoutMs }))
+    const requests = commands.map((command, at): ServiceRequest => {
+      return { type: 'command', command, decoded: decoded?.[at], timeoutMs }
+    })
     return this.#ask(requests, answer)
   }
 

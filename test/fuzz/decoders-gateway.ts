@@ -338,7 +338,10 @@ const CLIENTS: readonly AnyRow[] = [
       .filter(({ kind }) => kind === 'openSession' || kind === 'closeSession')
       .map(encodeCommand),
     encode: (all) => all,
-    decode: refusedBy((input) => checkCommand(input, LIMITS)),
+    decode: refusedBy((input) => {
+      const checked = checkCommand(input, LIMITS)
+      return 'code' in checked ? checked : null
+    }),
     noise: written,
     // What passes must be a command for the replica behind it.
     sound: (accepted) => assert.ok(readCommand(accepted)),

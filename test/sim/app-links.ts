@@ -4,7 +4,7 @@
  */
 import type { WebSocketConstructor } from '../../client/connection.ts'
 import { type ClientSocket, Clients } from '../../node/gateway/clients.ts'
-import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
+import { GATEWAY_LIMITS, type GatewayLimits } from '../../node/gateway/limits.ts'
 import { ReadTurns } from '../../node/gateway/read-turns.ts'
 import { KEY_VALUE_CHECKS } from '../../node/gateway/request-checks.ts'
 import type { Service } from '../../node/service.ts'
@@ -30,8 +30,10 @@ export class AppLinks {
   readonly #world: LinkWorld
   readonly #gateways = new WeakMap<SimProcess, Gateway>()
   readonly #wires = new Set<Wire>()
+  readonly #limits: GatewayLimits
 
-  constructor(world: LinkWorld) {
+  constructor(world: LinkWorld, isCrowded: boolean) {
+    this.#limits = isCrowded ? { ...GATEWAY_LIMITS, sharedRequestsMax: 3 } : GATEWAY_LIMITS
     this.#world = world
   }
 
@@ -88,7 +90,7 @@ export class AppLinks {
   #gatewayOf(process: SimProcess): Gateway {
     const known = this.#gateways.get(process)
     if (known !== undefined) return known
-    const gateway = new Gateway(process, this.#world.globals)
+    const gateway = new Gateway(process, this.#world.globals, this.#limits)
     this.#gateways.set(process, gateway)
     return gateway
   }
@@ -229,13 +231,13 @@ class Gateway {
   readonly #clients: Clients
   readonly #enter: () => void
 
-  constructor(process: SimProcess, globals: VirtualGlobals) {
+  constructor(process: SimProcess, globals: VirtualGlobals, limits: GatewayLimits) {
     const surroundings = surroundingsOf(process, () => this.#enter())
     this.#enter = () => globals.enter(surroundings)
     this.#enter()
-    const reads = new ReadTurns(GATEWAY_LIMITS)
+    const reads = new ReadTurns(limits)
     const service = serviceOf(process, this.#enter)
-    this.#clients = new Clients(service, GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
+    this.#clients = new Clients(service, limits, KEY_VALUE_CHECKS, reads)
   }
 
   accept(wire: Wire): void {

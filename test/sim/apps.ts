@@ -53,7 +53,7 @@ export class Apps {
   constructor(world: AppsWorld) {
     this.#world = world
     const { timeline, model, options } = world
-    this.#links = new AppLinks(world)
+    this.#links = new AppLinks(world, options?.isCrowded === true)
     const hasSoundClocks = options?.hasSoundClocks === true
     this.#locks = new LockJudge({ timeline, model, hasSoundClocks })
     this.#runs = new RunJudge(timeline, model)

@@ -59,7 +59,7 @@ export function admittedBy(frame: Uint8Array): readonly ServiceRequest[] | null 
     const timeoutMs = Math.min(request.timeoutMs || requestTimeoutMs, requestTimeoutMsMax)
     if (request.type === 'command') {
       const command = request.command.slice()
-      const isFine = KEY_VALUE_CHECKS.command(command, GATEWAY_LIMITS) === null
+      const isFine = 'kind' in KEY_VALUE_CHECKS.command(command, GATEWAY_LIMITS)
       return isFine ? [{ type: 'command', command, timeoutMs }] : []
     }
     const { consistency } = request

@@ -94,6 +94,8 @@ export interface AppOptions {
   readonly hasSoundClocks: boolean
   /** The history of changes is so short that it does not reach back to the first. */
   readonly hasShortHistory: boolean
+  /** The gateways have so little room for open requests that the applications must share it. */
+  readonly isCrowded: boolean
 }
 
 /** Somebody who changes the members. */
@@ -300,6 +302,7 @@ function withApps(options: SimOptions, seed: number): SimOptions {
     clockPpmSpread: Math.min(options.clockPpmSpread, APP_PPM_MAX),
     hasSoundClocks: options.clockPpmSpread <= SOUND_PPM_MAX,
     hasShortHistory: options.clients.valueBytesMax > 0,
+    isCrowded: dice.below(4) === 0,
   }
   return { ...options, apps }
 }

@@ -61,7 +61,7 @@ numbers('the gateway, the replica and the state machine refuse the same sequence
     [HIGHEST, false],
   ] as const) {
     const command = write(sequence, HIGHEST)
-    assert.is(checkCommand(command, limits) === null, isFine)
+    assert.is('kind' in checkCommand(command, limits), isFine)
     assert.is(readCommand(command) !== null, isFine)
     if (isFine) assert.equal(encodeCommand(decodeCommand(command)), command)
   }

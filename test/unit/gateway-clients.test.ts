@@ -401,6 +401,61 @@ ws('too many requests without an answer are refused', async () => {
   assert.is((await client.answerTo(again)).type, 'result')
 })
 
+function gets(count: number) {
+  return Array.from({ length: count }, () => get('a'))
+}
+
+/** Sends so many reads to a service that holds them. Returns how many the gateway has let through. */
+async function admitted(client: TestClient, count: number): Promise<number> {
+  const ids = client.send(...gets(count), { type: 'status' })
+  await client.answerTo(ids.pop() as number)
+  return count - client.answers.filter(({ requestId }) => ids.includes(requestId)).length
+}
+
+ws('a busy node gives each client a share, and has all its room again afterwards', async () => {
+  const lab = await openLab({ limits: { sharedRequestsMax: 12 } })
+  const open = () => new TestClient(lab).open()
+  const [first, second, third] = [await open(), await open(), await open()]
+  lab.service.holding = true
+  assert.is(await admitted(first, 20), 12)
+  assert.is(await admitted(second, 20), 6)
+  assert.is(await admitted(third, 20), 4)
+  const { code, maybeApplied } = await first.errorOf(first.send(get('a'))[0] as number)
+  assert.equal([code, maybeApplied], ['overloaded', false])
+  first.socket.terminate()
+  await eventually('the cancellation', () => lab.service.cancelled === 1)
+  lab.service.release()
+  await second.answerTo(second.send(get('a'))[0] as number)
+  lab.service.holding = true
+  assert.is(await admitted(third, 20), 12)
+})
+
+ws('a client that is cut off by a refusal changes no share', async () => {
+  const lab = await openLab({ limits: { sharedRequestsMax: 10, queueBytesMax: 5000 } })
+  // The first frame whose refusals overflow the queue does so with its last request.
+  for (let count = 11, code = 0; code !== 1006; count++) {
+    const client = await new TestClient(lab).open()
+    lab.service.holding = true
+    const last = client.send(...Array.from({ length: count }, () => put(1, 1, 'a', 'b'))).at(-1)
+    await eventually('the end', () => client.closeCode ?? client.answers.at(-1)?.requestId === last)
+    client.socket.close()
+    code = await client.closed()
+  }
+  lab.service.release()
+  lab.service.holding = true
+  assert.is(await admitted(await new TestClient(lab).open(), 30), 10)
+})
+
+ws('a client that is cut off between the answers of a run changes no share', async () => {
+  const lab = await openLab({ limits: { sharedRequestsMax: 10, queueBytesMax: 5000 } })
+  const client = await new TestClient(lab).open()
+  lab.service.failure = errorBody('no-leader', 'x'.repeat(4000))
+  client.send(...gets(10))
+  assert.is(await client.closed(), 1006)
+  lab.service.holding = true
+  assert.is(await admitted(await new TestClient(lab).open(), 30), 10)
+})
+
 ws(
   'one frame of questions whose answers nobody could hold ends the client, and nobody else',
   async () => {

@@ -316,13 +316,16 @@ export class SimProcess implements EndpointOwner {
   stop(): void {
     const runtime = this.#runtime
     if (runtime === null || !this.isRunning) return
-    const close = (): void =>
+    const close = (): void => {
       runtime.close(() => {
         if (!this.#isAlive) return
         this.end()
         this.machine.disk.detach('killed')
         this.machine.world.network.died(this.index, false)
       })
+      // Closing runs a last turn, which may commit entries.
+      if (this.#isAlive) this.machine.world.hooks.turned?.(this)
+    }
     if (runtime.isLeader && runtime.handOver()) this.later(HAND_OVER_US_MAX, close)
     else close()
   }

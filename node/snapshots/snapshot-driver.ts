@@ -399,7 +399,7 @@ export class SnapshotDriver {
   /** A snapshot file is damaged on this disk. If it is the newest, take another and offer that. */
   #broken(info: SnapshotInfo, error: StorageError): void {
     mark('snapshots: a snapshot cannot be read for sending')
-    this.#needsAnother = info.index === this.#replica?.raft.log.snapshotIndex
+    this.#needsAnother ||= info.checksum === this.#newest?.checksum
     this.#parts.note('warn', 'snapshot.unreadable', { index: info.index, reason: error.message })
   }
 }

@@ -68,10 +68,12 @@ export class SnapshotSending {
   /** Followers are offered this snapshot from now on. */
   setNewest(info: SnapshotInfo): void {
     this.#newest = info.checksum
-    if (!this.#served.has(info.checksum)) {
-      const idle = { reader: null, quietTicks: 0, offset: 0, endedBy: null, stopCheck: null }
-      this.#served.set(info.checksum, { info, ...idle })
-    }
+    // A file that replaces a damaged one may have its name. What is open still reads the damaged one.
+    const replaced = this.#served.get(info.checksum)
+    replaced?.reader?.close()
+    replaced?.stopCheck?.()
+    const idle = { reader: null, quietTicks: 0, offset: 0, endedBy: null, stopCheck: null }
+    this.#served.set(info.checksum, { info, ...idle })
     this.#forget((served) => served.reader === null)
   }
 
@@ -143,7 +145,7 @@ export class SnapshotSending {
   }
 
   #reportDamage(served: Served, error: StorageError): void {
-    if (!this.#served.has(served.info.checksum)) return
+    if (this.#served.get(served.info.checksum) !== served) return
     served.reader?.close()
     served.reader = null
     this.#parts.broken(served.info, error)

@@ -103,6 +103,8 @@ export function follower(options: FollowerOptions = {}) {
   const own = { ...limits, ...options.limits }
   const alarms = new Map<string, string>()
   const compacted: number[] = []
+  /** What this node has sent of its own files. */
+  const chunks: Uint8Array[] = []
   const driver: SnapshotDriver = new SnapshotDriver({
     storage,
     logStorage: {
@@ -120,6 +122,7 @@ export function follower(options: FollowerOptions = {}) {
     },
     send: (to, frames) => {
       for (const frame of frames) {
+        if (frame.type === 'snapshotChunk') chunks.push(frame.bytes)
         if (frame.type !== 'snapshotPull') continue
         const { checksum, offset, lengthBytes } = frame
         const part = bytes.slice(offset, offset + lengthBytes)
@@ -138,7 +141,7 @@ export function follower(options: FollowerOptions = {}) {
   )
   driver.attach(replica)
 
-  return { later, storage, info, leader, driver, replica, alarms, compacted }
+  return { later, storage, info, leader, driver, replica, alarms, compacted, chunks }
 }
 
 /** A node that has a snapshot at 20, and a log that begins there. */

@@ -130,6 +130,43 @@ kept('the log behind a file that is pulled, for who has it and goes on from ther
   assert.equal(grown(40), [40, 40], 'the follower has not asked for a while')
 })
 
+/** Damages the file of this index. Returns its right bytes, and a function by which a follower pulls it to its end. */
+function damage({ storage, driver, later }: ReturnType<typeof settled>, index: number) {
+  const file = [...storage.files.whole.values()].find(({ info }) => info.index === index)
+  if (file === undefined) throw new Error('no snapshot')
+  const { bytes, info } = file
+  const right = bytes.slice()
+  bytes[bytes.length >> 1] = (bytes[bytes.length >> 1] as number) ^ 1
+  const pull = (offset = 0): void => {
+    const all = { checksum: info.checksum, offset, lengthBytes: info.sizeBytes }
+    driver.receive('t', { type: 'snapshotPull', ...all })
+    later.runUntil(() => false)
+  }
+  return { right, pull }
+}
+
+kept('a follower gets the file that has replaced a damaged one under the same name', () => {
+  const lab = settled()
+  const { right, pull } = damage(lab, 20)
+  // The second pull makes the node find the damage, and the third opens the file again.
+  for (const offset of [0, 0, 1]) pull(offset)
+  lab.turns()
+  pull()
+  assert.equal(lab.chunks.at(-1), right)
+})
+
+kept('damage in an older file does not call off the repair of the newest', () => {
+  const lab = settled()
+  const older = damage(lab, 20)
+  older.pull()
+  lab.growTo(30)
+  const newest = damage(lab, 30)
+  for (const { pull } of [newest, newest, older]) pull()
+  lab.turns()
+  newest.pull()
+  assert.equal(lab.chunks.at(-1), newest.right)
+})
+
 /** What a start begins with, given whole and damaged files and a log that starts behind `base`. */
 function restored(files: { readonly whole: number[]; readonly damaged: number[] }, base: number) {
   const later = new Later()

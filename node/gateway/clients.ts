@@ -237,6 +237,8 @@ class ClientConnection {
   #runs: Run[] = []
   /** Requests of all runs that have no answer. */
   #openInRuns = 0
+  /** Those of them that wait for the service. Only they take a share: a read may wait for its own client without a time limit. */
+  #inService = 0
   /** The run that is being read. */
   #run: Run | null = null
   /** Those of `#pending` that watch, by their ids. */
@@ -379,7 +381,7 @@ class ClientConnection {
       this.send(errorAnswer(requestId, error))
       return
     }
-    if (isGathered(request) && !this.#parts.shares.admits(this.#openInRuns)) {
+    if (isGathered(request) && !this.#parts.shares.admits(this.#inService)) {
       return this.send({ type: 'error', requestId, json: OVER_SHARE })
     }
     switch (request.type) {
@@ -437,7 +439,8 @@ class ClientConnection {
     this.#run.views.push(request.bytes)
     this.#run.sizeBytes += length
     this.#run.left++
-    this.#countInRuns(1)
+    this.#openInRuns++
+    this.#countInService(1)
     return this.#run
   }
 
@@ -468,6 +471,7 @@ class ClientConnection {
 
   /** Answers the reads of a run, each when there is room for its answer. */
   #read(run: Run, queries: readonly Uint8Array[], given: ServiceAnswer): void {
+    this.#countInService(-run.left)
     const read = given.ok ? given.read : undefined
     for (const [at, query] of queries.entries()) {
       if (read === undefined) {
@@ -490,15 +494,16 @@ class ClientConnection {
     if (run.left === 0) return
     const requestId = run.requestIds[position] as number
     run.requestIds[position] = ANSWERED
-    this.#countInRuns(-1)
+    this.#openInRuns--
+    if (run.type === 'command') this.#countInService(-1)
     if (--run.left === 0) this.#runs.splice(this.#runs.indexOf(run), 1)
     this.#answer({ requestId, isWrite: run.type === 'command' }, answer)
     this.#closeIfExpired()
   }
 
-  #countInRuns(change: number): void {
-    this.#parts.shares.count(this.#openInRuns, this.#openInRuns + change)
-    this.#openInRuns += change
+  #countInService(change: number): void {
+    this.#parts.shares.count(this.#inService, this.#inService + change)
+    this.#inService += change
   }
 
   #openRequests(): number {
@@ -511,7 +516,8 @@ class ClientConnection {
     for (const run of this.#runs) run.left = 0
     this.#runs = []
     this.#run = null
-    this.#countInRuns(-this.#openInRuns)
+    this.#openInRuns = 0
+    this.#countInService(-this.#inService)
   }
 
   #query(request: Request & { type: 'query' }): void {

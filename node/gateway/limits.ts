@@ -36,7 +36,7 @@ export const GATEWAY_LIMITS = {
   frameBytesMax: 8 * 1024 * 1024,
   /** Requests of one WebSocket client without an answer; above a client's session window and its reads. */
   inFlightMax: 4096,
-  /** Open reads and writes of all WebSocket clients, beyond which each gets an equal share. The rest of the node's limit is for newcomers. */
+  /** Open reads and writes of all WebSocket clients, beyond which each gets an equal share. A burst may still reach the node's limit. */
   sharedRequestsMax: LIMITS.pendingRequestsMax / 2,
   /** Of one WebSocket client, at a time. */
   watchesMax: 1000,

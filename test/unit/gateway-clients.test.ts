@@ -430,6 +430,16 @@ ws('a busy node gives each client a share, and has all its room again afterwards
   assert.is(await admitted(third, 20), 12)
 })
 
+ws('reads that only wait for their client take no share from others', async () => {
+  // No client has room for the answer to a read.
+  const lab = await openLab({ limits: { sharedRequestsMax: 10, readerBytesMax: 0 } })
+  const [reader, writer] = [await new TestClient(lab).open(), await new TestClient(lab).open()]
+  reader.send(...gets(10))
+  await eventually('the reads', () => lab.service.seen.length > 0)
+  const ids = writer.send(...Array.from({ length: 10 }, () => put(1, 1, 'a', 'b')))
+  for (const id of ids) assert.is((await writer.answerTo(id)).type, 'result')
+})
+
 ws('a client that is cut off by a refusal changes no share', async () => {
   const lab = await openLab({ limits: { sharedRequestsMax: 10, queueBytesMax: 5000 } })
   // The first frame whose refusals overflow the queue does so with its last request.

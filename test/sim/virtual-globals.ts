@@ -80,6 +80,7 @@ export class VirtualGlobals {
     this.#replace(performance, { now: () => this.#owner.steadyMs() })
     this.#replace(Date, { now: () => this.#owner.dateMs() })
     this.#replace(Math, { random: () => dice.next() / TWO_TO_32 })
+    // The numbers enter the names of snapshot files. With this start, seed 228650448 has the order of files that it tests.
     let uuids = 1000
     this.#replace(crypto, {
       randomUUID: () => `00000000-0000-4000-8000-${(++uuids).toString(16).padStart(12, '0')}`,

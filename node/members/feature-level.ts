@@ -12,7 +12,7 @@ import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest one that this build supports. */
-export const FEATURE_LEVEL = 1
+export const FEATURE_LEVEL = 2
 /** Of a configuration or a hello that names no level. */
 export const FEATURE_LEVEL_FIRST = 1
 

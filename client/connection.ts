@@ -63,6 +63,8 @@ const ROUND_MAX = 2 ** 32 / PLACES - 1
 const OWN_ID = 1
 /** "Message too big" (RFC 6455). */
 const CLOSE_TOO_BIG = 1009
+/** "Try again later": how a node at its limit of clients refuses where no HTTP status can be seen. */
+const CLOSE_TRY_LATER = 1013
 
 /** What a node said of itself when the connection opened. */
 export type Introduction = Readonly<ReturnType<typeof readIntroduction>>
@@ -396,6 +398,11 @@ function failureOf(
   url: string,
 ): ConnectionFailure {
   const status = /(?:response|status code): (\d{3})\b/.exec(problem)?.[1]
+  if (status === '429' || event.code === CLOSE_TRY_LATER) {
+    // Not `refused`: a place may be free at the next attempt.
+    const message = `${url} has too many clients (--max-clients); try again, or another node`
+    return { code: 'overloaded', message, refused: false, tooBig: false }
+  }
   // Inside a connection nodes refuse with the same numbers, in the range of WebSocket codes that is free for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {

@@ -257,7 +257,8 @@ export class Connector implements ConnectionOwner {
 
   #endRound(): void {
     const refusal = this.#failures.find((failure) => failure.refused)
-    this.#problem = refusal ?? this.#failures[0] ?? this.#problem
+    const full = this.#failures.find((failure) => failure.code === 'overloaded')
+    this.#problem = refusal ?? full ?? this.#failures[0] ?? this.#problem
     if (refusal !== undefined && this.#failures.every((failure) => failure.refused)) {
       this.#events.refused(refusal)
     }

@@ -8,6 +8,7 @@ import { fromHex, toHex } from '../raft/hex.ts'
 import type { Entry, EntryId, HardState } from '../raft/types.ts'
 import type { Save } from './storage.ts'
 
+/** Never 2: the preview wrote that number, with other checksums and other commands. The next format is 3. */
 export const FORMAT_VERSION = 1
 /** A block of its own, never written again once the segment has its name: no torn record can hurt it. */
 export const SEGMENT_HEADER_BYTES = 4096

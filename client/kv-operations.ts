@@ -7,14 +7,21 @@
  *
  * The answer to an operation begins with its place in RESULTS.
  */
+import { ByteReader, ByteWriter, compareBytes, MalformedError, orNull } from './bytes.ts'
 import {
-  ByteReader,
-  ByteWriter,
-  compareBytes,
-  MalformedError,
-  namesByCode,
-  orNull,
-} from './bytes.ts'
+  type Growth,
+  isStepType,
+  levelOfStep,
+  OPERATION_BY_CODE,
+  OPERATIONS,
+  type OperationTypeWith,
+  QUERIES,
+  QUERY_BY_CODE,
+  rowOfCode,
+  STEP_TYPES,
+  type StepType,
+  typesOfScope,
+} from './operation-table.ts'
 
 const NOTHING = new Uint8Array(0)
 
@@ -22,17 +29,13 @@ const NOTHING = new Uint8Array(0)
 export type Condition = Readonly<ReturnType<typeof readCondition>>
 
 /**
- * Every operation on a single key. Its type, its encoding and the check of its sizes follow from the row.
+ * More about each operation on a single key (operation-table.ts). Its type, its encoding and the check of its sizes follow from the row.
  *
- * `code`: its first byte in the log, never given to another operation. `level`: the feature level (docs/upgrades.md) that brings
- * it: a new operation needs a new level, and nodes refuse it until every member runs a version that knows it. `hasValue`: it
- * carries a value besides its key and condition. `method`: how HTTP clients ask for it, at the path of the key. `command` and `help`:
+ * `hasValue`: it carries a value besides its key and condition. `method`: how HTTP clients ask for it, at the path of the key. `command` and `help`:
  * its command, in the shell and on the command line. `flag`: what may stand before its key there, with or without a number.
  */
 export const KV_OPERATIONS = {
   put: {
-    code: 1,
-    level: 1,
     hasValue: true,
     method: 'PUT',
     command: 'put',
@@ -41,8 +44,6 @@ export const KV_OPERATIONS = {
     flag: { flag: 'lease', takes: 'LEASE', help: 'the key is deleted when this lease ends' },
   },
   delete: {
-    code: 2,
-    level: 1,
     hasValue: false,
     method: 'DELETE',
     command: 'del',
@@ -51,8 +52,6 @@ export const KV_OPERATIONS = {
     flag: { flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' },
   },
   append: {
-    code: 3,
-    level: 1,
     hasValue: true,
     method: 'POST',
     command: 'append',
@@ -62,8 +61,6 @@ export const KV_OPERATIONS = {
   },
   /** The value is the step, a whole number in decimal digits, as is the counter itself. */
   increment: {
-    code: 4,
-    level: 1,
     hasValue: true,
     method: 'PATCH',
     command: 'increment',
@@ -71,9 +68,11 @@ export const KV_OPERATIONS = {
     help: 'add a whole number to a counter; an absent key counts as 0',
     flag: null,
   },
-} as const
-const KV_TYPE_BY_CODE = namesByCode(KV_OPERATIONS)
-export const KV_OPERATION_TYPES = [...KV_TYPE_BY_CODE.values()]
+} as const satisfies Record<OperationTypeWith<{ scope: 'key' }>, object>
+export const KV_OPERATION_TYPES = typesOfScope('key')
+const KV_TYPE_BY_CODE = new Map<number, KvOperation['type']>(
+  KV_OPERATION_TYPES.map((type) => [OPERATIONS[type].code, type]),
+)
 
 type KvOperations = typeof KV_OPERATIONS
 
@@ -94,16 +93,6 @@ export type KvOperation = {
   } & (KvOperations[Type]['hasValue'] extends true ? { readonly value: Uint8Array } : unknown) &
     (Type extends 'put' ? Attributes : unknown)
 }[keyof KvOperations]
-
-/** Operations on several keys or none; `code` and `level` as above. `needsTime`: what it does depends on the present log time. */
-export const WIDE_OPERATIONS = {
-  deleteRange: { code: 16, level: 1, needsTime: false },
-  transaction: { code: 17, level: 1, needsTime: false },
-  grantLease: { code: 18, level: 1, needsTime: true },
-  keepLease: { code: 19, level: 1, needsTime: true },
-  revokeLease: { code: 20, level: 1, needsTime: false },
-} as const
-const WIDE_TYPE_BY_CODE = namesByCode(WIDE_OPERATIONS)
 
 /** `to` is exclusive; null: up to the last key. */
 export interface KeyRange {
@@ -134,7 +123,7 @@ export type Comparison = {
 )
 
 /** One step of a transaction. Operations carry no condition of their own here. */
-export type TransactionStep = KvOperation | RangeDelete | ItemQuery
+export type TransactionStep = Extract<Operation | KvQuery, { readonly type: StepType }>
 
 /**
  * Runs `do` when all comparisons in `if` hold, `else` when not: all steps of that list, at one revision, or none of them. Queries answer
@@ -152,6 +141,7 @@ export type LeaseOperation =
   | { readonly type: 'keepLease' | 'revokeLease'; readonly lease: number }
 
 export type WideOperation = RangeDelete | Transaction | LeaseOperation
+export type Operation = KvOperation | WideOperation
 
 export const LEASE_TTL_MS_MIN = 1000
 export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
@@ -283,7 +273,7 @@ export function encodeKvOperation(operation: KvOperation): Uint8Array {
 export function writeKvOperation(writer: ByteWriter, operation: KvOperation): void {
   const { condition } = operation
   const { lease = 0, mediaType = '' } = operation as Attributes
-  writer.u8(KV_OPERATIONS[operation.type].code)
+  writer.u8(OPERATIONS[operation.type].code)
   const attributes = (lease > 0 ? HAS_LEASE : 0) | (mediaType !== '' ? HAS_MEDIA_TYPE : 0)
   writer.u8(CONDITIONS.indexOf(condition.type) | attributes)
   if (condition.type === 'value') writer.bytes(condition.value)
@@ -378,7 +368,7 @@ export function bytesOfNumber(number: number): Uint8Array {
 }
 
 export function encodeWideOperation(operation: WideOperation): Uint8Array {
-  const writer = new ByteWriter(256).u8(WIDE_OPERATIONS[operation.type].code)
+  const writer = new ByteWriter(256).u8(OPERATIONS[operation.type].code)
   switch (operation.type) {
     case 'deleteRange':
       writer.bytes(operation.from).u8(operation.to === null ? 0 : 1)
@@ -403,16 +393,20 @@ export function encodeWideOperation(operation: WideOperation): Uint8Array {
 export function decodeWideOperation(bytes: Uint8Array): WideOperation {
   const reader = new ByteReader(bytes)
   const code = reader.u8()
-  const type = WIDE_TYPE_BY_CODE.get(code)
-  const operation = readWideOperation(reader, type)
+  const type = hasWideCode(bytes) ? OPERATION_BY_CODE.get(code) : undefined
+  const operation = readWideOperation(reader, type as WideType | undefined)
   reader.end()
   return operation
 }
 
-function readWideOperation(
-  reader: ByteReader,
-  type: WideOperation['type'] | undefined,
-): WideOperation {
+/** Of either scope. Keys and values are views of the input. Throws MalformedError. */
+export function decodeOperation(bytes: Uint8Array): Operation {
+  return hasWideCode(bytes) ? decodeWideOperation(bytes) : decodeKvOperation(bytes)
+}
+
+type WideType = OperationTypeWith<{ scope: 'wide' }>
+
+function readWideOperation(reader: ByteReader, type: WideType | undefined): WideOperation {
   switch (type) {
     case 'deleteRange': {
       const from = reader.bytes()
@@ -482,14 +476,13 @@ function writeStep(writer: ByteWriter, step: TransactionStep): void {
 function readStep(reader: ByteReader): TransactionStep {
   const kind = reader.u8()
   const bytes = reader.bytes()
-  if (kind === QUERY_STEP) {
-    const query = decodeKvQuery(bytes)
-    if (query.type !== 'leases') return query
+  // Judged before it is decoded, or transactions inside transactions could exhaust the stack.
+  const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(bytes[0] ?? 0)
+  if (type === undefined || !isStepType(type) || kind > QUERY_STEP) {
+    throw new MalformedError('unknown step of a transaction')
   }
-  if (kind === WIDE_STEP && bytes[0] === WIDE_OPERATIONS.deleteRange.code) {
-    return decodeWideOperation(bytes) as RangeDelete
-  }
-  if (kind !== OPERATION_STEP) throw new MalformedError('unknown step of a transaction')
+  if (kind === QUERY_STEP) return decodeKvQuery(bytes) as TransactionStep
+  if (kind === WIDE_STEP) return decodeWideOperation(bytes) as TransactionStep
   const operation = decodeKvOperation(bytes)
   if (operation.condition.type !== 'none') {
     throw new MalformedError('a step of a transaction has a condition of its own')
@@ -640,10 +633,6 @@ export function decodeLeaseResult(bytes: Uint8Array) {
 
 // --- encoding of queries, items and events --------------------------------------------------------------------------
 
-const KV_GET = 1
-const KV_LIST = 2
-const KV_LEASES = 3
-
 export function encodeKvQuery(query: KvQuery): Uint8Array {
   const writer = new ByteWriter()
   writeKvQuery(writer, query)
@@ -653,14 +642,14 @@ export function encodeKvQuery(query: KvQuery): Uint8Array {
 export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
   switch (query.type) {
     case 'get':
-      return writer.u8(KV_GET).raw(query.key)
+      return writer.u8(QUERIES.get.code).raw(query.key)
     case 'list':
-      writer.u8(KV_LIST).bytes(query.prefix)
+      writer.u8(QUERIES.list.code).bytes(query.prefix)
       writer.u8(query.after === null ? 0 : 1)
       if (query.after !== null) writer.bytes(query.after)
       return writer.u32(query.limit).u8(query.keysOnly ? 1 : 0)
     case 'leases':
-      return writer.u8(KV_LEASES).u64(query.after).u32(query.limit)
+      return writer.u8(QUERIES.leases.code).u64(query.after).u32(query.limit)
   }
 }
 
@@ -668,12 +657,13 @@ export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
 export function decodeKvQuery(bytes: Uint8Array) {
   const reader = new ByteReader(bytes)
   const code = reader.u8()
-  if (code === KV_GET) return { type: 'get', key: reader.rest() } as const
-  if (code === KV_LEASES) {
+  const type = QUERY_BY_CODE.get(code)
+  if (type === 'get') return { type: 'get', key: reader.rest() } as const
+  if (type === 'leases') {
     // Those with a higher id than `after`.
     return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
   }
-  if (code !== KV_LIST) throw new MalformedError(`unknown query ${code}`)
+  if (type !== 'list') throw new MalformedError(`unknown query ${code}`)
   const prefix = reader.bytes()
   /** Exclusive lower bound, or null. */
   const after = reader.flag() ? reader.bytes() : null
@@ -830,42 +820,33 @@ export function glanceAtKvEvent(event: Uint8Array): {
 
 /** The feature level from which every member knows the operation; 1 when it is malformed, which changes nothing anywhere. */
 export function levelOfKvOperation(operation: Uint8Array): number {
-  const code = operation[0] ?? 0
-  const type = KV_TYPE_BY_CODE.get(code)
-  if (type !== undefined) return KV_OPERATIONS[type].level
-  const wide = WIDE_TYPE_BY_CODE.get(code)
-  if (wide === 'transaction') return levelOfTransaction(operation)
-  return wide === undefined ? 1 : WIDE_OPERATIONS[wide].level
-}
-
-/** A member that does not know one step refuses the whole transaction, while the others would run it. */
-function levelOfTransaction(operation: Uint8Array): number {
-  const { level } = WIDE_OPERATIONS.transaction
-  const newer = KV_OPERATION_TYPES.filter((type) => KV_OPERATIONS[type].level > level)
-  const decoded = newer.length === 0 ? null : orNull(() => decodeWideOperation(operation))
+  const level = rowOfCode(operation[0])?.level ?? 1
+  if (operation[0] !== OPERATIONS.transaction.code) return level
+  if (STEP_TYPES.every((type) => levelOfStep(type) <= level)) return level
+  const decoded = orNull(() => decodeWideOperation(operation))
   if (decoded?.type !== 'transaction') return level
   const steps = [...decoded.do, ...decoded.else]
-  const used = newer.filter((type) => steps.some((step) => step.type === type))
-  return Math.max(level, ...used.map((type) => KV_OPERATIONS[type].level))
+  return steps.reduce((most, { type }) => Math.max(most, levelOfStep(type)), level)
 }
 
 /** Whether an operation must find the present log time: a `time` entry goes in front of it. */
 export function needsLogTime(operation: Uint8Array): boolean {
-  const type = WIDE_TYPE_BY_CODE.get(operation[0] ?? 0)
-  return type !== undefined && WIDE_OPERATIONS[type].needsTime
+  return rowOfCode(operation[0])?.needsTime === true
 }
 
 /** Whether `decodeWideOperation` reads it, and not `decodeKvOperation`. */
 export function hasWideCode(operation: Uint8Array): boolean {
-  return WIDE_TYPE_BY_CODE.has(operation[0] ?? 0)
+  return rowOfCode(operation[0])?.scope === 'wide'
 }
 
 /** Whether an operation with this code may take long for its size. */
 export function mayTakeLong(code: number): boolean {
-  return code === KV_OPERATIONS.append.code || WIDE_TYPE_BY_CODE.has(code)
+  return code === OPERATIONS.append.code || rowOfCode(code)?.scope === 'wide'
 }
 
-/** One byte of such an operation may add several bytes to the state: transactions of short steps, leases, and keys that belong to one. */
-export function isDense(operation: Uint8Array): boolean {
-  return hasWideCode(operation) || ((operation[1] ?? 0) & HAS_LEASE) !== 0
+/** As its row says, but a key that belongs to a lease is dense. The operations of other state machines are plain. */
+export function growthOfOperation(operation: Uint8Array): Growth {
+  const row = rowOfCode(operation[0])
+  if (row?.scope === 'key' && ((operation[1] ?? 0) & HAS_LEASE) !== 0) return 'dense'
+  return row?.growth ?? 'plain'
 }

@@ -39,6 +39,7 @@ import {
 import { readWatchCursor, writeWatchCursor } from './watch-protocol.ts'
 
 export * from './kv-operations.ts'
+export * from './operation-table.ts'
 export * from './watch-protocol.ts'
 
 export const PROTOCOL_VERSION = 1

@@ -3,8 +3,8 @@
  * to its own. The replicated level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Level 1 is everything that the first version knows. Four tables name what a later level brings: KV_OPERATIONS
- * and WIDE_OPERATIONS in client/kv-operations.ts, COMMANDS in client/protocol.ts, and LEVELS below.
+ * Level 1 is everything that the first version knows. Three tables name what a later level brings:
+ * client/operation-table.ts, COMMANDS in client/protocol.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'
 import type { RaftMessage } from '../raft/messages.ts'

@@ -23,6 +23,7 @@ import {
   DELETED_KEYS_MAX,
   decodeKvOperation,
   decodeKvQuery,
+  decodeOperation,
   decodeWideOperation,
   encodeKvGot,
   encodeKvList,
@@ -45,6 +46,10 @@ import {
   MALFORMED_RESULT,
   mayTakeLong,
   needsLogTime,
+  OPERATIONS,
+  type Operation,
+  type OperationType,
+  type OperationTypeWith,
   type ResultRefusal,
   TRANSACTION_ANSWER_BYTES_MAX,
   type Transaction,
@@ -177,25 +182,14 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   growth(operation: Uint8Array): number {
-    if (!hasWideCode(operation)) {
-      const decoded = orNull(() => decodeKvOperation(operation))
-      return decoded === null ? 0 : this.#growthOf(decoded)
-    }
-    const decoded = orNull(() => decodeWideOperation(operation))
-    if (decoded?.type === 'grantLease') return LEASE_BYTES
-    if (decoded?.type !== 'transaction') return 0
-    const growths = [decoded.do, decoded.else].map((steps) => {
-      return steps.reduce((sum, step) => sum + (isOperation(step) ? this.#growthOf(step) : 0), 0)
-    })
-    return Math.max(...growths)
+    const decoded = orNull(() => decodeOperation(operation))
+    return decoded === null ? 0 : this.#growthOf(decoded)
   }
 
   extraWork(operation: Uint8Array): number {
     // Most writes are puts.
     if (!mayTakeLong(operation[0] ?? 0)) return 0
-    const decoded = orNull(() =>
-      hasWideCode(operation) ? decodeWideOperation(operation) : decodeKvOperation(operation),
-    )
+    const decoded = orNull(() => decodeOperation(operation))
     if (decoded === null) return 0
     if (decoded.type === 'revokeLease') return this.#leases.keysOf(decoded.lease)
     if (decoded.type !== 'transaction') return this.#extraWorkOf(decoded)
@@ -331,7 +325,17 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#items.delete(place)
   }
 
-  #growthOf(operation: KvOperation): number {
+  #growthOf(operation: Operation | TransactionStep): number {
+    if (!mayGrow(operation)) return 0
+    if (operation.type === 'grantLease') return LEASE_BYTES
+    if (operation.type !== 'transaction') return this.#growthOfKey(operation)
+    const growths = [operation.do, operation.else].map((steps) => {
+      return steps.reduce((sum, step) => sum + this.#growthOf(step), 0)
+    })
+    return Math.max(...growths)
+  }
+
+  #growthOfKey(operation: KvOperation): number {
     const { key } = operation
     const { item } = this.#items.find(key)
     const after = this.#after(operation, item)
@@ -578,8 +582,11 @@ function answerOf(item: PackedItem | null): Uint8Array {
   return encodeBriefly((writer, encoded) => void writer.u8(1).raw(encoded), item.encoded)
 }
 
-function isOperation(step: TransactionStep): step is KvOperation {
-  return step.type !== 'get' && step.type !== 'list' && step.type !== 'deleteRange'
+function mayGrow(
+  operation: Operation | TransactionStep,
+): operation is Operation & { readonly type: OperationTypeWith<{ growth: 'plain' | 'dense' }> } {
+  const { type } = operation
+  return type in OPERATIONS && OPERATIONS[type as OperationType].growth !== 'none'
 }
 
 /** For the answer to a transaction. Checked before a megabyte is copied for a request of a few bytes. */

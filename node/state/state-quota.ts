@@ -4,7 +4,8 @@
  */
 import {
   type Command,
-  isDense,
+  GROWTH_PER_BYTE,
+  growthOfOperation,
   KEY_BYTES_MAX,
   operationOf,
   VALUE_BYTES_MAX,
@@ -13,10 +14,6 @@ import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { AppliedState } from './applied-state.ts'
 
-/** The most that a byte in the log adds to the state: an empty key takes 52 bytes there, and 64 in the state. */
-const GROWTH_PER_BYTE = 1.3
-/** The same for dense operations: a step that puts an empty value under a key of one byte, with a lease, takes 20 bytes, and 130 in the state. */
-const DENSE_GROWTH_PER_BYTE = 6.5
 /** A command that is admitted now stands in one of the next so many entries. */
 const ENTRIES_AHEAD = 8
 /** About the growth by the largest write that a gateway admits. */
@@ -61,9 +58,10 @@ export class StateQuota {
     // This leader has not counted the writes that an earlier leader left in the log.
     const isEarlier = log.termAt(log.appliedIndex) !== raft.term
     const operation = operationOf(command)
-    if (operation !== null && isDense(operation)) this.#denseIndex = log.lastIndex + ENTRIES_AHEAD
+    const isDense = operation !== null && growthOfOperation(operation) === 'dense'
+    if (isDense) this.#denseIndex = log.lastIndex + ENTRIES_AHEAD
     const mayBeDense = isEarlier || log.appliedIndex < this.#denseIndex
-    const growthPerByte = mayBeDense ? DENSE_GROWTH_PER_BYTE : GROWTH_PER_BYTE
+    const growthPerByte = GROWTH_PER_BYTE[mayBeDense ? 'dense' : 'plain']
     const underWay = growthPerByte * (log.unappliedBytes + gatheredBytes)
     // Enough for most writes.
     if (bytes + underWay + growthPerByte * commandBytes <= bytesMax) return null

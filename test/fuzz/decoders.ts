@@ -54,7 +54,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/access.ts#isLoopbackAddress': 'compares one text with a pattern',
   'node/gateway/access.ts#isLoopbackHost': 'compares one text with a pattern',
   'node/gateway/access.ts#isExpired': 'compares a number with two others',
-  'client/kv-operations.ts#isDense': 'looks at two bytes of an operation, whatever they are',
+  'client/operation-table.ts#isStepType': 'looks up a type that was read before',
   'node/gateway/session-openings.ts': 'reads a number from a UUID that it has made itself',
   'node/gateway/session-openings.ts#isOpening':
     'compares one byte of a command that was read before',

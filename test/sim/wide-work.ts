@@ -15,6 +15,7 @@ import {
   type TransactionStep,
 } from '../../client/protocol.ts'
 import type { Dice } from '../../node/testing/dice.ts'
+import { ANY_OPERATIONS } from './any-operations.ts'
 import { wrong } from './failure.ts'
 import type { Operation } from './history.ts'
 
@@ -84,7 +85,9 @@ export class WideWork {
 
   next(token: () => string): Work {
     const roll = this.#dice.below(10)
-    if (this.#dice.below(16) === 0) return DOOMED
+    const rare = this.#dice.below(16)
+    if (rare === 0) return DOOMED
+    if (rare < 4) return { operation: this.#dice.pick(ANY_OPERATIONS), told: () => [] }
     if (roll < 3) return this.#increment(`n${this.#dice.below(2)}`)
     const pair = `p${this.#dice.below(PAIRS)}`
     if (roll < 5) return this.#writePair([`${pair}a`, `${pair}b`], token())

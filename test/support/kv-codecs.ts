@@ -13,6 +13,7 @@ import {
   decodeKvResult,
   decodeLeaseList,
   decodeLeaseResult,
+  decodeOperation,
   decodeRangeDeleteResult,
   decodeTransactionResult,
   decodeWideOperation,
@@ -33,12 +34,19 @@ import {
   type KvItem,
   type KvOperation,
   type KvQuery,
+  type Operation,
   RELATIONS,
   RESULTS,
   type ResultRefusal,
   type TransactionStep,
   type WideOperation,
 } from '../../client/kv-operations.ts'
+import {
+  isStepType,
+  type OperationTypeWith,
+  type QueryType,
+  type StepType,
+} from '../../client/operation-table.ts'
 import { type Changes, encodeChanges } from '../../client/watch-protocol.ts'
 
 export interface OperationParts {
@@ -47,6 +55,7 @@ export interface OperationParts {
   readonly condition: fc.Arbitrary<Condition>
   /** Ids, none of them 0. */
   readonly lease?: fc.Arbitrary<number>
+  readonly ttlMs?: fc.Arbitrary<number>
 }
 
 const mediaType = fc.constantFrom('text/plain', 'a/b; c="d"')
@@ -71,34 +80,57 @@ export function kvOperations(parts: OperationParts): fc.Arbitrary<KvOperation> {
   ) as fc.Arbitrary<KvOperation>
 }
 
-export function itemQueries(key: fc.Arbitrary<Uint8Array>): fc.Arbitrary<ItemQuery> {
-  return fc.oneof(
-    fc.record({ type: fc.constant('get' as const), key }),
-    fc.record({
+/** One for each of these rows of the table. */
+type Arbitraries<Type extends string> = {
+  [Name in Type]: fc.Arbitrary<(Operation | KvQuery) & { readonly type: Name }>
+}
+
+function queriesByType(key: fc.Arbitrary<Uint8Array>): Arbitraries<QueryType> {
+  return {
+    get: fc.record({ type: fc.constant('get' as const), key }),
+    list: fc.record({
       type: fc.constant('list' as const),
       prefix: key,
       after: fc.option(key),
       limit,
       keysOnly: fc.boolean(),
     }),
-  )
+    leases: fc.record({ type: fc.constant('leases' as const), after: u64, limit }),
+  }
 }
 
-/** On several keys or none. Steps that write one key twice are left out, because they are malformed. */
+export function itemQueries(key: fc.Arbitrary<Uint8Array>): fc.Arbitrary<ItemQuery> {
+  const { get, list } = queriesByType(key)
+  return fc.oneof(get, list)
+}
+
+/** Those of the arbitraries whose row lets them be a step of a transaction. */
+function stepsAmong(arbitraries: object): fc.Arbitrary<TransactionStep>[] {
+  return Object.entries(arbitraries).flatMap(([type, one]) => {
+    return isStepType(type as StepType) ? [one] : []
+  })
+}
+
+/** On several keys or none, of every type in the table. Steps that write one key twice are left out, because they are malformed. */
 export function wideOperations(
   parts: Omit<OperationParts, 'condition'>,
 ): fc.Arbitrary<WideOperation> {
   const { key, value, lease = fc.integer({ min: 1, max: 9 }) } = parts
+  const { ttlMs = fc.integer({ min: 1000, max: 86_400_000 }) } = parts
   const none = fc.constant<Condition>({ type: 'none' })
-  const deleteRange = fc.record({
-    type: fc.constant('deleteRange' as const),
-    from: key,
-    to: fc.option(key),
-  })
+  const others: Arbitraries<Exclude<OperationTypeWith<{ scope: 'wide' }>, 'transaction'>> = {
+    deleteRange: fc.record({
+      type: fc.constant('deleteRange' as const),
+      from: key,
+      to: fc.option(key),
+    }),
+    grantLease: fc.record({ type: fc.constant('grantLease' as const), ttlMs }),
+    keepLease: fc.record({ type: fc.constant('keepLease' as const), lease }),
+    revokeLease: fc.record({ type: fc.constant('revokeLease' as const), lease }),
+  }
   const step: fc.Arbitrary<TransactionStep> = fc.oneof(
-    { weight: 3, arbitrary: kvOperations({ ...parts, condition: none }) },
-    deleteRange,
-    itemQueries(key),
+    { weight: 5, arbitrary: kvOperations({ ...parts, condition: none }) },
+    ...stepsAmong({ ...others, ...queriesByType(key) }),
   )
   const comparison = fc
     .tuple(
@@ -119,12 +151,17 @@ export function wideOperations(
     do: steps,
     else: steps,
   })
-  const ttlMs = fc.integer({ min: 1000, max: 86_400_000 })
   return fc.oneof(
-    deleteRange,
-    { weight: 4, arbitrary: transaction.filter(isWellFormed) },
-    fc.record({ type: fc.constant('grantLease' as const), ttlMs }),
-    fc.record({ type: fc.constantFrom('keepLease' as const, 'revokeLease' as const), lease }),
+    { weight: 5, arbitrary: transaction.filter(isWellFormed) },
+    ...Object.values(others),
+  )
+}
+
+/** Encoded, of either scope. */
+export function encodedOperations(parts: OperationParts): fc.Arbitrary<Uint8Array> {
+  return fc.oneof(
+    kvOperations(parts).map(encodeKvOperation),
+    wideOperations(parts).map(encodeWideOperation),
   )
 }
 
@@ -147,10 +184,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
 )
 
 export const kvOperation = kvOperations({ key: bytes, value: bytes, condition })
-export const kvQuery: fc.Arbitrary<KvQuery> = fc.oneof(
-  { weight: 3, arbitrary: itemQueries(bytes) },
-  fc.record({ type: fc.constant('leases' as const), after: u64, limit }),
-)
+export const kvQuery: fc.Arbitrary<KvQuery> = fc.oneof(...Object.values(queriesByType(bytes)))
 export const kvItem: fc.Arbitrary<KvItem> = fc.record({
   key: bytes,
   value: bytes,
@@ -214,6 +248,11 @@ const kvEvent = fc.record({
 export const KV_CODECS: readonly Codec<never>[] = [
   codec(decodeKvOperation, encodeKvOperation, kvOperation),
   codec(decodeWideOperation, encodeWideOperation, wideOperations({ key: bytes, value: bytes })),
+  codec(
+    decodeOperation,
+    (one) => ('key' in one ? encodeKvOperation(one) : encodeWideOperation(one)),
+    fc.oneof(kvOperation, wideOperations({ key: bytes, value: bytes })),
+  ),
   codec(decodeKvQuery, encodeKvQuery, kvQuery),
   codec(decodeKvResult, encodeKvResult, fc.oneof(kvResult, counted)),
   codec(

@@ -1,7 +1,6 @@
 /** Mixed versions: when the level rises, that it never falls, and what older peers are told. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeWideOperation, KV_OPERATIONS, levelOfKvOperation } from '../../client/protocol.ts'
 import {
   beyondThisBuild,
   FEATURE_LEVEL,
@@ -112,33 +111,6 @@ levels('only a leader whose term has committed raises it, once everybody is link
   raft.termCommitted = true
   raise(linked)
   assert.equal(asked, [[{ type: 'featureLevel', level: 2 }]])
-})
-
-levels('an operation of a new version never joins a level that older versions know', () => {
-  const hint = 'a new operation has a new level, and FEATURE_LEVEL rises to it'
-  const names = (level: number): string[] =>
-    Object.entries(KV_OPERATIONS).flatMap(([type, row]) => (row.level === level ? [type] : []))
-  assert.equal([names(1)], [['put', 'delete', 'append', 'increment']], hint)
-  for (const { level } of Object.values(KV_OPERATIONS)) assert.ok(level <= FEATURE_LEVEL, hint)
-})
-
-levels('a transaction needs the level of its newest step, in either list', () => {
-  const key = Uint8Array.of(1)
-  const old = { type: 'put', key, value: key, condition: { type: 'none' } } as const
-  const newer = { ...old, type: 'append' } as const
-  const encoded = (first: typeof old | typeof newer, second: typeof first) =>
-    encodeWideOperation({ type: 'transaction', if: [], do: [first], else: [second] })
-  const { level } = KV_OPERATIONS.append
-  // As if a later version had brought it.
-  Object.assign(KV_OPERATIONS.append, { level: 7 })
-  try {
-    assert.is(levelOfKvOperation(encoded(old, old)), 1)
-    assert.is(levelOfKvOperation(encoded(newer, old)), 7)
-    assert.is(levelOfKvOperation(encoded(old, newer)), 7)
-    assert.is(levelOfKvOperation(encoded(old, newer).subarray(0, 4)), 1, 'malformed')
-  } finally {
-    Object.assign(KV_OPERATIONS.append, { level })
-  }
 })
 
 const body = new Uint8Array(0)

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KV_OPERATIONS } from '../../client/protocol.ts'
+import { OPERATIONS } from '../../client/protocol.ts'
 import type { PeerFrame } from '../../node/frames.ts'
 import { encodeChangeRequest } from '../../node/members/change-request.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
@@ -18,7 +18,7 @@ import {
   valueIn,
 } from '../support/raft-replicas.ts'
 
-const DELETE = KV_OPERATIONS.delete.code
+const DELETE = OPERATIONS.delete.code
 
 function valueAt(node: ReplicaNode, key: string): string | null {
   node.replica.request(9_999_999, get(key, { consistency: 'stale' }))

@@ -1,0 +1,109 @@
+/**
+ * Every operation and query of the key-value machine, one row each. Decoders, feature levels, the quota, the generators of the tests
+ * and the simulator's workload follow from these rows. Pure.
+ */
+import { namesByCode } from './bytes.ts'
+
+interface Row {
+  /** The first byte of its encoding. It is never given to another operation, or another query. */
+  readonly code: number
+  /**
+   * The feature level (docs/upgrades.md) from which it may be a step of a transaction; null: it may not. A member that does not know
+   * one step refuses the whole transaction, while the others would run it.
+   */
+  readonly stepLevel: number | null
+}
+
+interface OperationRow extends Row {
+  /** The feature level that brings it. Nodes refuse it until every member runs a version that knows it. */
+  readonly level: number
+  /** `key`: on a single key, with a condition (`encodeKvOperation`). `wide`: on several keys or none (`encodeWideOperation`). */
+  readonly scope: 'key' | 'wide'
+  /** How much it can add to the state for its size in the log: see GROWTH_PER_BYTE. */
+  readonly growth: Growth
+  /** What it does depends on the present log time. */
+  readonly needsTime?: true
+}
+
+/**
+ * The most that a byte in the log adds to the state. `plain`: an empty key takes 52 bytes in the log, and 64 in the state. `dense`: a
+ * step that puts an empty value under a key of one byte, with a lease, takes 20 bytes, and 130 in the state.
+ */
+export const GROWTH_PER_BYTE = { none: 0, plain: 1.3, dense: 6.5 } as const
+export type Growth = keyof typeof GROWTH_PER_BYTE
+
+export const OPERATIONS = {
+  put: { code: 1, level: 1, stepLevel: 1, scope: 'key', growth: 'plain' },
+  delete: { code: 2, level: 1, stepLevel: 1, scope: 'key', growth: 'none' },
+  append: { code: 3, level: 1, stepLevel: 1, scope: 'key', growth: 'plain' },
+  increment: { code: 4, level: 1, stepLevel: 1, scope: 'key', growth: 'plain' },
+  deleteRange: { code: 16, level: 1, stepLevel: 1, scope: 'wide', growth: 'none' },
+  transaction: { code: 17, level: 1, stepLevel: null, scope: 'wide', growth: 'dense' },
+  grantLease: {
+    code: 18,
+    level: 1,
+    stepLevel: null,
+    scope: 'wide',
+    growth: 'dense',
+    needsTime: true,
+  },
+  keepLease: {
+    code: 19,
+    level: 1,
+    stepLevel: null,
+    scope: 'wide',
+    growth: 'none',
+    needsTime: true,
+  },
+  revokeLease: { code: 20, level: 1, stepLevel: null, scope: 'wide', growth: 'none' },
+} as const satisfies Record<string, OperationRow>
+
+/** A query on its own needs no level: one node answers it, and it is in no log. */
+export const QUERIES = {
+  get: { code: 1, stepLevel: 1 },
+  list: { code: 2, stepLevel: 1 },
+  leases: { code: 3, stepLevel: null },
+} as const satisfies Record<string, Row>
+
+/** The names of the rows that have these values. */
+type NamesIn<Table, Values> = {
+  [Name in keyof Table]: Table[Name] extends Values ? Name : never
+}[keyof Table]
+
+export type OperationType = keyof typeof OPERATIONS
+export type OperationTypeWith<Values extends Partial<OperationRow>> = NamesIn<
+  typeof OPERATIONS,
+  Values
+>
+export type QueryType = keyof typeof QUERIES
+export type StepType = NamesIn<typeof OPERATIONS & typeof QUERIES, { stepLevel: number }>
+
+export const OPERATION_BY_CODE = namesByCode(OPERATIONS)
+export const QUERY_BY_CODE = namesByCode(QUERIES)
+
+const ROWS = { ...OPERATIONS, ...QUERIES }
+const ROW_BY_CODE = new Map<number | undefined, OperationRow>(
+  Object.values(OPERATIONS).map((row) => [row.code, row]),
+)
+
+export const STEP_TYPES = (Object.keys(ROWS) as (keyof typeof ROWS)[]).filter(isStepType)
+
+export function isStepType(type: OperationType | QueryType): type is StepType {
+  return ROWS[type].stepLevel !== null
+}
+
+export function levelOfStep(type: StepType): number {
+  return ROWS[type].stepLevel
+}
+
+/** Undefined when no operation has this code. */
+export function rowOfCode(code: number | undefined): OperationRow | undefined {
+  return ROW_BY_CODE.get(code)
+}
+
+export function typesOfScope<Scope extends OperationRow['scope']>(
+  scope: Scope,
+): OperationTypeWith<{ scope: Scope }>[] {
+  const types = [...OPERATION_BY_CODE.values()].filter((type) => OPERATIONS[type].scope === scope)
+  return types as OperationTypeWith<{ scope: Scope }>[]
+}

@@ -1,0 +1,30 @@
+/**
+ * Operations of every type and with every step that client/operation-table.ts has, for the clients of a world. They stay on keys of
+ * their own and name no lease that exists, so only the model judges them.
+ */
+import fc from 'fast-check'
+import type { Condition } from '../../client/protocol.ts'
+import { encodedOperations } from '../support/kv-codecs.ts'
+
+const ENCODER = new TextEncoder()
+const oneOf = (...texts: string[]) => fc.constantFrom(...texts.map((text) => ENCODER.encode(text)))
+
+/** They sort behind all other keys, so a range without an end holds no others. */
+const key = oneOf('~a', '~aa', '~b', '~c')
+const value = oneOf('', '1', '-3', 'text')
+const condition = fc.oneof(
+  fc.constantFrom<Condition>({ type: 'none' }, { type: 'absent' }, { type: 'exists' }),
+  value.map((expected): Condition => ({ type: 'value', value: expected })),
+)
+
+/** The same in every process. */
+export const ANY_OPERATIONS: readonly Uint8Array[] = fc.sample(
+  encodedOperations({
+    key,
+    value,
+    condition,
+    lease: fc.constant(Number.MAX_SAFE_INTEGER),
+    ttlMs: fc.constant(1000),
+  }),
+  { seed: 1, numRuns: 300 },
+)

@@ -1,6 +1,8 @@
 /**
  * Byte streams between two members over the link that they have, for bulk data that does not belong in the log. Each end says how far the other may
  * write, so a slow reader costs no memory. On the link the data waits behind everything of consensus (peer-link.ts).
+ *
+ * A `reset` destroys what its receiver has not read yet, in version 0.1.0 even behind the `end`. So it is sent only when data is lost.
  */
 import { Duplex } from 'node:stream'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -27,12 +29,17 @@ const PROTOCOL_CHARS_MAX = 100
 const REASON_CHARS_MAX = 200
 const CONNECT_MS_MAX = 10_000
 
+/** The reason of a reset when the program has destroyed its end without an error. Peers compare the text. */
+const CLOSED = 'the member has closed the stream'
+
 const NOTHING = new Uint8Array()
 
 export class MemberStreams {
   readonly #parts: StreamsParts
   readonly #handlers = new Map<string, StreamHandler>()
   readonly #streams = new Map<string, MemberStream>()
+  /** Streams whose `reset` found the queue of the link full. The next frame of the peer is answered with another. */
+  readonly #untold = new Map<string, PeerId>()
   #lastId = 0
 
   constructor(parts: StreamsParts) {
@@ -65,10 +72,14 @@ export class MemberStreams {
   }
 
   receive(from: PeerIdentity, frame: StreamFrame): void {
-    const stream = this.#streams.get(keyOf(from, frame.streamId, !frame.isOpener))
-    if (stream !== undefined) stream.receive(frame)
-    else if (frame.event === 'open') this.#opened(from, frame)
-    else if (frame.event !== 'reset') this.#refuse(from, frame, 'this stream has ended')
+    const { streamId, isOpener, event } = frame
+    const key = keyOf(from, streamId, !isOpener)
+    const stream = this.#streams.get(key)
+    if (stream !== undefined) return stream.receive(frame)
+    if (event === 'open') return this.#opened(from, frame)
+    // A `more` or an `end` may have crossed the last frame of this node, and its sender may still be reading.
+    const isLost = event === 'data' || event === 'accept' || this.#untold.has(key)
+    if (isLost && event !== 'reset') this.#refuse(from, frame, 'this stream has ended')
   }
 
   /** What was on its way is lost, so the streams to this peer end. */
@@ -77,6 +88,7 @@ export class MemberStreams {
     for (const stream of [...this.#streams.values()]) {
       if (stream.peer === id) stream.lose('the link to the member was lost')
     }
+    for (const [key, to] of this.#untold) if (to === id) this.#untold.delete(key)
   }
 
   close(): void {
@@ -107,8 +119,11 @@ export class MemberStreams {
     const key = keyOf(peer, streamId, isOpener)
     const send: MemberStream['send'] = (event, at, body) =>
       this.#parts.send(peer, { type: 'stream', streamId, isOpener, event, at, body })
-    const stream = new MemberStream({ peer: peerIdOf(peer), isOpener, send })
-    stream.once('close', () => this.#streams.delete(key))
+    const release = (isTold: boolean): void => {
+      this.#streams.delete(key)
+      if (!isTold) this.#untold.set(key, stream.peer)
+    }
+    const stream = new MemberStream({ peer: peerIdOf(peer), isOpener, send, release })
     this.#streams.set(key, stream)
     return stream
   }
@@ -130,6 +145,8 @@ interface StreamParts {
   readonly peer: PeerId
   readonly isOpener: boolean
   readonly send: (event: StreamFrame['event'], at: number, body: Uint8Array) => boolean
+  /** Called once, when the stream needs the link no more. Not `isTold`: the other end still waits for it. */
+  readonly release: (isTold: boolean) => void
 }
 
 /** One end. */
@@ -137,6 +154,7 @@ class MemberStream extends Duplex {
   readonly peer: PeerId
   readonly isOpener: boolean
   readonly send: StreamParts['send']
+  readonly #release: StreamParts['release']
   accepted = (): void => {}
   /** How far this end has written, and may write. */
   #writtenBytes = 0
@@ -148,13 +166,16 @@ class MemberStream extends Duplex {
   #mayReceiveBytes = WINDOW_BYTES
   /** The other end has said its last. */
   #hasEnded = false
-  #wasReset = false
+  #hasSaidEnd = false
+  /** No frame comes or leaves any more. What has arrived can still be read. */
+  #isReleased = false
 
-  constructor({ peer, isOpener, send }: StreamParts) {
+  constructor({ peer, isOpener, send, release }: StreamParts) {
     super()
     this.peer = peer
     this.isOpener = isOpener
     this.send = send
+    this.#release = release
     // Without a listener, an error would end the program.
     this.on('error', () => {})
   }
@@ -181,12 +202,28 @@ class MemberStream extends Duplex {
       case 'end':
         if (at !== this.#receivedBytes) return this.lose('a part of the data was lost')
         this.#hasEnded = true
+        if (this.#hasSaidEnd) this.#leaveLink()
         this.push(null)
         return
       case 'reset':
-        this.#wasReset = true
-        return this.lose(new TextDecoder().decode(body.subarray(0, REASON_CHARS_MAX)))
+        return this.#wasReset(new TextDecoder().decode(body.subarray(0, REASON_CHARS_MAX)))
     }
+  }
+
+  #leaveLink(isTold = true): void {
+    if (this.#isReleased) return
+    this.#isReleased = true
+    this.#release(isTold)
+  }
+
+  /** A member that has written everything and then closes has lost nothing, unless this end still writes to it. */
+  #wasReset(reason: string): void {
+    this.#leaveLink()
+    const isAnswering = !this.isOpener && this.#writtenBytes > 0 && this.readableLength === 0
+    const isWriting = isAnswering || this.#waiting !== null
+    if (!this.#hasEnded || reason !== CLOSED || isWriting) this.lose(reason)
+    else if (this.readableEnded) this.destroy()
+    else this.once('end', () => this.destroy())
   }
 
   #take(at: number, bytes: Uint8Array): void {
@@ -227,12 +264,15 @@ class MemberStream extends Duplex {
   }
 
   override _write(bytes: Buffer, _encoding: string, taken: () => void): void {
+    if (this.#isReleased) return this.lose(CLOSED)
     this.#waiting = { bytes, taken }
     this.#flow()
   }
 
   override _final(done: () => void): void {
-    this.say('end', this.#writtenBytes)
+    if (!this.#isReleased) this.say('end', this.#writtenBytes)
+    this.#hasSaidEnd = true
+    if (this.#hasEnded) this.#leaveLink()
     done()
   }
 
@@ -242,18 +282,31 @@ class MemberStream extends Duplex {
   }
 
   #makeRoom(): void {
-    const next = this.#receivedBytes + WINDOW_BYTES - this.readableLength
+    // `read(n)` raises the high-water mark, and takes nothing before all n bytes are here.
+    const windowBytes = Math.max(WINDOW_BYTES, this.readableHighWaterMark + WINDOW_BYTES / 4)
+    const next = this.#receivedBytes + windowBytes - this.readableLength
     if (this.destroyed || this.#hasEnded || next - this.#mayReceiveBytes < WINDOW_BYTES / 4) return
     this.#mayReceiveBytes = next
     this.say('more', next)
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    const isWhole = this.#hasEnded && this.writableFinished
-    if (!isWhole && !this.#wasReset) {
-      const reason = error?.message ?? 'the member has closed the stream'
-      this.send('reset', 0, new TextEncoder().encode(reason.slice(0, REASON_CHARS_MAX)))
+    if (this.#isReleased || (error === null && this.#mayCloseSilently)) this.#leaveLink()
+    else {
+      const reason = (error?.message ?? CLOSED).slice(0, REASON_CHARS_MAX)
+      const isSent = this.send('reset', 0, new TextEncoder().encode(reason))
+      // Until the member has accepted, it waits for nothing.
+      this.#leaveLink(isSent || this.#mayWriteBytes === 0)
     }
     done(error)
+  }
+
+  /**
+   * A handler that has answered closes as TCP does: the opener hears of it if it writes again. An opener always tells, because its stream
+   * counts towards STREAMS_MAX at the other end.
+   */
+  get #mayCloseSilently(): boolean {
+    const isBlocked = this.#receivedBytes === this.#mayReceiveBytes
+    return !this.isOpener && this.#hasSaidEnd && this.readableLength === 0 && !isBlocked
   }
 }

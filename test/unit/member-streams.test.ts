@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
+import { finished } from 'node:stream/promises'
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -29,9 +30,11 @@ const [N1, N2] = ['1', '2'].map((digit) => ({
 /** Two ends. `carries` false: the frame is lost on its way. */
 function pair(carries: (frame: StreamFrame) => boolean = () => true) {
   const frames: StreamFrame[] = []
+  const queue = { isFull: false }
   const end = (self: PeerIdentity, to: () => MemberStreams) =>
     new MemberStreams({
       send: (_peer, frame) => {
+        if (queue.isFull) return false
         frames.push(frame)
         if (carries(frame)) setImmediate(() => to().receive(self, frame))
         return true
@@ -40,7 +43,7 @@ function pair(carries: (frame: StreamFrame) => boolean = () => true) {
     })
   const n1: MemberStreams = end(N1, () => n2)
   const n2: MemberStreams = end(N2, () => n1)
-  return { n1, n2, frames }
+  return { n1, n2, frames, queue }
 }
 
 function hashOf(bytes: Uint8Array): string {
@@ -50,6 +53,24 @@ function hashOf(bytes: Uint8Array): string {
 async function errorOf(call: Promise<unknown>): Promise<string> {
   return within(call.then(() => 'no error', String))
 }
+
+async function settle(): Promise<void> {
+  for (let at = 0; at < 50; at++) await turn()
+}
+
+/** Both ends of a stream from n1 to n2. */
+async function opened({ n1, n2 }: ReturnType<typeof pair>): Promise<[Duplex, Duplex]> {
+  const far = new Promise<Duplex>((resolve) => n2.handle('x', resolve))
+  return [await n1.connect(N2, 'x'), await far]
+}
+
+/** For the first stream of n1. */
+function resetOf(reason: string, isOpener: boolean): StreamFrame {
+  const body = new TextEncoder().encode(reason)
+  return { type: 'stream', streamId: 1, isOpener, event: 'reset', at: 0, body }
+}
+
+const ANSWER = Buffer.alloc(300_000, 'an answer; ')
 
 const streams = suite('streams between members')
 
@@ -80,6 +101,131 @@ streams('a reader that waits stops the writer, and goes on where it was', async 
   )
   assert.is(sent, WINDOW_BYTES)
   assert.is(hashOf(await buffer(far as unknown as Duplex)), hashOf(bytes))
+})
+
+streams('slow readers get everything in both directions, and no reset is sent', async () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const dice = new Dice(seed)
+    const link = pair()
+    const ends = await opened(link)
+    const written = ends.map(() => Buffer.alloc(dice.magnitude(1, 3_000_000) - 1, `${seed}; `))
+    const read = ends.map(async (end, at) => {
+      end.end(written[at])
+      const hash = createHash('sha256')
+      for await (const piece of end) {
+        hash.update(piece)
+        for (let turns = dice.below(4); turns > 0; turns--) await turn()
+      }
+      return hash.digest('hex')
+    })
+    assert.equal(await Promise.all(read), written.map(hashOf).reverse(), `seed ${seed}`)
+    await settle()
+    assert.not.ok(
+      link.frames.some(({ event }) => event === 'reset'),
+      `seed ${seed}`,
+    )
+  }
+})
+
+streams('a late `more` gets no answer', async () => {
+  const link = pair()
+  const [near, far] = await opened(link)
+  near.end()
+  far.resume().end(ANSWER)
+  await settle()
+  const before = link.frames.length
+  link.n2.receive(N1, { ...resetOf('', true), event: 'more', at: 2 * WINDOW_BYTES })
+  assert.is(link.frames.length, before)
+})
+
+streams('what has arrived behind both ends outlives a reset of 0.1.0, and the link', async () => {
+  const link = pair()
+  const [near, far] = await opened(link)
+  near.end()
+  far.end(ANSWER)
+  await settle()
+  link.n1.receive(N2, resetOf('this stream has ended', false))
+  link.n1.linkDown(N2)
+  assert.is(hashOf(await buffer(near)), hashOf(ANSWER))
+})
+
+streams('a member may close as soon as it has written everything', async () => {
+  for (const isOpener of [true, false]) {
+    const link = pair()
+    const [near, far] = await opened(link)
+    const [writer, reader] = isOpener ? [near, far] : [far, near]
+    writer.end(ANSWER, () => writer.destroy())
+    await settle()
+    const resets = link.frames.filter(({ event }) => event === 'reset')
+    assert.is(resets.length, isOpener ? 1 : 0)
+    // As a handler of 0.1.0 does.
+    if (!isOpener) link.n1.receive(N2, resetOf('the member has closed the stream', false))
+    assert.is(hashOf(await buffer(reader)), hashOf(ANSWER))
+    assert.is(reader.destroyed, true)
+  }
+})
+
+streams('a write to a member that has closed is an error', async () => {
+  for (const isOpener of [true, false]) {
+    for (const bytesBefore of [0, 2 * WINDOW_BYTES]) {
+      const [near, far] = await opened(pair())
+      const [closer, writer] = isOpener ? [near, far] : [far, near]
+      const failed = errorOf(finished(writer))
+      writer.write(Buffer.alloc(bytesBefore))
+      await settle()
+      closer.end('bye', () => closer.destroy())
+      await settle()
+      writer.write('more')
+      assert.match(await failed, /has closed the stream|stream has ended/)
+    }
+  }
+})
+
+streams('an abort is an error, before the end and behind it', async () => {
+  for (const ends of [false, true]) {
+    const [near, far] = await opened(pair())
+    far.write(ANSWER)
+    if (ends) far.end()
+    await settle()
+    far.destroy(ends ? new Error('the disk is full') : undefined)
+    await settle()
+    assert.match(await errorOf(buffer(near)), ends ? 'the disk is full' : 'has closed the stream')
+  }
+})
+
+streams('a reset that found the queue of the link full is sent later', async () => {
+  const link = pair()
+  const [near, far] = await opened(link)
+  far.write(ANSWER)
+  link.queue.isFull = true
+  far.write(ANSWER)
+  await settle()
+  link.queue.isFull = false
+  assert.match(await errorOf(buffer(near)), 'this stream has ended')
+})
+
+streams(
+  'a stream that has ended both ways is not open, even if its handler never reads',
+  async () => {
+    const { n1, n2 } = pair()
+    n2.handle('x', (stream) => void stream.end('an answer'))
+    for (let at = 0; at < 2 * STREAMS_MAX; at++) {
+      const stream = await n1.connect(N2, 'x')
+      assert.is(await text(stream.end()), 'an answer')
+    }
+  },
+)
+
+streams('a reader may wait for more bytes at once than the window has', async () => {
+  const [near, far] = await opened(pair())
+  far.write(Buffer.alloc(3 * WINDOW_BYTES))
+  const read = new Promise<Buffer>((resolve) => {
+    near.on('readable', () => {
+      const bytes = near.read(2 * WINDOW_BYTES) as Buffer | null
+      if (bytes !== null) resolve(bytes)
+    })
+  })
+  assert.is((await within(read)).length, 2 * WINDOW_BYTES)
 })
 
 streams('a lost frame is an error at the reader, never a gap', async () => {

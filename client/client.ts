@@ -47,6 +47,7 @@ import {
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
   type LeaseList,
+  OPERATOR_SUBPROTOCOL,
   type ResultRefusal,
   SUBPROTOCOL,
   TOKEN_SUBPROTOCOL_PREFIX,
@@ -127,6 +128,11 @@ export interface ConnectOptions extends CallOptions {
   readonly clusterId?: string | undefined
   /** False stays with the given nodes, for questions to one particular node. Default true. */
   readonly followLeader?: boolean | undefined
+  /**
+   * For a tool that inspects or changes the cluster and then closes: a node at `--max-clients` still lets it in. Needs the admin token, the
+   * topic, or the node's own user. Programs that stay connected must not set it: they would lock out `status` and `stop`.
+   */
+  readonly operator?: boolean | undefined
   /** Reads cron expressions for `schedule`. In Node, Bun and Deno the package `croner` does. */
   readonly cron?: ((expression: string) => Promise<Ticks>) | undefined
   /** The id of this process, so that a node on the same machine sees its end. In Node, Bun and Deno it is known. */
@@ -159,8 +165,8 @@ export interface PutOptions extends CallOptions, PutAttributes {}
 
 /**
  * Connects to the cluster that the node at any of `urls` belongs to. Fails with `unreachable` when none answers in time, with
- * `unauthorised` or `wrong-cluster` as soon as all refuse. `timeoutMs` holds for connecting and is the default of every
- * call; `signal` closes the client, now or later.
+ * `overloaded` when those that answer stay full, with `unauthorised` or `wrong-cluster` as soon as all refuse. `timeoutMs` holds for
+ * connecting and is the default of every call; `signal` closes the client, now or later.
  */
 export async function connect(
   urls: string | readonly string[],
@@ -227,6 +233,7 @@ export class Client implements OperationMethods {
       )
     }
     const protocols = protocolsFor(options.token)
+    if (options.operator === true) protocols.push(OPERATOR_SUBPROTOCOL)
     const followLeader = options.followLeader ?? true
     const { provesNodes = false } = WebSocket as { readonly provesNodes?: boolean }
     this.#dispatcher = new Dispatcher({

@@ -9,7 +9,7 @@ export const EXIT = {
   usage: 2,
   /** Not found, or a comparison failed. */
   absent: 3,
-  /** No leader, or timeout. */
+  /** No leader, timeout, or overload. */
   unavailable: 4,
   unauthorised: 5,
 } as const
@@ -47,6 +47,7 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   timeout: EXIT.unavailable,
   unreachable: EXIT.unavailable,
   closing: EXIT.unavailable,
+  overloaded: EXIT.unavailable,
   unauthorised: EXIT.unauthorised,
   'forbidden-origin': EXIT.unauthorised,
 }

@@ -44,7 +44,8 @@ export async function connect(
   const capability =
     typeof topic === 'string' ? linkCapabilityOf(await rootKeyOf(parseTopic(topic), null)) : topic
   const { token: _, ...others } = options
-  return connectWith(urls, { ...others, WebSocket: topicWebSocket({ capability, role }) })
+  const access = { capability, role, operator: options.operator }
+  return connectWith(urls, { ...others, WebSocket: topicWebSocket(access) })
 }
 
 function callerName(): string {

@@ -51,6 +51,8 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 /** The WebSocket subprotocol; a browser that has a token offers a second one, `token.<base64url token>`. */
 export const SUBPROTOCOL = 'raft-p2p.v1'
 export const TOKEN_SUBPROTOCOL_PREFIX = 'token.'
+/** Offered besides by an operator's tool, for a place at a full node. No node selects it. */
+export const OPERATOR_SUBPROTOCOL = 'raft-p2p.operator'
 export const CLIENT_PATH = '/v1/client'
 /** The privileged verb that is open to every client that may write: which leases end with its process. */
 export const HOLD_LEASES = 'leases.hold'

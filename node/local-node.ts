@@ -180,9 +180,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       clusterId: record.clusterId,
       random: Math.random,
       log: (event, fields) => log('debug', event, fields),
-      acceptClient: (channel, { role, proofs }, handshakeHash) => {
-        const epoch = epochOfClient(this.#runtime.clientAccess, proofs, handshakeHash)
-        this.#gateway.accept(channel, role, epoch)
+      acceptClient: (channel, hello, handshakeHash) => {
+        const epoch = epochOfClient(this.#runtime.clientAccess, hello.proofs, handshakeHash)
+        this.#gateway.accept(channel, hello, epoch)
       },
     })
     this.#streams = this.#makeStreams()

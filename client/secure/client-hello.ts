@@ -15,6 +15,8 @@ export interface ClientHello {
   readonly role: ClientRole
   /** Of the newest keys that the client was told, 64 hex digits each (client-key.ts). */
   readonly proofs: readonly string[]
+  /** As the option of `connect`. A node that does not know the field ignores it. */
+  readonly operator?: boolean | undefined
 }
 
 export const CLIENT_PROOFS_MAX = 4
@@ -25,8 +27,8 @@ const HELLO_BYTES_MAX = 4096
 
 export const CLIENT_WELCOME: Uint8Array = Uint8Array.of(VERSION, TYPES.welcome)
 
-export function encodeClientHello({ role, proofs }: ClientHello): Uint8Array {
-  const json = encodeJson({ role, proofs })
+export function encodeClientHello({ role, proofs, operator }: ClientHello): Uint8Array {
+  const json = encodeJson({ role, proofs, operator })
   const bytes = new Uint8Array(2 + json.length)
   bytes.set([VERSION, TYPES.hello])
   bytes.set(json, 2)
@@ -41,9 +43,10 @@ export function isClientHello(bytes: Uint8Array): boolean {
 /** Null when it is none. */
 export function decodeClientHello(bytes: Uint8Array): ClientHello | null {
   if (!isClientHello(bytes) || bytes.length > HELLO_BYTES_MAX) return null
-  const { role, proofs } = decodeJsonObject(bytes.subarray(2)) ?? {}
+  const { role, proofs, operator } = decodeJsonObject(bytes.subarray(2)) ?? {}
   const known = CLIENT_ROLES.find((one) => one === role)
-  return known === undefined || !isProofs(proofs) ? null : { role: known, proofs }
+  if (known === undefined || !isProofs(proofs)) return null
+  return { role: known, proofs, ...(operator === true && { operator }) }
 }
 
 function isProofs(value: unknown): value is readonly string[] {

@@ -22,6 +22,7 @@ export interface TopicAccess {
   /** The topic's link capability, 32 bytes. */
   readonly capability: Uint8Array
   readonly role: ClientRole
+  readonly operator?: boolean | undefined
 }
 
 /** An answer holds what one turn of the node had for this client. */
@@ -121,7 +122,8 @@ class TopicWebSocket {
     if (outcome === 'proved') {
       channel.trust()
       const proofs = this.#keys.map((key) => clientProof(key, this.#handshakeHash))
-      channel.write(encodeClientHello({ role: this.#access.role, proofs }))
+      const { role, operator } = this.#access
+      channel.write(encodeClientHello({ role, proofs, operator }))
       return true
     }
     if (outcome === 'wrong-topic') {

@@ -16,10 +16,10 @@ import {
   textFlag,
   UsageError,
 } from './command.ts'
-import { timeoutOf, withClient } from './with-client.ts'
+import { OPERATOR, timeoutOf, withClient } from './with-client.ts'
 
 /** A question to exactly the node that was named. */
-const HERE = { followLeader: false }
+const HERE = { ...OPERATOR, followLeader: false }
 
 export const status: Run = async (invocation) => {
   if (switchFlag(invocation, 'watch'))
@@ -50,8 +50,11 @@ export const members: Run = async (invocation) => {
   if (revoke && named.verb !== 'remove') throw new UsageError('--revoke is for members remove')
   const change = { ...named, standBy: named.standBy ?? standBy, revoke }
   const options = changeOptionsOf(invocation)
-  return withClient(invocation, 'admin', (client, view) =>
-    changes.changeMembers(client, { change, options }, view),
+  return withClient(
+    invocation,
+    'admin',
+    (client, view) => changes.changeMembers(client, { change, options }, view),
+    OPERATOR,
   )
 }
 
@@ -63,8 +66,11 @@ export const leader: Run = async (invocation) => {
   }
   if (more.length > 0) throw new UsageError('leader transfer takes one member')
   const timeoutMs = timeoutOf(invocation)
-  return withClient(invocation, 'admin', (client, view) =>
-    changes.transferLeader(client, { to, timeoutMs }, view),
+  return withClient(
+    invocation,
+    'admin',
+    (client, view) => changes.transferLeader(client, { to, timeoutMs }, view),
+    OPERATOR,
   )
 }
 
@@ -74,16 +80,22 @@ export const config: Run = async (invocation) => {
     const [word] = words
     if (words.length > 1) throw new UsageError('config get takes one name, or none for all')
     const setting = word === undefined ? null : settingOf(word)
-    return withClient(invocation, 'read', (client, view) =>
-      changes.showSettings(client, setting, view),
+    return withClient(
+      invocation,
+      'read',
+      (client, view) => changes.showSettings(client, setting, view),
+      OPERATOR,
     )
   }
   if (action !== 'set') {
     throw new UsageError(`config ${action} is unknown; there are config get and config set`)
   }
   const change = { settings: assignments(words), options: changeOptionsOf(invocation) }
-  return withClient(invocation, 'admin', (client, view) =>
-    changes.changeSettings(client, change, view),
+  return withClient(
+    invocation,
+    'admin',
+    (client, view) => changes.changeSettings(client, change, view),
+    OPERATOR,
   )
 }
 

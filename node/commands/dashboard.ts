@@ -18,7 +18,13 @@ export const dashboard: Run = async (invocation) => {
     )
   }
   const url = await withClientAt(
-    { ...target, role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false },
+    {
+      ...target,
+      role: 'admin',
+      timeoutMs: timeoutOf(invocation),
+      followLeader: false,
+      operator: true,
+    },
     (client) => dashboardLink(client, target.urls, role),
   )
   if (!invocation.json && invocation.io.stdout.isTTY === true) {

@@ -81,7 +81,7 @@ async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[])
     namesAddresses(invocation) || (own.length === 0 && wantedTopic(invocation) !== null)
   if (!isElsewhere) return Promise.all(own.map((node) => askOwnNode(node, timeoutMs)))
   try {
-    const how = { role: 'read', timeoutMs, followLeader: false } as const
+    const how = { role: 'read', timeoutMs, followLeader: false, operator: true } as const
     const target = { ...(await findCluster(invocation)), ...how }
     return [answered(await withClientAt(target, (client) => client.status()))]
   } catch (error) {

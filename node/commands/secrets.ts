@@ -22,7 +22,7 @@ import {
 } from './command.ts'
 import { derive, localNodes, wantedTopic } from './find-cluster.ts'
 import { identityOf, theDirectory, topicOf } from './local-data.ts'
-import { askLocalNode, durationOf, withClient } from './with-client.ts'
+import { askLocalNode, durationOf, OPERATOR, withClient } from './with-client.ts'
 
 /** A new random topic. It is printed and not stored. */
 export const topic: Run = async (invocation) => {
@@ -41,7 +41,7 @@ export const invite: Run = async (invocation) => {
   const { clusterId, key } =
     (await askLocalNode(invocation, ask)) ??
     (await stoppedClusterId(invocation)) ??
-    (await withClient(invocation, 'admin', ask))
+    (await withClient(invocation, 'admin', ask, OPERATOR))
   if (clusterId === null) {
     throw new CommandError('not-founded', 'the cluster is not founded yet, so it has no id')
   }
@@ -87,8 +87,11 @@ export function roleOf(invocation: Invocation): ClientRole {
 async function rotate(invocation: Invocation): Promise<number> {
   const revoke = switchFlag(invocation, 'revoke')
   const graceMs = durationOf(invocation, 'grace')
-  await withClient(invocation, 'admin', (client) =>
-    withHint(rotateTokens(client, { revoke, graceMs }), 'members'),
+  await withClient(
+    invocation,
+    'admin',
+    (client) => withHint(rotateTokens(client, { revoke, graceMs }), 'members'),
+    OPERATOR,
   )
   return report(invocation, { rotated: true, revoke }, [
     'The secret of the cluster is renewed. `raft-p2p token` prints the new tokens,',

@@ -31,7 +31,7 @@ export const save: Run = async (invocation) => {
     try {
       // The snapshot belongs to the connection, which therefore stays with its node.
       saved = await withClientAt(
-        { ...target, role: 'admin', timeoutMs, followLeader: false },
+        { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
         async (client) => write(file, handle, await begin(client, timeoutMs)),
       )
     } finally {

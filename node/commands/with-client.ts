@@ -16,15 +16,19 @@ export interface ClientTarget extends Pick<Target, 'urls' | 'token' | 'tls'> {
   readonly timeoutMs: number
   /** False stays with the node that was named. Default true. */
   readonly followLeader?: boolean
+  /** A short command about the cluster itself, which a node at `--max-clients` still lets in. */
+  readonly operator?: boolean
 }
+
+export const OPERATOR = { operator: true } as const
 
 const TIMEOUT_MS_DEFAULT = 10_000
 
 /** Loads the client library only here: commands that need no connection start without it. */
 export async function openClient(target: ClientTarget): Promise<Client> {
   const { connect } = await import('../../client/node.ts')
-  const { urls, token, tls, proof, role, timeoutMs, followLeader } = target
-  const options = { tls, timeoutMs, followLeader: followLeader ?? true }
+  const { urls, token, tls, proof, role, timeoutMs, followLeader, operator } = target
+  const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator }
   if (token !== null) return connect(urls, { ...options, token })
   const topic = (await proof?.()) ?? null
   return connect(urls, topic === null ? options : { ...options, topic, role })
@@ -46,6 +50,7 @@ export async function openNode(
     ...{ urls: [url], token: adminToken ?? null, role: 'admin', timeoutMs },
     tls: { fingerprints: fingerprint === undefined ? [] : [fingerprint] },
     followLeader: false,
+    operator: true,
   })
   const { nodeId } = await client.status().catch((error) => {
     client.close()
@@ -91,7 +96,7 @@ export async function withClient<T>(
   invocation: Invocation,
   role: ClientRole,
   work: (client: Client, view: View) => Promise<T>,
-  options: { readonly followLeader?: boolean } = {},
+  options: Pick<ClientTarget, 'followLeader' | 'operator'> = {},
 ): Promise<T> {
   const timeoutMs = timeoutOf(invocation)
   const target = await findCluster(invocation)

@@ -24,6 +24,8 @@ export interface Caller {
   readonly origin: string | null
   /** Of the token, if one was shown and the node knows epochs. */
   readonly epoch?: number
+  /** It has shown no token, and runs as the same user as the node. So it could read the admin token in the data directory. */
+  readonly isSameUser?: true
 }
 
 /** Resolves with the caller, or with the refusal to answer with. */
@@ -50,7 +52,8 @@ export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Ac
   return async (request) => {
     const claim = claimOf(request)
     if (claim instanceof Refusal) return claim
-    if (claim.proved || (await isSameUser(request.socket))) return claim.caller
+    if (claim.proved) return claim.caller
+    if (await isSameUser(request.socket)) return { ...claim.caller, isSameUser: true }
     return tokenNeeded('the caller is not known to run as the same user as the node')
   }
 }
@@ -120,12 +123,12 @@ function tokenOf(request: IncomingMessage): string | null {
   const { authorization } = request.headers
   if (authorization !== undefined) return /^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? ''
   if (request.headers.upgrade === undefined) return null
-  const offered = request.headers['sec-websocket-protocol'] ?? ''
-  const token = offered
-    .split(',')
-    .map((one) => one.trim())
-    .find((one) => one.startsWith(TOKEN_SUBPROTOCOL_PREFIX))
+  const token = subprotocolsOf(request).find((one) => one.startsWith(TOKEN_SUBPROTOCOL_PREFIX))
   return token === undefined ? null : token.slice(TOKEN_SUBPROTOCOL_PREFIX.length)
+}
+
+export function subprotocolsOf(request: IncomingMessage): string[] {
+  return (request.headers['sec-websocket-protocol'] ?? '').split(',').map((one) => one.trim())
 }
 
 /** Why a request is not taken for one that a program on this machine has sent itself, or null. */

@@ -14,12 +14,22 @@ export interface ConnectionLimits {
   readonly connectionsMax: number
   /** Clients that have a request under way or a WebSocket. */
   readonly clientsMax: number
+  /** Clients beyond `clientsMax`, by their Priority. */
+  readonly reservedMax: number
   /**
    * Connections that have sent a request and were not admitted, such as the links of members before their proof, are closed after the
    * silent ones, unless there are more than this.
    */
   readonly askedMax: number
 }
+
+/**
+ * Which places a client may take. `admin`: also the first half of the reserve. `operator`: all of it. Programs with the admin role may
+ * stay for days, so the second half is kept for short commands such as `status` and `stop`.
+ */
+export type Priority = 'ordinary' | 'admin' | 'operator'
+
+const RESERVE_SHARES: Readonly<Record<Priority, number>> = { ordinary: 0, admin: 0.5, operator: 1 }
 
 /**
  * `silent`: no complete request yet, an unfinished TLS handshake included. `asked`: has sent one, and proved nothing. `rested`: was
@@ -106,10 +116,10 @@ export class Connections {
   }
 
   /** The caller may do what it asks for. False: there are too many clients. */
-  admit(socket: Duplex): boolean {
+  admit(socket: Duplex, priority: Priority): boolean {
     const connection = this.#bySocket.get(socket)
     if (connection === undefined || connection.stage === 'client') return true
-    if (this.#clients >= this.#limits.clientsMax) return false
+    if (this.#isFull(priority)) return false
     this.#move(connection, 'client')
     return true
   }
@@ -118,8 +128,8 @@ export class Connections {
    * A client that came over a link has a place among the clients too. Null: there are too many. Otherwise it calls the returned function
    * once, at its end.
    */
-  admitLinked(): (() => void) | null {
-    if (this.#clients >= this.#limits.clientsMax) return null
+  admitLinked(priority: Priority): (() => void) | null {
+    if (this.#isFull(priority)) return null
     this.#clients++
     return () => {
       this.#clients--
@@ -152,6 +162,11 @@ export class Connections {
       }
       this.#tellEmptied()
     })
+  }
+
+  #isFull(priority: Priority): boolean {
+    const { clientsMax, reservedMax } = this.#limits
+    return this.#clients >= clientsMax + Math.floor(reservedMax * RESERVE_SHARES[priority])
   }
 
   /** False when every connection is in use by a client or a peer. */

@@ -18,11 +18,12 @@ import {
   CLIENT_PATH,
   decodeLeaseResult,
   encodeWideOperation,
+  OPERATOR_SUBPROTOCOL,
   PEER_PATH,
   SUBPROTOCOL,
 } from '../../client/protocol.ts'
 import type { Channel } from '../../client/secure/channel.ts'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+import type { ClientHello } from '../../client/secure/client-hello.ts'
 import { WebSocketOverChannel } from '../../client/secure/web-socket-over-channel.ts'
 import type { TokenEpochs } from '../options/client-tokens.ts'
 import type { Service, Traces } from '../service.ts'
@@ -33,16 +34,17 @@ import {
   createAccess,
   isExpired,
   isLoopbackHost,
+  subprotocolsOf,
   TOKEN_EXPIRED,
 } from './access.ts'
 import { Clients } from './clients.ts'
-import { Connections, originOf } from './connections.ts'
+import { Connections, originOf, type Priority } from './connections.ts'
 import { Exchange } from './exchange.ts'
 import { LeaseHolders } from './lease-holders.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import { localWebSocket } from './local-socket.ts'
 import { createFindPeerSocket } from './peer-socket.ts'
-import { errorBody, Refusal, refuse, refuseOverloaded } from './problem.ts'
+import { errorBody, Refusal, refuse, refuseOverloaded, TOO_MANY_CLIENTS } from './problem.ts'
 import { type Processes, SYSTEM_PROCESSES } from './processes.ts'
 import { ReadTurns } from './read-turns.ts'
 import { refuseUpgrade } from './refuse-upgrade.ts'
@@ -135,6 +137,7 @@ export class Gateway {
     this.#connections = new Connections({
       connectionsMax: clientsMax + sparesMax,
       clientsMax,
+      reservedMax: Math.min(limits.reservedMax, Math.floor(sparesMax / 4)),
       askedMax: Math.ceil(sparesMax / 2),
     })
     const { service, keyValue = true } = options
@@ -159,7 +162,7 @@ export class Gateway {
       limits,
       keyValue,
       access: (request) => this.#access(request),
-      admit: ({ socket }) => this.#connections.admit(socket),
+      admit: ({ socket }, priority) => this.#connections.admit(socket, priority),
       failed: (error) => options.log('error', 'request.failed', { error: describe(error) }),
     })
     this.#webSockets = new WebSocketServer({
@@ -206,14 +209,17 @@ export class Gateway {
   }
 
   /** A client that has proved the topic: `channel` is the link it did so on. `epoch` null: that is not enough any more. */
-  accept(channel: Channel, role: ClientRole, epoch?: number | null): void {
+  accept(channel: Channel, { role, operator }: ClientHello, epoch?: number | null): void {
     const socket = new WebSocketOverChannel(channel, {
       messageBytesMax: this.#limits.frameBytesMax,
     })
     if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
     if (epoch === null) return socket.close(4401, TOPIC_ALONE)
-    const leave = this.#connections.admitLinked()
-    if (leave === null) return socket.close(1013, 'too many clients; try again, or another node')
+    // With the topic a client may choose any role, unless its key is of the earlier epoch.
+    const mayBeAdmin = epoch === undefined || epoch !== this.#accessOptions.earlier?.epoch
+    const wanted = operator ? 'operator' : role === 'admin' ? 'admin' : 'ordinary'
+    const leave = this.#connections.admitLinked(mayBeAdmin ? wanted : 'ordinary')
+    if (leave === null) return socket.close(1013, TOO_MANY_CLIENTS)
     this.#linked.add(socket)
     socket.on('close', () => {
       this.#linked.delete(socket)
@@ -392,8 +398,8 @@ export class Gateway {
     const { service } = this.#options
     const wrongCluster = checkCluster(service, request.headers['raft-cluster-id'])
     if (wrongCluster !== null) return wrongCluster
-    if (!this.#connections.admit(request.socket)) return refuseOverloaded()
-    return caller
+    const isAdmitted = this.#connections.admit(request.socket, priorityOfUpgrade(request, caller))
+    return isAdmitted ? caller : refuseOverloaded()
   }
 
   #warnOfClearText(host: string): void {
@@ -405,6 +411,13 @@ export class Gateway {
       advice: 'give --tls-cert and --tls-key, or put a proxy with TLS in front',
     })
   }
+}
+
+function priorityOfUpgrade(request: IncomingMessage, { role, isSameUser }: Caller): Priority {
+  const isAdmin = role === 'admin'
+  const isOperator = subprotocolsOf(request).includes(OPERATOR_SUBPROTOCOL)
+  if (isOperator && (isAdmin || isSameUser)) return 'operator'
+  return isAdmin ? 'admin' : 'ordinary'
 }
 
 function isWildcard(host: string): boolean {

@@ -18,6 +18,8 @@ export const GATEWAY_LIMITS = {
    * takes the place of one that has proved nothing (connections.ts).
    */
   sparesMax: 1280,
+  /** Of these, the places for clients with the admin role once `clientsMax` is reached. At most a quarter of `sparesMax` counts. */
+  reservedMax: 32,
   /** What a request may wait when the client names no timeout, and the most it may name. */
   requestTimeoutMs: LIMITS.requestTimeoutMs,
   requestTimeoutMsMax: 300_000,

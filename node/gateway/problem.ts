@@ -58,8 +58,10 @@ export function tooLarge(what: string, length: number, bytesMax: number): Refusa
   return refuse('too-large', `${what} has at most ${bytesMax} bytes, not ${length}`)
 }
 
+export const TOO_MANY_CLIENTS = 'too many clients; try again, or another node'
+
 export function refuseOverloaded(): Refusal {
-  return refuse('overloaded', 'too many clients; try again, or another node')
+  return refuse('overloaded', TOO_MANY_CLIENTS)
 }
 
 /** The ErrorBody of a thrown value. An unknown one becomes `internal`, and the answer says nothing about the inside of the node. */

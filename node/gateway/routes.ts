@@ -7,6 +7,7 @@ import type { Service } from '../service.ts'
 import { type Access, permits } from './access.ts'
 import { ADMIN_VERBS, type AdminVerb, pathOfVerb, runVerb, showConfig } from './admin.ts'
 import { sendBackup } from './backup.ts'
+import type { Priority } from './connections.ts'
 import { sendDashboard } from './dashboard.ts'
 import type { Exchange } from './exchange.ts'
 import { getKey, KEY_PATH, type KvParts, listKeys, writeKey } from './kv.ts'
@@ -28,6 +29,8 @@ const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELE
 interface Route {
   /** Null: open to every caller, because the answer reveals nothing. */
   readonly role: ClientRole | null
+  /** About keys, leases or watches: the work of a program, not of an operator. */
+  readonly isData?: boolean
   run(exchange: Exchange): Promise<void> | void
 }
 
@@ -38,7 +41,7 @@ export interface RouteParts extends KvParts {
   /** The state machine knows keys; without it there are no endpoints for them. */
   readonly keyValue: boolean
   /** The caller may do what it asks for. False: there are too many clients. */
-  readonly admit: (request: IncomingMessage) => boolean
+  readonly admit: (request: IncomingMessage, priority: Priority) => boolean
   readonly failed: (error: unknown) => void
 }
 
@@ -48,6 +51,8 @@ const DOCUMENT_HEADERS = {
   'access-control-allow-origin': '*',
 }
 
+/** Answered on a full node too, at once and without a place: that is when its metrics are needed. */
+const METRICS_PATH = '/metrics'
 const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
 
 /** The returned function answers every exchange and never rejects. */
@@ -71,7 +76,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
     document ??= `${JSON.stringify(openApiOf(rows, parts.limits))}\n`
     exchange.reply({ status: 200, headers: DOCUMENT_HEADERS, body: document })
   })
-  show('/metrics', 'read', (exchange) => {
+  show(METRICS_PATH, 'read', (exchange) => {
     exchange.reply({ status: 200, headers: METRICS_HEADERS, body: service.metrics() })
   })
   show('/v1/status', 'read', (exchange) => {
@@ -83,7 +88,9 @@ export function createDispatch(parts: RouteParts): Dispatch {
     exchange.json({ leaderId, leaderUrl, term })
   })
   show('/v1/snapshot', 'admin', (exchange) => sendBackup(service, exchange))
-  if (parts.keyValue) addKeys(parts, add)
+  if (parts.keyValue) {
+    addKeys(parts, (methods, path, route) => add(methods, path, { ...route, isData: true }))
+  }
   const verb = (name: AdminVerb): Route => ({
     role: 'admin',
     run: (exchange) => runVerb(parts, exchange, name),
@@ -152,11 +159,12 @@ async function dispatch(
   // The client may have gone, and the node may be stopping.
   if (exchange.answered) return
   exchange.caller = caller
-  if (!parts.admit(request)) {
-    exchange.header({ connection: 'close' })
-    throw refuseOverloaded()
-  }
   if (caller.origin !== null) exchange.header(corsHeaders(caller.origin))
+  const priority = caller.role !== 'admin' ? 'ordinary' : route?.isData ? 'admin' : 'operator'
+  if (!parts.admit(request, priority)) {
+    exchange.header({ connection: 'close' })
+    if (path !== METRICS_PATH) throw refuseOverloaded()
+  }
   if (route === null) throw unrouted(find, method, path)
   if (!permits(caller.role, route.role)) {
     throw refuse('unauthorised', `this needs the ${route.role} token, not the ${caller.role} one`)

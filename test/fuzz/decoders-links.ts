@@ -88,10 +88,14 @@ export const LINK_DECODERS: readonly AnyRow[] = [
       'client/secure/client-hello.ts#isClientWelcome',
     ],
     kind: 'bytes',
-    values: fc.record({
-      role: fc.constantFrom('read' as const, 'write' as const, 'admin' as const),
-      proofs: fc.array(hex(64), { maxLength: 4 }),
-    }),
+    values: fc.record(
+      {
+        role: fc.constantFrom('read' as const, 'write' as const, 'admin' as const),
+        proofs: fc.array(hex(64), { maxLength: 4 }),
+        operator: fc.constant(true),
+      },
+      { requiredKeys: ['role', 'proofs'] },
+    ),
     encode: encodeClientHello,
     decode: orNull((bytes) => (isClientWelcome(bytes) ? null : decodeClientHello(bytes))),
   }),

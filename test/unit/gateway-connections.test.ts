@@ -167,7 +167,7 @@ function accept(table: Connections, address: string, port: number): FakeSocket {
 }
 
 connections('the address with the most silent connections loses its oldest', () => {
-  const table = new Connections({ connectionsMax: 6, clientsMax: 2, askedMax: 2 })
+  const table = new Connections({ connectionsMax: 6, clientsMax: 2, reservedMax: 0, askedMax: 2 })
   const few = [1, 2].map((port) => accept(table, '10.0.0.1', port))
   const many = [1, 2, 3, 4].map((port) => accept(table, '10.0.0.2', port))
   accept(table, '10.0.0.3', 1)
@@ -179,9 +179,9 @@ connections('the address with the most silent connections loses its oldest', () 
 })
 
 connections('when every place is in use, a newcomer is turned away', () => {
-  const table = new Connections({ connectionsMax: 3, clientsMax: 3, askedMax: 2 })
+  const table = new Connections({ connectionsMax: 3, clientsMax: 3, reservedMax: 0, askedMax: 2 })
   const busy = [1, 2, 3].map((port) => accept(table, '10.0.0.1', port))
-  for (const socket of busy) assert.is(table.admit(socket as unknown as Socket), true)
+  for (const socket of busy) assert.is(table.admit(socket as unknown as Socket, 'ordinary'), true)
   assert.is(accept(table, '10.0.0.2', 1).destroyed, true)
   table.rest(busy[1] as unknown as Socket)
   assert.is(accept(table, '10.0.0.2', 2).destroyed, false)

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../client/bytes.ts'
-import { type Client, connect, setConfig } from '../../client/node.ts'
+import { type Client, type ConnectOptions, connect, setConfig } from '../../client/node.ts'
 import { encodeKvQuery, writeRequest } from '../../client/protocol.ts'
 import type { Channel, ChannelEvents } from '../../client/secure/channel.ts'
 import { topicWebSocket } from '../../client/secure/topic-web-socket.ts'
@@ -40,8 +40,8 @@ async function openNode(
     onPeerUpgrade: (request, socket, head) => peer.transport.handleUpgrade(request, socket, head),
   })
   const url = `ws://127.0.0.1:${lab.port}`
-  const acceptClient: AcceptClient = (channel, { role, proofs }, hash) =>
-    lab.gateway.accept(channel, role, epochOfClient(access(), proofs, hash))
+  const acceptClient: AcceptClient = (channel, hello, hash) =>
+    lab.gateway.accept(channel, hello, epochOfClient(access(), hello.proofs, hash))
   const peer = new TestPeer(url, { capability, acceptClient }, createTransport).start()
   toClose.push(() => peer.close())
   return { ...lab, url, peer }
@@ -263,6 +263,27 @@ topics('there is a limit to such clients too', async () => {
     first.flatMap(({ closes }) => closes),
     [],
   )
+})
+
+topics('a full node says overloaded, and keeps its reserve for the present epoch', async () => {
+  let access: ClientAccess = { present: FIRST, earlier: null, revoked: false }
+  const { url, gateway } = await openNode(
+    CAPABILITY,
+    { clientsMax: 1, reservedMax: 4 },
+    () => access,
+  )
+  const topic = CAPABILITY
+  const refused = (options: ConnectOptions): Promise<string> =>
+    refusal(open(url, { topic, timeoutMs: 700 * patience(), ...options }))
+  await open(url, { topic })
+  const ordinary = await refused({})
+  await open(url, { topic, role: 'admin' })
+  await open(url, { topic, role: 'admin' })
+  assert.equal([ordinary, await refused({ role: 'admin' })], ['overloaded', 'overloaded'])
+  await open(url, { topic, role: 'read', operator: true })
+  access = { ...RENEWED, earlier: FIRST }
+  gateway.renewTokens(clientTokens({ tokens: (role, epoch) => `${role}${epoch}` }, access))
+  assert.is(await refused({ role: 'admin', operator: true }), 'overloaded')
 })
 
 topics('a leader that only a node names gets neither token nor requests', async () => {

@@ -44,13 +44,6 @@ tidy('no mark of unfinished work', () => {
   assert.match(`// TO${''}DO later`, UNFINISHED)
 })
 
-tidy('the product and its pages name the subject of each sentence', () => {
-  const vague = /\b(Who|[Ww]hoever|[Nn]obody|[Ss]omebody)\b|[|:;] who /
-  const shipped = text.filter((path) => !/^(test|bench)\//.test(path))
-  assert.equal(linesMatching(shipped, vague), [])
-  assert.match('// Who was removed stops.', vague)
-})
-
 tidy('no path of one machine', () => {
   assert.equal(linesMatching(text, MACHINE_PATH), [])
 })

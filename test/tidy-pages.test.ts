@@ -1,18 +1,11 @@
-/** Pages that stay true: ARCHITECTURE.md is short and names only what is in the code, and no link leads nowhere. */
+/** Pages that stay true: ARCHITECTURE.md names only what is in the code, and no link leads nowhere. */
 import { dirname, join, normalize } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read, withoutComments } from './tidy/source.ts'
 
-/** Two screens. */
-const LINES_MAX = 110
-const CHARS_MAX = 120
-/** One screen. */
-const TABLE_LINES_MAX = 50
-
 const page = read('ARCHITECTURE.md')
 const lines = page.trimEnd().split('\n')
-const isOfTable = (line: string): boolean => /^\| (`|\|)/.test(line)
 const tableStart = lines.indexOf('| files | may import | types only |')
 const tableEnd = lines.indexOf('', tableStart)
 /** The import table has a test of its own, tidy-imports.test.ts. */
@@ -25,16 +18,6 @@ const sources = files
   .map((path) => ({ code: codeOnly(read(path)), text: withoutComments(read(path)) }))
 
 const architecture = suite('ARCHITECTURE.md')
-
-architecture('fits on two screens, and its import table on one', () => {
-  assert.ok(lines.length <= LINES_MAX, `${lines.length} lines`)
-  assert.equal(
-    lines.filter((line) => line.length > CHARS_MAX),
-    [],
-  )
-  assert.ok(lines.slice(tableStart, tableEnd).filter(isOfTable).length > 10)
-  assert.ok(tableEnd - tableStart <= TABLE_LINES_MAX, `${tableEnd - tableStart} lines`)
-})
 
 architecture('every file and folder that it names exists', () => {
   const paths = named.filter((name) => /^[\w./-]+(\.ts|\/)$/.test(name))

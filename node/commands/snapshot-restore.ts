@@ -10,6 +10,7 @@ import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { loadSnapshot, type OldState } from '../snapshots/reseed.ts'
 import { isReseedOpen, reseed } from '../snapshots/reseed-directory.ts'
 import { AppliedState } from '../state/applied-state.ts'
+import { levelOfConfiguration, refuseNewerData } from '../storage/data-level.ts'
 import { dataRoot, foreignNames, holdsNode, takeDirectory } from '../storage/directory.ts'
 import { newIdentity, RESEEDING_FOLDER, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
@@ -18,6 +19,7 @@ import {
   decodeSnapshotHeader,
   SNAPSHOT_HEADER_BYTES,
   snapshotHeaderBytes,
+  snapshotVersion,
 } from '../storage/snapshot-format.ts'
 import type { SnapshotOffer } from '../storage/snapshots.ts'
 import { promised, StorageError } from '../storage/storage.ts'
@@ -129,6 +131,8 @@ function offerOf(file: string): SnapshotOffer {
   const stat = nodeDisk.stat(file)
   if (stat?.kind !== 'file') throw new CommandError('no-data', `there is no file ${file}`)
   const head = nodeDisk.readPart(file, 0, SNAPSHOT_HEADER_BYTES) ?? new Uint8Array(0)
+  const version = snapshotVersion(head)
+  if (typeof version === 'number') refuseNewerData(version, `The backup ${file}`)
   const length = snapshotHeaderBytes(head)
   const header =
     typeof length === 'string'
@@ -137,6 +141,7 @@ function offerOf(file: string): SnapshotOffer {
   if (typeof header === 'string') {
     throw damaged(`${file} is no snapshot: ${header}`)
   }
+  refuseNewerData(levelOfConfiguration(header.meta.configuration.payload), `The backup ${file}`)
   const hash = createHash('sha256')
   for (let at = 0; at < stat.sizeBytes; at += CHUNK_BYTES) {
     hash.update(nodeDisk.readPart(file, at, CHUNK_BYTES) ?? new Uint8Array(0))

@@ -1,7 +1,10 @@
 /** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
+import { basename, dirname, resolve } from 'node:path'
 import { harmless } from '../../client/repl/words.ts'
 import { dumpLog } from '../storage/dump.ts'
+import { LOG_FOLDER, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
+import { StorageError } from '../storage/storage.ts'
 import { CommandError, EXIT, type Run, report } from './command.ts'
 
 export const dump: Run = async (invocation) => {
@@ -13,6 +16,7 @@ export const dump: Run = async (invocation) => {
       'Name a data directory, or the folder `wal` in one',
     )
   }
+  refuseNewer(directory)
   let isDamaged = false
   for (const line of dumpLog(nodeDisk, directory)) {
     if (line.type === 'damage') isDamaged = true
@@ -25,4 +29,14 @@ export const dump: Run = async (invocation) => {
     report(invocation, line, [`${indent}${type} ${place} ${shown.join(' ')}`])
   }
   return isDamaged ? EXIT.error : EXIT.ok
+}
+
+/** What a later version wrote might be shown as damage. A damaged identity is no reason to refuse. */
+function refuseNewer(directory: string): void {
+  const path = resolve(directory)
+  try {
+    readIdentity(nodeDisk, basename(path) === LOG_FOLDER ? dirname(path) : path)
+  } catch (error) {
+    if (!(error instanceof StorageError) || error.code === 'version') throw error
+  }
 }

@@ -31,8 +31,11 @@ export const NAME_CHARS_MAX = 64
 export const URL_CHARS_MAX = 512
 export const URLS_MAX = 16
 
+/** The format number is the feature level: 0.1.0 reads no other than 1, so no entry of a higher level can enter its log. */
 export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Array {
-  return encodeAsciiJson({ format: 1, ...record })
+  // A decoded record brings the format that it had.
+  const format = record.featureLevel ?? 1
+  return encodeAsciiJson(Object.assign({ format }, record, { format }))
 }
 
 /** Of the last configuration in these entries, or of the snapshot before them. It need not be committed. */
@@ -53,7 +56,9 @@ export function decodeConfigurationRecord(bytes: Uint8Array): ConfigurationRecor
   const before = known.get(bytes)
   if (before !== undefined) return before
   const value = decodeAsciiJson(bytes)
-  if (!isRecord(value) || (value as { format?: unknown }).format !== 1) return null
+  if (!isRecord(value)) return null
+  const { format } = value as { format?: unknown }
+  if (format !== 1 && format !== (value.featureLevel ?? 1)) return null
   known.set(bytes, value)
   return value
 }

@@ -12,7 +12,8 @@ import {
   parseFoundingMessage,
 } from '../founding/record.ts'
 import type { Entry } from '../raft/types.ts'
-import type { Identity } from '../storage/identity.ts'
+import { levelOfConfiguration } from '../storage/data-level.ts'
+import { type Identity, noteFeatureLevel } from '../storage/identity.ts'
 import type { LogStorage, Save, StorageError } from '../storage/storage.ts'
 import type { Hello, Link, Transport } from '../transport/transport.ts'
 import type { Alarms } from './alarms.ts'
@@ -200,10 +201,11 @@ export class FoundingDriver {
 
   /** F6: the log first, the bond last; Raft frames only then. A crash in between starts this over. */
   #writeFirstLog(payload: Uint8Array): void {
-    const { openLog, fatal, wake } = this.#parts
+    const { identity, openLog, fatal, wake } = this.#parts
     const entry: Entry = { term: 1, index: 1, kind: 'configuration', payload }
     const batch: Save = { hardState: { term: 1, vote: null, commit: 1 }, entries: [entry] }
     this.#orFatal(() => {
+      noteFeatureLevel(identity, levelOfConfiguration(payload))
       const storage = openLog()
       storage.save(batch, (error) => {
         if (error !== null) return fatal(error.code, error.message)

@@ -51,7 +51,8 @@ import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
 import { type Restored, SnapshotDriver } from '../snapshots/snapshot-driver.ts'
 import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
 import type { StateMachine } from '../state/machine.ts'
-import type { Identity } from '../storage/identity.ts'
+import { refuseNewerData } from '../storage/data-level.ts'
+import { type Identity, noteFeatureLevel } from '../storage/identity.ts'
 import type { SnapshotStorage } from '../storage/snapshots.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
 import type { MemberStreams } from '../transport/member-streams.ts'
@@ -654,6 +655,13 @@ export class Runtime implements Service, TransportEvents {
       }
       this.#wake()
     }
+    try {
+      const level = featureLevelOf(replica.raft.log.configuration?.record ?? null)
+      noteFeatureLevel(this.#parts.identity, level)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return this.#parts.defer(() => done(error))
+    }
     this.#parts.meter?.saveBegins()
     this.#logStorage?.save(batch, done, () => replica.saveProgressed())
   }
@@ -667,6 +675,7 @@ export class Runtime implements Service, TransportEvents {
     if (storage.recovered.tornTailCut) log('warn', 'log.torn-tail-cut', {})
     const files = this.#parts.openSnapshots()
     const record = newestRecord(storage.recovered.entries, files.newest)
+    refuseNewerData(featureLevelOf(record), 'The log')
     const otherMachine = this.#otherMachineIn(record)
     if (otherMachine !== null) throw new StorageError('wrong-machine', otherMachine)
     this.#recoveredAccess = recoveredAccess(record)

@@ -3,6 +3,7 @@
  * archive the old ones, move the new ones in, the identity last. The caller holds the directory's lock.
  */
 
+import { featureLevelOf } from '../members/feature-level.ts'
 import { archive } from '../storage/directory.ts'
 import type { HostDisk } from '../storage/disk.ts'
 import {
@@ -65,6 +66,7 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
     logCreated: true,
     removed: false,
     leaving: false,
+    featureLevel: featureLevelOf(made.record),
   })
   finishReseed(disk, directory)
   return made

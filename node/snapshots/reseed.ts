@@ -4,13 +4,19 @@
  * old data before the new directory is whole, and never give out an index, a revision or the id of a session that the old cluster may have given out.
  */
 
-import { decodeConfigurationRecord, encodeConfigurationRecord } from '../raft/configuration.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import {
+  decodeConfigurationRecord,
+  encodeConfigurationRecord,
+  newestRecord,
+} from '../raft/configuration.ts'
 import type { ConfigurationRecord, Entry, EntryId, Member } from '../raft/types.ts'
 import {
   AppliedState,
   type AppliedStateOptions,
   type StateRestorer,
 } from '../state/applied-state.ts'
+import { refuseNewerData } from '../storage/data-level.ts'
 import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots.ts'
 import { type LogStorage, promised, StorageError } from '../storage/storage.ts'
 import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
@@ -42,6 +48,7 @@ export async function readState(
   options: AppliedStateOptions,
 ): Promise<OldState> {
   const { recovered } = log
+  refuseNewerData(featureLevelOf(newestRecord(recovered.entries, snapshots.newest)), 'The log')
   const restorer = () => AppliedState.restorer(options)
   const newest = await promised<Newest | null>((done) => {
     loadNewest({ storage: snapshots, recovered, clusterId, restorer }, (result) => {

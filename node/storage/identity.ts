@@ -6,9 +6,21 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { decodeJsonObject } from '../../client/json.ts'
 import { blankRecord, type FoundingRecord, parseFoundingRecord } from '../founding/record.ts'
-import { isMember, MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'
+import { FEATURE_LEVEL } from '../members/feature-level.ts'
+import { isFeatureLevel, isMember, MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'
 import { toHex } from '../raft/hex.ts'
-import { type Checked, flag, hex, integer, listOf, objectOf, orNull, text } from '../raft/shapes.ts'
+import {
+  type Checked,
+  flag,
+  hex,
+  integer,
+  listOf,
+  objectOf,
+  optional,
+  orNull,
+  text,
+} from '../raft/shapes.ts'
+import { refuseNewerData } from './data-level.ts'
 import type { Disk } from './disk.ts'
 import { StorageError } from './storage.ts'
 
@@ -21,7 +33,6 @@ export const LOG_FOLDER = 'wal'
  */
 export const RESEEDING_FOLDER = 'reseeding'
 export const RESEEDED_FOLDER = 'reseeded'
-const FORMAT = 1
 const FILE_BYTES_MAX = 4 << 20
 const ENCODER = new TextEncoder()
 
@@ -48,6 +59,8 @@ const FIELDS = {
   removed: flag,
   /** This node has asked to leave. Once it is removed, its next start is blank. */
   leaving: flag,
+  /** The highest feature level that log and snapshots may hold. In the file it is `format`. Absent: 1. */
+  featureLevel: optional(isFeatureLevel),
 }
 const isIdentity = objectOf(FIELDS)
 export type IdentityRecord = Checked<typeof isIdentity>
@@ -88,19 +101,25 @@ export function openIdentity(
   return identity
 }
 
-/** Null when there is none. Reads only, so it needs no lock. */
+/** Null when there is none. Reads only, so it needs no lock. Throws StorageError `storage-lost` or `version`. */
 export function readIdentity(disk: Disk, directory: string): IdentityRecord | null {
   const path = `${directory}/${IDENTITY_FILE}`
   const bytes = disk.read(path)
   if (bytes === null) return null
   const record = bytes.length > FILE_BYTES_MAX ? 'it is too large' : parseIdentity(bytes)
-  if (typeof record !== 'string') return record
+  if (typeof record === 'object') return record
+  if (typeof record === 'number') refuseNewerData(record, `The data in ${directory}`)
   throw new StorageError(
     'storage-lost',
     `The identity in ${path} cannot be used: ${record}. Bring the file back from a backup of the same directory, or ` +
       'enter as a new member with `raft-p2p rejoin`.',
     { path },
   )
+}
+
+/** Call it before anything of this level enters the log. Durable when it returns; throws StorageError. */
+export function noteFeatureLevel(identity: Identity, featureLevel: number): void {
+  if (featureLevel > (identity.record.featureLevel ?? 1)) identity.update({ featureLevel })
 }
 
 class IdentityOnDisk implements Identity {
@@ -198,8 +217,9 @@ export function newIdentity(options: OpenIdentityOptions): IdentityRecord {
  */
 function encodeIdentity(record: IdentityRecord): Uint8Array {
   const content = {
-    format: FORMAT,
+    format: record.featureLevel ?? 1,
     ...record,
+    featureLevel: undefined,
     // Left out when false.
     logCreated: record.logCreated || undefined,
     removed: record.removed || undefined,
@@ -213,22 +233,22 @@ function encodeIdentity(record: IdentityRecord): Uint8Array {
   return ENCODER.encode(`${shown}\n`)
 }
 
-/** The record, or what is wrong as a sentence fragment. */
-function parseIdentity(bytes: Uint8Array): IdentityRecord | string {
+/** The record, a feature level beyond this build's, or what is wrong as a sentence fragment. */
+function parseIdentity(bytes: Uint8Array): IdentityRecord | number | string {
   const value = decodeJsonObject(bytes)
   if (value === null) return 'it is not a JSON object'
   const { checksum, ...content } = value
-  if (content.format !== FORMAT) {
-    const { format } = content
-    return `its format is ${typeof format === 'number' ? format : 'not a number'}, not ${FORMAT}`
-  }
+  const { format } = content
+  if (!isFeatureLevel(format)) return 'its format is not a feature level'
   if (checksum !== checksumOf(content)) return 'its checksum does not fit'
-  return parseContent(content)
+  return format > FEATURE_LEVEL ? format : parseContent(content)
 }
 
 function parseContent(content: Record<string, unknown>): IdentityRecord | string {
   const founding = parseFoundingRecord(content.founding)
-  const all = { logCreated: false, removed: false, leaving: false, ...content, founding }
+  const featureLevel = content.format === 1 ? undefined : content.format
+  const flags = { logCreated: false, removed: false, leaving: false }
+  const all = { ...flags, ...content, founding, featureLevel }
   const wrong = Object.entries(FIELDS).find(([name, fits]) => !fits(all[name as keyof typeof all]))
   if (wrong !== undefined) return `its ${wrong[0]} is malformed`
   const identity = isIdentity.pick(all as unknown as IdentityRecord)

@@ -3,11 +3,12 @@
  * bytes at all: they check magic, version, lengths and checksums one by one, and allocate nothing they have not bounded.
  */
 import { crc32 } from 'node:zlib'
+import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import { readU64, writeU64 } from '../raft/entry-codec.ts'
 import { fromHex, toHex } from '../raft/hex.ts'
+import { levelOfConfiguration } from './data-level.ts'
 import type { SnapshotMeta } from './snapshots.ts'
 
-export const SNAPSHOT_VERSION = 1
 /** The part of the header that has the same size in every file. */
 export const SNAPSHOT_HEADER_BYTES = 64
 export const PIECE_HEADER_BYTES = 12
@@ -37,7 +38,7 @@ export function encodeSnapshotHeader(meta: SnapshotMeta): { bytes: Uint8Array; c
   const bytes = new Uint8Array(SNAPSHOT_HEADER_BYTES + payload.length + 4)
   const view = viewOf(bytes)
   view.setBigUint64(0, MAGIC)
-  view.setUint16(8, SNAPSHOT_VERSION)
+  view.setUint16(8, levelOfConfiguration(payload))
   bytes.set(fromHex(meta.clusterId), 16)
   writeU64(view, 32, meta.index)
   writeU64(view, 40, meta.term)
@@ -51,19 +52,25 @@ export function encodeSnapshotHeader(meta: SnapshotMeta): { bytes: Uint8Array; c
   return { bytes, checksum }
 }
 
-/** How many bytes the header has, given its fixed part; a sentence fragment when it is none. */
-export function snapshotHeaderBytes(bytes: Uint8Array): number | string {
+/** The format version, which is the feature level of the state, given the header's fixed part; a sentence fragment when it is none. */
+export function snapshotVersion(bytes: Uint8Array): number | string {
   if (bytes.length < SNAPSHOT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
   if (view.getBigUint64(0) !== MAGIC) return 'it does not start like a snapshot'
-  const version = view.getUint16(8)
-  if (version !== SNAPSHOT_VERSION) {
-    return `its format version is ${version}, this program knows ${SNAPSHOT_VERSION}`
-  }
   if (view.getUint32(FIXED_CHECKED_BYTES) !== crc32(bytes.subarray(0, FIXED_CHECKED_BYTES))) {
     return 'its header fails the checksum'
   }
-  const payloadBytes = view.getUint32(56)
+  return view.getUint16(8)
+}
+
+/** How many bytes the header has, given its fixed part; a sentence fragment when it is none. */
+export function snapshotHeaderBytes(bytes: Uint8Array): number | string {
+  const version = snapshotVersion(bytes)
+  if (typeof version === 'string') return version
+  if (version < 1 || version > FEATURE_LEVEL) {
+    return `its format version is ${version}, this program knows 1 to ${FEATURE_LEVEL}`
+  }
+  const payloadBytes = viewOf(bytes).getUint32(56)
   if (payloadBytes > CONFIGURATION_BYTES_MAX) {
     return `its header names a configuration of ${payloadBytes} bytes`
   }
@@ -86,6 +93,10 @@ export function decodeSnapshotHeader(bytes: Uint8Array) {
     return 'its header holds an impossible number'
   }
   const payload = Uint8Array.from(bytes.subarray(SNAPSHOT_HEADER_BYTES, end - 4))
+  const version = view.getUint16(8)
+  if (version > 1 && version !== levelOfConfiguration(payload)) {
+    return 'its format version is not the feature level of its configuration'
+  }
   const clusterId = toHex(bytes.subarray(16, 32))
   const configuration = { index: configurationIndex, payload }
   // The first piece begins at `end`, and its checksum continues this one.

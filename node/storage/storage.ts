@@ -125,6 +125,8 @@ export type StorageErrorCode =
   | 'storage-lost'
   /** The log belongs to a cluster that runs another state machine. */
   | 'wrong-machine'
+  /** A later version wrote the data, at a feature level that this one does not support. */
+  | 'version'
   /** A snapshot file is not what it says, or none goes with the log. */
   | 'corrupt-snapshot'
   /** Another live process holds the directory. */

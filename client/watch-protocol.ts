@@ -29,6 +29,12 @@ export interface Changes extends WatchPlace {
   readonly events: readonly KvEvent[]
 }
 
+/** What an error for a watch may say beside the usual fields. */
+export interface WatchRefusal {
+  /** The node hears a majority but no leader, so the cluster probably goes on without it. */
+  readonly leaderLost?: boolean
+}
+
 const IS_KEY = 1
 const HAS_PREVIOUS = 2
 const IS_BRIEF = 4

@@ -51,15 +51,42 @@ export function answerWatch(
   }
   if (cursor.from > 0) read(cursor, !cursor.isBrief)
   else {
-    // Only the index of the read matters: what was acknowledged before is applied here then.
-    const query = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
-    cancel = service.request({ ...query, timeoutMs, isDeferred: true }, (given) => {
-      if (given.ok) read(cursor, false)
-      else settle(given.error)
+    cancel = catchUp({ service, timeoutMs }, cursor, (error) => {
+      if (error === null) read(cursor, false)
+      else settle(error)
     })
   }
   return () => {
     isWanted = false
     cancel()
   }
+}
+
+/**
+ * Calls `done` once: when all that was acknowledged before is applied here, or with an error. Like a waiting watch it is sent away by a node
+ * that is cut off, and does not wait for its timeout there. Returns a function that cancels.
+ */
+function catchUp(
+  { service, timeoutMs }: Omit<WatchParts, 'reader'>,
+  cursor: WatchCursor,
+  done: (error: ErrorBody | null) => void,
+): () => void {
+  const cancel = (): void => {
+    cancelRead()
+    cancelWait?.()
+  }
+  // Only the index of the read matters.
+  const query = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
+  const cancelRead = service.request({ ...query, timeoutMs, isDeferred: true }, (given) => {
+    cancelWait?.()
+    done(given.ok ? null : given.error)
+  })
+  const never = cursorAt(cursor, { from: Number.MAX_SAFE_INTEGER, skip: 0 })
+  const cancelWait = service.awaitChange(never, () => {
+    const given = service.readChanges(never)
+    if (!('code' in given)) return
+    cancel()
+    done(given)
+  })
+  return cancel
 }

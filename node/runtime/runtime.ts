@@ -61,6 +61,7 @@ import { Admission } from './admission.ts'
 import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
 import { HeldAppends } from './held-appends.ts'
+import { LeaderContact } from './leader-contact.ts'
 import { LogLoader } from './log-loader.ts'
 import { type Gauges, MemberReports } from './member-reports.ts'
 import { MemberVerbs } from './member-verbs.ts'
@@ -154,6 +155,7 @@ export class Runtime implements Service, TransportEvents {
   #replica: Replica | null = null
   #logStorage: LogStorage | null = null
   #loader: LogLoader | null = null
+  #contact: LeaderContact | null = null
   #recoveredAccess = clientAccess(undefined, 0)
   #snapshots: SnapshotDriver | null = null
   /** By request id. */
@@ -288,8 +290,9 @@ export class Runtime implements Service, TransportEvents {
     this.#quorum.tick(this.#replica)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
+    this.#contact?.tick(this.#watches.count > 0)
     // No change can come: the clients go to another node.
-    if (this.#replica !== null && this.#replica.quorumLost !== null) this.#watches.wakeAll()
+    if (this.#contact?.refusal) this.#watches.wakeAll()
     this.#wake()
   }
 
@@ -335,6 +338,7 @@ export class Runtime implements Service, TransportEvents {
   frame(link: Link, frame: PeerFrame): void {
     if (this.#closed) return
     const peer = this.#peers.peerOf(link)
+    this.#contact?.hear(peer)
     if (frame.type === 'founding') this.#founding.receive(link, frame.body)
     else if (!this.#admission.admits(peer, frame)) return
     else if (frame.type === 'snapshotPull' || frame.type === 'snapshotChunk') {
@@ -418,15 +422,14 @@ export class Runtime implements Service, TransportEvents {
     if (replica === null || replica.committed === null) {
       return errorBody('not-founded', this.readiness().reason)
     }
-    const { keyHistory, comparison, quorumLost } = replica
+    const { keyHistory, comparison } = replica
     if (keyHistory === null) return errorBody('bad-request', 'this state machine cannot be watched')
     if (comparison.quarantined) {
       return errorBody('no-leader', comparison.alarm ?? 'this node is in quarantine')
     }
     const read = this.#watches.read(keyHistory, cursor)
     if (read === null) return compacted(cursor.from, keyHistory.firstRevision)
-    if (!read.isIdle || quorumLost === null) return read
-    return { ...errorBody('no-leader', `no majority: ${quorumLost}`), quorumLost: true }
+    return read.isIdle ? (this.#contact?.refusal ?? read) : read
   }
 
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
@@ -697,7 +700,10 @@ export class Runtime implements Service, TransportEvents {
     snapshots.restore((restored) => {
       const { electionMs, heartbeatMs, seed, autopilot } = this.#parts
       const settings = { self: this.#self, machine, electionMs, heartbeatMs, seed, autopilot }
-      this.#replica = new Replica(replicaOptions(settings, this.#limits, start, restored))
+      const options = replicaOptions(settings, this.#limits, start, restored)
+      this.#replica = new Replica(options)
+      const parts = { replica: this.#replica, service: this, peers: this.#peers }
+      this.#contact = new LeaderContact(parts, options.raft)
       storage.releaseRecovered()
       this.#loader = new LogLoader({
         raft: this.#replica.raft,

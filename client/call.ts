@@ -148,6 +148,10 @@ export class Call {
     this.#reject(new RaftError({ code, message, retriable, maybeApplied, cause }))
   }
 
+  reject(error: RaftError): void {
+    if (this.#settle()) this.#reject(error)
+  }
+
   /** An answer that the state machine can not have given: another machine, or another version. */
   #unreadable({ message: detail }: MalformedError): RaftError {
     const message = `the answer is not one of this state machine: ${detail}`

@@ -8,6 +8,7 @@ import { type RaftErrorCode, readErrorBody } from './errors.ts'
 import { WINDOW_MAX } from './flow-control.ts'
 import { decodeJsonObject } from './json.ts'
 import { type Answer, readAnswers, writeRequest } from './protocol.ts'
+import { StallWatch } from './stall-watch.ts'
 import type { LeaderInfo } from './status.ts'
 
 /** The class of a browser's WebSocket, of Node's, or of the package `ws`. */
@@ -38,14 +39,21 @@ interface Socket {
 
 /** Time to open the socket and to answer the first question. */
 const DIAL_MS = 5_000
-/** The node owes answers and has sent nothing for this long: ask it for its status. */
+/** The node owes answers and has sent nothing for this long: ask it for a sign of life. */
 const SILENCE_MS = 500
 /** No answer to that question for this long: look for another node. A stopped process keeps its connections. */
 const SUSPECT_MS = 250
 /** Still nothing after this long: the node counts as gone. */
 const GONE_MS = 2_750
-/** As SILENCE_MS when only watches wait. The node answers each of them within 5 s, if only to say that nothing has changed. */
-const WATCHING_MS = 7_000
+/**
+ * As SILENCE_MS when only watches wait. It grows with the node's clients, so that a node gets at most some 500 such questions a second. At
+ * the maximum it gets none: it answers each watch within 6 s, if only to say that nothing has changed.
+ */
+const WATCHING_MS_MIN = 1_000
+const WATCHING_MS_PER_CLIENT = 2
+const WATCHING_MS_MAX = 7_000
+/** As SUSPECT_MS when only watches wait. */
+const WATCHING_SUSPECT_MS = 750
 /** A close that the other side does not answer. */
 const CLOSE_MS = 1_000
 /** Room for the requests of a usual turn. */
@@ -87,6 +95,8 @@ export interface ConnectionOwner {
   leader(connection: Connection, leader: LeaderInfo): void
   /** Answers are due, and the node gives no sign of life. Once in each silence. */
   silent(connection: Connection): void
+  /** Calls that need a majority make no progress (stall-watch.ts). Repeated while that lasts. */
+  stalled(connection: Connection): void
   /** Exactly once, unless `close` was called. `unanswered` is in no order. */
   ended(connection: Connection, failure: ConnectionFailure, unanswered: Call[]): void
 }
@@ -94,6 +104,8 @@ export interface ConnectionOwner {
 export class Connection {
   readonly url: string
   memberId: number | null = null
+  /** What the node last said of its leader. */
+  leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** How many clients the node had when it last said so. */
   clients = 0
   /** When the last message came, by performance.now(). */
@@ -111,6 +123,9 @@ export class Connection {
   #pendingBytes = 0
   /** Watches among them: their answers may take a while. */
   #watches = 0
+  /** Calls among them that need a majority. */
+  #majorityCalls = 0
+  readonly #stall = new StallWatch(this, () => this.#owner.stalled(this))
   #round = 0
   #timer: ReturnType<typeof setTimeout> | null
   #problem = ''
@@ -152,6 +167,29 @@ export class Connection {
     return this.#silence === 'suspected' && !this.#heard
   }
 
+  get isIntroduced(): boolean {
+    return this.#introduced
+  }
+
+  get isStalled(): boolean {
+    return this.#stall.isStalled
+  }
+
+  /** A watch is silent while nothing changes, so it counts only at a node without a leader. */
+  get needsMajority(): boolean {
+    return this.#majorityCalls > 0 || (this.#watches > 0 && this.leader.leaderId === null)
+  }
+
+  /** The node says that it is the leader. */
+  get leads(): boolean {
+    return this.memberId !== null && this.leader.leaderId === this.memberId
+  }
+
+  /** Every call without an answer may be sent again on another connection. */
+  get isRepeatable(): boolean {
+    return this.#pending.every((call) => call === null || call.repeatable)
+  }
+
   get inFlight(): number {
     return this.#pending.length - this.#freePlaces.length
   }
@@ -175,6 +213,7 @@ export class Connection {
     this.#pending[place] = call
     this.#pendingBytes += call.sentBytes
     if (call.request.type === 'watch') this.#watches++
+    if (call.provesService) this.#majorityCalls++
     if ((this.#frame?.length ?? 0) >= FRAME_BYTES_MAX) this.flush()
   }
 
@@ -201,6 +240,7 @@ export class Connection {
     if (!this.#sendFrame()) return
     if (this.#isPatient && !this.idle) this.#stopTimer()
     if (this.#timer === null) this.#watch()
+    this.#stall.start()
   }
 
   /** Sends the frame under construction. Returns whether there was one that could leave. */
@@ -253,7 +293,7 @@ export class Connection {
       const news = decodeJsonObject(answer.json)
       if (typeof news?.clients === 'number') this.clients = news.clients
       const leader = this.#introduced ? readLeader(news) : null
-      if (leader !== null) this.#owner.leader(this, leader)
+      if (leader !== null) this.#hearLeader(leader)
       return
     }
     const { requestId } = answer
@@ -269,7 +309,21 @@ export class Connection {
     this.#freePlaces.push(place)
     this.#pendingBytes -= call.sentBytes
     if (call.request.type === 'watch') this.#watches--
+    if (call.provesService) {
+      this.#majorityCalls--
+      if (answer.type === 'result') this.#stall.progressed(this.heardMs)
+    }
     this.#owner.answered(this, call, answer)
+  }
+
+  #hearLeader(leader: LeaderInfo): void {
+    this.leader = leader
+    if (leader.leaderId === null) this.#stall.start()
+    else {
+      this.refusals = 0
+      this.#stall.restart(this.heardMs)
+    }
+    this.#owner.leader(this, leader)
   }
 
   /** The node's first answer is its status: its cluster, its id and the leader it knows. */
@@ -285,6 +339,7 @@ export class Connection {
       answer.type === 'json' ? decodeJsonObject(answer.json) : null,
     )
     this.memberId = introduction.memberId
+    this.leader = introduction.leader ?? this.leader
     const failure = this.#owner.introduced(this, introduction)
     if (failure !== null) this.#end(failure)
   }
@@ -292,7 +347,7 @@ export class Connection {
   /** Looks after the connection while answers are due, and only then, so that an idle client keeps no timer. */
   #watch(afterMs = this.#silenceMs): void {
     this.#heard = false
-    this.#isPatient = afterMs === WATCHING_MS
+    this.#isPatient = this.#onlyWatches && this.#silence === 'none'
     this.#bufferedBytes = this.#backlogBytes
     this.#timer = setTimeout(() => {
       this.#timer = null
@@ -303,9 +358,9 @@ export class Connection {
         if (this.inFlight > 0) this.#watch()
       } else if (this.#silence === 'none') {
         this.#silence = 'asked'
-        this.ask(askStatus)
+        this.ask(this.#onlyWatches ? askBriefly : askStatus)
         this.#sendFrame()
-        this.#watch(SUSPECT_MS)
+        this.#watch(this.#onlyWatches ? WATCHING_SUSPECT_MS : SUSPECT_MS)
       } else if (this.#silence === 'asked') {
         this.#silence = 'suspected'
         this.#watch(GONE_MS)
@@ -325,8 +380,14 @@ export class Connection {
     return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
   }
 
+  get #onlyWatches(): boolean {
+    return this.idle && this.inFlight > 0
+  }
+
   get #silenceMs(): number {
-    return this.idle && this.inFlight > 0 ? WATCHING_MS : SILENCE_MS
+    if (!this.#onlyWatches) return SILENCE_MS
+    const crowdMs = this.clients * WATCHING_MS_PER_CLIENT
+    return Math.min(Math.max(WATCHING_MS_MIN, crowdMs), WATCHING_MS_MAX)
   }
 
   #isOver(): boolean {
@@ -342,6 +403,7 @@ export class Connection {
   #release(gracefully: boolean): Call[] {
     this.#phase = 'ended'
     this.#stopTimer()
+    this.#stall.stop()
     const socket = this.#socket
     socket.onopen = null
     socket.onmessage = null
@@ -360,6 +422,7 @@ export class Connection {
     this.#freePlaces = []
     this.#pendingBytes = 0
     this.#watches = 0
+    this.#majorityCalls = 0
     this.#frame = null
     return unanswered
   }
@@ -374,6 +437,13 @@ export class Connection {
 /** A request for `post`. */
 export function askStatus(frame: ByteWriter, requestId: number): void {
   writeRequest(frame, { type: 'status', requestId })
+}
+
+/** The cheapest request that every node answers at once: a brief watch of a revision that never comes. */
+function askBriefly(frame: ByteWriter, requestId: number): void {
+  const place = { from: Number.MAX_SAFE_INTEGER, skip: 0, target: new Uint8Array(0) }
+  const cursor = { ...place, isKey: false, hasPrevious: false, isBrief: true }
+  writeRequest(frame, { type: 'watch', requestId, cursor })
 }
 
 export function notReached(message: string): ConnectionFailure {

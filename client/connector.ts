@@ -1,7 +1,7 @@
 /**
  * Keeps one usable connection to the cluster: dials the known nodes in turn, reconnects with back-off and jitter, and moves to the
  * leader, or away from a node that can not serve, in the background. A move waits until the old connection has answered, so that nothing
- * is sent twice and nothing overtakes, and gives up waiting after a moment.
+ * is sent twice and nothing overtakes, and gives up waiting after a moment. It does not wait for a node that is silent or stalled.
  */
 import type { Addresses } from './addresses.ts'
 import type { Call } from './call.ts'
@@ -14,6 +14,7 @@ import {
   type WebSocketConstructor,
 } from './connection.ts'
 import type { Answer } from './protocol.ts'
+import { Scouts } from './scouts.ts'
 import type { LeaderInfo } from './status.ts'
 
 /** Dials start this far apart, so that one dead address does not hold up the others. */
@@ -36,6 +37,8 @@ export interface ConnectorEvents {
   readonly isIdle: boolean
   /** Calls go to another connection from now on. */
   connected(): void
+  /** A node has named a leader of a new term: refused calls need not wait any longer. */
+  elected(): void
   /** There is room to send, possibly on another connection. */
   flushSoon(): void
   answered(connection: Connection, call: Call, answer: Answer): void
@@ -60,12 +63,9 @@ export class Connector implements ConnectionOwner {
   #current: Connection | null = null
   /** Introduced; takes over when `#current` has answered everything. */
   #next: Connection | null = null
-  /** A dial in the background while `#current` serves. */
+  /** A dial to the leader while `#current` serves. */
   #candidate: Connection | null = null
-  /** The candidate that was dialled only because `#current` was silent. */
-  #substitute: Connection | null = null
-  /** Addresses to try if the candidate cannot be reached. */
-  #search: string[] = []
+  readonly #scouts: Scouts
   /** Dials of the present round, and the addresses still to dial in it. */
   readonly #dials = new Set<Connection>()
   #round: string[] = []
@@ -81,6 +81,8 @@ export class Connector implements ConnectionOwner {
   #leader: LeaderInfo | null = null
   /** The leader of this term could not serve. The client does not go back to it. */
   #failedTerm = 0
+  /** The highest term of which a leader is known. */
+  #ledTerm = 0
   #problem: ConnectionFailure | null = null
   #closed = false
 
@@ -88,6 +90,11 @@ export class Connector implements ConnectionOwner {
     this.#options = options
     this.#events = events
     this.#clusterId = options.clusterId
+    this.#scouts = new Scouts({
+      addresses: options.addresses,
+      dial: (url) => this.#dial(url),
+      troubled: () => this.#troubled,
+    })
   }
 
   /** The connection to send on now; null while there is none or a move is under way. */
@@ -125,6 +132,7 @@ export class Connector implements ConnectionOwner {
     clearTimeout(this.#drainTimer)
     for (const connection of this.#dials) connection.close()
     this.#dials.clear()
+    this.#scouts.close()
     this.#candidate?.close()
     this.#next?.close()
     if (this.#current !== null) last?.(this.#current)
@@ -135,17 +143,13 @@ export class Connector implements ConnectionOwner {
 
   /** Another node is being dialled or about to take over. */
   get isSearching(): boolean {
-    return this.#candidate !== null || this.#next !== null
+    return this.#next !== null || this.#current === null || this.#scouts.mayFindMore(this.#current)
   }
 
   /** A node refused a call for a reason that another node may not have. `forLong`: the node says that this will last. */
   noteRefusal(connection: Connection, forLong: boolean): void {
-    connection.refusals++
-    if (connection !== this.#current || this.isSearching) return
-    if (!forLong && connection.refusals < REFUSALS_MAX) return
-    connection.refusals = 0
-    this.#noteFailure(connection)
-    this.#searchOtherThan(connection)
+    connection.refusals = forLong ? REFUSALS_MAX : connection.refusals + 1
+    if (connection === this.#current) this.#lookAround()
   }
 
   // --- what connections report ---------------------------------------------------------------------------------------
@@ -156,13 +160,11 @@ export class Connector implements ConnectionOwner {
     for (const url of introduction.memberUrls) this.#options.addresses.learn(url)
     this.#dials.delete(connection)
     if (this.#candidate === connection) this.#candidate = null
-    const isSubstitute = this.#substitute === connection
-    if (isSubstitute) this.#substitute = null
-    // The silent node has answered in the meantime, so the client stays with it.
-    if (isSubstitute && this.#current !== null && !this.#current.isSilent) {
-      this.#search = []
-      connection.close()
-    } else if (this.#current === null) this.#adopt(connection)
+    if (this.#current !== null && this.#scouts.has(connection)) {
+      this.#lookAround()
+      return null
+    }
+    if (this.#current === null) this.#adopt(connection)
     else if (this.#next === null) this.#moveTo(connection)
     else connection.close()
     if (introduction.leader !== null) this.leader(connection, introduction.leader)
@@ -178,12 +180,21 @@ export class Connector implements ConnectionOwner {
     if (connection === this.#current) this.#events.flushSoon()
   }
 
-  leader(_connection: Connection, leader: LeaderInfo): void {
-    // A node that lags behind names an old leader.
-    if (this.#leader !== null && leader.term < this.#leader.term) return
+  leader(connection: Connection, leader: LeaderInfo): void {
+    if (this.#scouts.has(connection)) return this.#lookAround()
+    if (this.#noteLeader(leader)) this.#inTurn(() => this.#follow())
+  }
+
+  /** False for old news: a node that lags behind names an old leader. */
+  #noteLeader(leader: LeaderInfo): boolean {
+    if (this.#leader !== null && leader.term < this.#leader.term) return false
     this.#leader = leader
     this.#options.addresses.learn(leader.leaderUrl)
-    this.#inTurn(() => this.#follow())
+    if (leader.leaderId !== null && leader.term > this.#ledTerm) {
+      this.#ledTerm = leader.term
+      this.#events.elected()
+    }
+    return true
   }
 
   /** Runs at once if the client has calls. Otherwise it waits, and longer when the node had more clients (RETURN_MS). */
@@ -197,22 +208,17 @@ export class Connector implements ConnectionOwner {
 
   /** A stopped process keeps its connections: another node is asked before this one counts as gone. */
   silent(connection: Connection): void {
-    if (connection !== this.#current) return
-    if (this.#next !== null) return this.#switchToNext()
-    if (this.#candidate !== null) return
-    this.#searchOtherThan(connection)
-    this.#substitute = this.#candidate
+    if (connection === this.#current) this.#lookAround()
+  }
+
+  stalled(connection: Connection): void {
+    if (connection === this.#current) this.#lookAround()
   }
 
   ended(connection: Connection, failure: ConnectionFailure, unanswered: Call[]): void {
     if (this.#closed) return
-    const wasSubstitute = this.#substitute === connection
-    if (wasSubstitute) this.#substitute = null
-    if (this.#candidate === connection) {
-      this.#candidate = null
-      this.#dialNextOther()
-      if (wasSubstitute) this.#substitute = this.#candidate
-    }
+    this.#scouts.ended(connection)
+    if (this.#candidate === connection) this.#candidate = null
     if (this.#next === connection) {
       this.#next = null
       clearTimeout(this.#drainTimer)
@@ -238,7 +244,6 @@ export class Connector implements ConnectionOwner {
   #startRound(): void {
     this.#round = this.#options.addresses.round(this.#lastUrl)
     this.#failures = []
-    this.#search = []
     this.#dialNext()
   }
 
@@ -294,7 +299,9 @@ export class Connector implements ConnectionOwner {
     this.#problem = null
     this.#rounds = 0
     this.#round = []
-    this.#search = []
+    this.#scouts.close(connection)
+    this.#candidate?.close()
+    this.#candidate = null
     for (const other of this.#dials) other.close()
     this.#dials.clear()
     this.#events.connected()
@@ -306,11 +313,14 @@ export class Connector implements ConnectionOwner {
     const leader = this.#leader
     const current = this.#current
     if (!this.#options.followLeader || leader === null || current === null) return
-    if (this.#next !== null || this.#candidate !== null) return
+    if (this.#next !== null) return
     if (leader.leaderId === null || leader.leaderId === current.memberId) return
     if (leader.term === this.#failedTerm) return
     const url = this.#options.addresses.learn(leader.leaderUrl)
-    if (url !== null && url !== current.url) this.#candidate = this.#dial(url)
+    if (url === null || url === current.url || url === this.#candidate?.url) return
+    // The dial to an earlier leader may hang for seconds.
+    this.#candidate?.close()
+    this.#candidate = this.#dial(url)
   }
 
   /** A leader that has lost its disk may be back at its address, as a node without a number. */
@@ -322,28 +332,43 @@ export class Connector implements ConnectionOwner {
     if (isLeader) this.#failedTerm = leader.term
   }
 
-  #searchOtherThan(connection: Connection): void {
-    this.#search = this.#options.addresses
-      .round(connection.url)
-      .filter((url) => url !== connection.url)
-    this.#dialNextOther()
+  /** The present connection, if it is silent, refuses or stalls. */
+  get #troubled(): Connection | null {
+    const current = this.#current
+    return current !== null && (hasFailed(current) || current.isStalled) ? current : null
   }
 
-  /** Dials the remaining addresses one after the other, until a node answers. */
-  #dialNextOther(): void {
-    while (this.#candidate === null) {
-      const url = this.#search.shift()
-      if (url === undefined) return
-      this.#candidate = this.#dial(url)
+  /** While the present node is in trouble: moves to a better one if a scout has found it, and else goes on searching. */
+  #lookAround(): void {
+    const current = this.#troubled
+    if (current === null) return
+    if (this.#next !== null) {
+      if (isStuck(current)) this.#switchToNext()
+      return
     }
+    const ready = this.#scouts.ready(current)
+    const better = ready.filter((scout) => this.#knowsBetter(scout, current))
+    const best = better.find(({ leads }) => leads) ?? better[0]
+    const scout = best ?? (hasFailed(current) ? ready[0] : undefined)
+    if (scout === undefined) return this.#scouts.search()
+    this.#scouts.close(scout)
+    this.#moveTo(scout)
+  }
+
+  /** In a cluster that is only busy, no node knows better than the leader. So its clients stay. */
+  #knowsBetter(scout: Connection, current: Connection): boolean {
+    const { leaderId, term } = scout.leader
+    if (leaderId === null) return false
+    if (current.leader.leaderId === null || term > current.leader.term) return true
+    return scout.leads && term === current.leader.term && term !== this.#failedTerm
   }
 
   #moveTo(connection: Connection): void {
     this.#next = connection
     const old = this.#current
-    // The client left this leader because it was silent, and must not follow it back.
-    if (old?.isSilent) this.#noteFailure(old)
-    if (old === null || old.idle || old.isSilent) {
+    // The client leaves this leader because it cannot serve, and must not follow it back.
+    if (old !== null && hasFailed(old)) this.#noteFailure(old)
+    if (old === null || old.idle || isStuck(old)) {
       this.#switchToNext()
       return
     }
@@ -362,6 +387,7 @@ export class Connector implements ConnectionOwner {
       if (unanswered.length > 0) this.#events.lost(unanswered, notReached(`${old.url} was left`))
     }
     this.#adopt(next)
+    this.#noteLeader(next.leader)
     // It may have changed while the move was under way.
     this.#follow()
   }
@@ -370,4 +396,14 @@ export class Connector implements ConnectionOwner {
     if (this.#returnTimer !== null) clearTimeout(this.#returnTimer)
     this.#returnTimer = null
   }
+}
+
+/** Any other node is worth a try. */
+function hasFailed(connection: Connection): boolean {
+  return connection.isSilent || connection.refusals >= REFUSALS_MAX
+}
+
+/** It is no use to wait for its answers. An admin verb cannot be sent again, so it is waited for while the node lives. */
+function isStuck(connection: Connection): boolean {
+  return connection.isSilent || (connection.isStalled && connection.isRepeatable)
 }

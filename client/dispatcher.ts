@@ -9,7 +9,7 @@ import { CallQueue } from './call-queue.ts'
 import { askStatus, type Connection, type ConnectionFailure, notReached } from './connection.ts'
 import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
 import { Deadlines } from './deadlines.ts'
-import { RaftError, type RaftErrorCode, readErrorBody } from './errors.ts'
+import { LeaderLostError, RaftError, type RaftErrorCode, readErrorBody } from './errors.ts'
 import { SendWindow, WINDOW_MAX } from './flow-control.ts'
 import {
   type Answer,
@@ -19,6 +19,7 @@ import {
   type ErrorBody,
   type Outcome,
   UNCHANGED,
+  type WatchRefusal,
   writeCommandRequest,
   writeRequest,
 } from './protocol.ts'
@@ -147,6 +148,13 @@ export class Dispatcher implements ConnectorEvents {
     this.#connected()
   }
 
+  elected(): void {
+    if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer)
+    this.#pauseTimer = null
+    this.#pauses = 0
+    this.flushSoon()
+  }
+
   flushSoon(): void {
     if (this.#flushing) return
     if (this.#writes.isEmpty && this.#others.isEmpty && this.#opening === null) return
@@ -244,7 +252,7 @@ export class Dispatcher implements ConnectorEvents {
     })
   }
 
-  #refused(connection: Connection, call: Call, error: ErrorBody): void {
+  #refused(connection: Connection, call: Call, error: ErrorBody & WatchRefusal): void {
     if (error.code === 'session-expired') {
       this.#sessionLost(call)
       return
@@ -252,6 +260,10 @@ export class Dispatcher implements ConnectorEvents {
     if (error.maybeApplied) call.doubt = true
     if (!PASSING.has(error.code) || !call.repeatable) {
       call.fail(error.code, error.message, { retriable: error.retriable })
+      return
+    }
+    if (error.leaderLost === true && this.#wasSearched(connection, call)) {
+      call.reject(new LeaderLostError(error.message))
       return
     }
     if (error.quorumLost === true && this.#isCutOff(connection, call)) {
@@ -274,10 +286,15 @@ export class Dispatcher implements ConnectorEvents {
   /** Whether the client has tried every other node: none reaches a majority, so the call fails now. */
   #isCutOff(connection: Connection, call: Call): boolean {
     const nowMs = performance.now()
-    const { sinceMs, url } = call.cutOff ?? { sinceMs: nowMs, url: null }
+    const wasSearched = this.#wasSearched(connection, call)
+    const sinceMs = call.cutOff?.sinceMs ?? nowMs
     call.cutOff = { sinceMs, url: connection.url }
-    const wasSearched = url === connection.url && !this.#connector.isSearching
     return wasSearched || nowMs - sinceMs >= QUORUM_MS_MAX
+  }
+
+  /** The same node has refused this call before, and the client has found no other one since. */
+  #wasSearched(connection: Connection, call: Call): boolean {
+    return call.cutOff?.url === connection.url && !this.#connector.isSearching
   }
 
   /** The time of a call is over: fails it with the best reason that is known. */

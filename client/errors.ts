@@ -1,6 +1,12 @@
 /** What a failed call throws. The codes are stable: programs decide by them, never by the message. */
 import { decodeJsonObject } from './json.ts'
-import { type ErrorBody, type ErrorCode, errorBody, errorBodyIn } from './protocol.ts'
+import {
+  type ErrorBody,
+  type ErrorCode,
+  errorBody,
+  errorBodyIn,
+  type WatchRefusal,
+} from './protocol.ts'
 
 /** Of a code that this client does not know. */
 const CODE_SHOWN_CHARS = 64
@@ -42,6 +48,16 @@ export class RaftError extends Error {
   }
 }
 
+/**
+ * A watch cannot go on: its node is cut off from the leader of a cluster that has a majority, and the client reaches no other node. To
+ * callers it is a `no-leader` like any other. The library's own loops do not wait it out, because changes would go unnoticed.
+ */
+export class LeaderLostError extends RaftError {
+  constructor(message: string) {
+    super({ code: 'no-leader', message, retriable: true, maybeApplied: false })
+  }
+}
+
 /** At least one write of a `putMany` failed. Code and message are those of the first one that did. */
 export class PutManyError extends RaftError {
   /** By position: what the write returned, or why it failed. Write only the failed ones again. */
@@ -63,9 +79,10 @@ export class PutManyError extends RaftError {
 }
 
 /** Reads the JSON of an error answer. What a node sends is not trusted: anything odd becomes `internal`. */
-export function readErrorBody(json: Uint8Array): ErrorBody {
+export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
   const shown = typeof body?.code === 'string' ? body.code.slice(0, CODE_SHOWN_CHARS) : 'no code'
   const message = `the node answered an error this client does not know: ${shown}`
-  return errorBodyIn(body) ?? errorBody('internal', message, true)
+  const error = errorBodyIn(body) ?? errorBody('internal', message, true)
+  return body?.leaderLost === true ? { ...error, leaderLost: true } : error
 }

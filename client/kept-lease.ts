@@ -4,7 +4,7 @@
  * lease never ends early.
  */
 import type { Client } from './client.ts'
-import { RaftError } from './errors.ts'
+import { LeaderLostError, RaftError } from './errors.ts'
 import type { WatchTarget } from './watch.ts'
 
 export const LEASE_MS_DEFAULT = 10_000
@@ -166,7 +166,7 @@ export async function nullIfPassing<T>(call: Promise<T>, clock: Clock): Promise<
   } catch (error) {
     if (!(error instanceof RaftError) || FINAL.has(error.code)) throw error
     const mayPass = error.retriable || error.maybeApplied || error.code === 'compacted'
-    if (!mayPass) throw error
+    if (!mayPass || error instanceof LeaderLostError) throw error
     await clock.wait(RETRY_MS)
     return null
   }

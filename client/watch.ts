@@ -6,7 +6,7 @@
 import { compareBytes } from './bytes.ts'
 import type { CallOptions, CallResult } from './call.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import { RaftError } from './errors.ts'
+import { LeaderLostError, RaftError } from './errors.ts'
 import {
   type Changes,
   cursorAt,
@@ -55,7 +55,7 @@ const PAGE = 1000
 
 /**
  * Without `from` it fails when it cannot begin within the client's time. With `from`, and once it has begun, only a lasting error ends it:
- * `compacted`, `aborted`, `unauthorised`.
+ * `compacted`, `aborted`, `unauthorised`; or `no-leader`, when the only node that the client reaches is cut off from a working majority.
  */
 export async function* watchKeys(
   dispatcher: Dispatcher,
@@ -189,6 +189,7 @@ class Source {
         return await ask()
       } catch (error) {
         if (!(error instanceof RaftError) || !error.retriable) throw error
+        if (error instanceof LeaderLostError) throw error
         await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
       }
     }

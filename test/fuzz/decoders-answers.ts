@@ -56,6 +56,7 @@ function hear(frame: Uint8Array): Heard {
       answersRead: () => {},
       leader: (_connection, one) => leaders.push(one),
       silent: () => {},
+      stalled: () => {},
       ended: (_connection, { code }) => failures.push(code),
     },
   )

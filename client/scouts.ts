@@ -1,0 +1,106 @@
+/**
+ * Extra connections to other nodes while the client's own node does not serve. They carry no calls. Every node pushes each change of leader to
+ * its clients, so the client hears of an election at once, even if its own node never does.
+ */
+import type { Addresses } from './addresses.ts'
+import type { Connection } from './connection.ts'
+
+/** Dials start this far apart: a short stall costs one connection, and a silent address does not hold up the others. */
+const STAGGER_MS = 75
+/** An address that could not be reached is dialled again after this time. */
+const REDIAL_MS = 250
+/** Scouts stay this long after they were last needed, so that a cluster that stalls often is not dialled each time. */
+const LINGER_MS = 3_000
+
+export interface ScoutParts {
+  readonly addresses: Addresses
+  /** Null: the address cannot be dialled. */
+  readonly dial: (url: string) => Connection | null
+  /** The connection that the client may have to leave. Null while that one serves. */
+  readonly troubled: () => Connection | null
+}
+
+export class Scouts {
+  readonly #parts: ScoutParts
+  /** By address. Some are still dialling. */
+  readonly #connections = new Map<string, Connection>()
+  /** When each address last failed. */
+  readonly #failedMs = new Map<string, number>()
+  #staggerTimer: ReturnType<typeof setTimeout> | null = null
+  #lingerTimer: ReturnType<typeof setTimeout> | undefined
+
+  constructor(parts: ScoutParts) {
+    this.#parts = parts
+  }
+
+  has(connection: Connection): boolean {
+    return this.#connections.get(connection.url) === connection
+  }
+
+  /** The scouts whose nodes have answered, in the order of the addresses behind that of `own`. */
+  ready(own: Connection): Connection[] {
+    return this.#others(own)
+      .flatMap((url) => this.#connections.get(url) ?? [])
+      .filter(({ isIntroduced }) => isIntroduced)
+  }
+
+  /** Whether some other address has neither answered nor failed yet. */
+  mayFindMore(own: Connection): boolean {
+    return this.#others(own).some(
+      (url) => !this.#failedMs.has(url) && this.#connections.get(url)?.isIntroduced !== true,
+    )
+  }
+
+  /** Dials the other addresses one after the other, for as long as the trouble lasts. */
+  search(): void {
+    const own = this.#parts.troubled()
+    if (own === null || this.#staggerTimer !== null) return
+    clearTimeout(this.#lingerTimer)
+    this.#lingerTimer = setTimeout(() => this.close(), LINGER_MS)
+    const nowMs = performance.now()
+    const free = this.#others(own).filter((url) => !this.#connections.has(url))
+    // A follower that stalls may be the only broken node. One that refuses may name a leader that has refused before.
+    const leaderUrl = own.refusals === 0 ? this.#parts.addresses.learn(own.leader.leaderUrl) : null
+    const fresh = free.filter((one) => !this.#failedMs.has(one))
+    const url =
+      fresh.find((one) => one === leaderUrl) ??
+      fresh[0] ??
+      free.find((one) => nowMs - (this.#failedMs.get(one) ?? 0) >= REDIAL_MS)
+    if (url === undefined) return
+    const connection = this.#parts.dial(url)
+    if (connection === null) this.#failedMs.set(url, nowMs)
+    else this.#connections.set(url, connection)
+    this.#staggerTimer = setTimeout(() => this.#searchOn(), STAGGER_MS)
+  }
+
+  ended(connection: Connection): void {
+    if (!this.has(connection)) return
+    this.#connections.delete(connection.url)
+    const isFirst = !this.#failedMs.has(connection.url)
+    this.#failedMs.set(connection.url, performance.now())
+    if (isFirst) this.#searchOn()
+  }
+
+  /** Closes all scouts except `kept`, which is no scout any more. */
+  close(kept?: Connection): void {
+    this.#stopStagger()
+    clearTimeout(this.#lingerTimer)
+    for (const connection of this.#connections.values()) if (connection !== kept) connection.close()
+    this.#connections.clear()
+    this.#failedMs.clear()
+  }
+
+  #searchOn(): void {
+    this.#stopStagger()
+    this.search()
+  }
+
+  #stopStagger(): void {
+    if (this.#staggerTimer !== null) clearTimeout(this.#staggerTimer)
+    this.#staggerTimer = null
+  }
+
+  #others(own: Connection): string[] {
+    return this.#parts.addresses.round(own.url).filter((url) => url !== own.url)
+  }
+}

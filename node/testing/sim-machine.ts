@@ -87,6 +87,8 @@ export interface MachineHooks {
   /** May watch what is saved. */
   watchLog?(process: SimProcess, how: 'create' | 'open', log: LogStorage): LogStorage
   log?(process: SimProcess, level: string, event: string, fields: object): void
+  /** Who takes the frames of member streams. */
+  streams?(process: SimProcess, transport: SimTransport): NonNullable<RuntimeParts['streams']>
 }
 
 export interface World {
@@ -186,6 +188,8 @@ export class SimProcess implements EndpointOwner {
   #backlog: (() => void)[] = []
   /** Every event takes this much longer. */
   slowUs = 0
+  /** The program around the node takes this long in each turn of the event loop: every event waits for the next turn. */
+  busyUs = 0
   /** The process is killed, or told to stop, after this many further effects. */
   armed: { effects: number; how: 'killed' | 'powerCut' | 'stopped' } | null = null
 
@@ -333,6 +337,12 @@ export class SimProcess implements EndpointOwner {
   // --- events and effects -------------------------------------------------------------------------------------------
 
   run(event: () => void): void {
+    const { busyUs } = this
+    if (busyUs === 0) this.#runNow(event)
+    else this.#timeline.after(busyUs - (this.#timeline.nowUs % busyUs), () => this.#runNow(event))
+  }
+
+  #runNow(event: () => void): void {
     if (!this.#isAlive) return
     if (this.#isPaused) {
       this.#backlog.push(event)
@@ -389,6 +399,7 @@ export class SimProcess implements EndpointOwner {
         return hooks.watchLog?.(this, how, log) ?? log
       },
       openSnapshots: () => storage.openSnapshots(),
+      ...(hooks.streams && { streams: hooks.streams(this, transport) }),
       machine: options.makeStateMachine(),
       founding: {
         bootId: this.bootId,

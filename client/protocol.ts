@@ -398,12 +398,6 @@ export function operationOf({ kind, operation }: Command): Uint8Array | null {
   }
 }
 
-/** The code of the operation in the encoded command that begins at `at`, without decoding it. 0: there is none. */
-export function operationCodeAt(bytes: Uint8Array, at: number): number {
-  const isKeyed = bytes[at + 1] === COMMANDS.keyed.code
-  return bytes[at + COMMAND_HEADER_BYTES + (isKeyed ? KEYED_HEADER_BYTES : 0)] ?? 0
-}
-
 /** The feature level from which every member knows this kind of command. Its operation may need a higher one. */
 export function levelOfCommand({ kind }: Command): number {
   return COMMANDS[kind].level

@@ -22,7 +22,12 @@ export const LIMITS = {
 
   /** One Append message; at least one entry is always sent, so that a large value passes. */
   appendBytesMax: 1024 * 1024,
-  /** Entries applied before other work has its turn, unless they have 1 MiB before (raft.ts). */
+  /**
+   * A turn starts no further entry after this time. Only the clock knows what an entry costs: a range delete has a few bytes, and a command
+   * of a user's machine may do anything. A loop with 20 ms of other work in each turn still has half of its time for applying.
+   */
+  applyMsMax: 20,
+  /** Entries applied before other work has its turn, however quick they are. */
   applyCountMax: 4096,
   /** Unanswered Appends to one follower: a window of 256 covers 1 ms batches over a 250 ms WAN. */
   inflightAppendsMax: 256,

@@ -306,17 +306,11 @@ export class RaftLog {
     if (index > this.#commitIndex) this.#commitIndex = index
   }
 
-  /** Returns committed entries that were not applied, at most so many and so large, and counts them as applied. */
-  takeCommitted(
-    countMax: number,
-    bytesMax = Number.POSITIVE_INFINITY,
-    isLast: (entry: Entry) => boolean = () => false,
-  ): Entry[] {
+  /** Returns committed entries that were not applied, at most so many, and counts them as applied. */
+  takeCommitted(countMax: number): Entry[] {
     if (this.#appliedIndex === this.#commitIndex) return []
     const to = Math.min(this.#commitIndex, this.#appliedIndex + countMax)
-    const taken = this.slice(this.#appliedIndex + 1, to, bytesMax)
-    const last = taken.findIndex(isLast)
-    if (last >= 0) taken.length = last + 1
+    const taken = this.slice(this.#appliedIndex + 1, to, Number.POSITIVE_INFINITY)
     this.#appliedIndex += taken.length
     for (const { payload } of taken) this.#unappliedBytes -= payload.length
     return taken

@@ -29,9 +29,6 @@ import { Tracker } from './tracker.ts'
 import type { Entry, EntryId, EntryKind, HardState, Index, PeerId, Role, Term } from './types.ts'
 import { isTermTooHigh } from './voting.ts'
 
-/** An entry may hold thousands of commands: once those of a Ready have so many bytes, the rest waits until other work had its turn. */
-const APPLY_BYTES_MAX = 1024 * 1024
-
 /** Times are ticks, sizes are payload bytes; the defaults and their reasons are in config.ts. */
 export interface RaftOptions extends LeadershipOptions {
   readonly self: PeerId
@@ -52,10 +49,8 @@ export interface RaftOptions extends LeadershipOptions {
   readonly saveBytesMax: number
   /** Payload bytes of applied entries that stay in memory. Default: all, so that Ready.loads stays empty. */
   readonly appliedBytesMax?: number
-  /** Entries handed out for applying in one Ready, if they are small (APPLY_BYTES_MAX). */
+  /** Entries handed out for applying in one Ready, or by one `takeCommitted`. */
   readonly applyCountMax: number
-  /** Nothing is applied behind such an entry in the same turn, because it may take long for its size. */
-  readonly endsTurn?: (entry: Entry) => boolean
 }
 
 export class Raft {
@@ -359,9 +354,7 @@ export class Raft {
     if (this.#leadership?.mustStepDown) this.#stepDownAfterRemoval(this.#leadership)
     this.#log.unload(this.#options.appliedBytesMax ?? Number.POSITIVE_INFINITY)
     this.#invariants.check(this)
-    const { applyCountMax, endsTurn } = this.#options
-    const committed = this.#log.takeCommitted(applyCountMax, APPLY_BYTES_MAX, endsTurn)
-    this.#leadership?.noteCommitted(committed)
+    const committed = this.takeCommitted()
     if (this.#leadership !== null) this.#outcomes.push(...this.#leadership.takeOutcomes())
     const ready: Ready = {
       changes: this.#outcomes,
@@ -380,6 +373,13 @@ export class Raft {
     this.#events = []
     this.#outcomes = []
     return ready
+  }
+
+  /** The next committed entries, for a driver that has applied those of the last Ready and has time for more. */
+  takeCommitted(): Entry[] {
+    const committed = this.#log.takeCommitted(this.#options.applyCountMax)
+    this.#leadership?.noteCommitted(committed)
+    return committed
   }
 
   // --- changes of role ----------------------------------------------------------------------------------------

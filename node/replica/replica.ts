@@ -23,7 +23,7 @@ import {
   peerIdOf,
 } from '../raft/types.ts'
 import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
-import { bytesInRun, encodeRun, mayRunLong, RUN_BYTES_MAX, readRun } from '../state/command-run.ts'
+import { bytesInRun, encodeRun, RUN_BYTES_MAX, readRun } from '../state/command-run.ts'
 import { LogClock } from '../state/log-clock.ts'
 import type { StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
@@ -94,10 +94,8 @@ export class Replica {
 
   constructor(options: ReplicaOptions) {
     this.#options = options
-    this.#raft = new Raft({
-      ...options.raft,
-      endsTurn: ({ kind, payload }) => kind === 'command' && mayRunLong(payload),
-    })
+    // One entry at a time, so that a turn can end behind any of them.
+    this.#raft = new Raft({ ...options.raft, applyCountMax: 1 })
     this.#applied = options.applied ?? new AppliedState(options)
     invariant(this.#applied.index === this.#raft.log.appliedIndex, 'state and log differ in index')
     this.#clock = new LogClock({
@@ -362,13 +360,14 @@ export class Replica {
     return { frames: this.#out.takeFrames(), save: urgent.save }
   }
 
-  drain(): ReplicaEffects {
+  /** `hasTime`: whether this turn may apply another entry. It applies at least one, and the state never depends on how many. */
+  drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
     this.#dispatch()
     this.#writes.propose()
     const ready = this.#raft.ready()
     for (const { to, message } of ready.messages) this.#out.send(to, { type: 'raft', message })
-    for (const entry of ready.committed) this.#apply(entry)
+    this.#applyCommitted(ready.committed[0], hasTime)
     for (const { requestId, index } of ready.reads) this.#reads.confirmed(requestId, index)
     for (const id of ready.readsLost) this.#reads.lost(id)
     // A leader that removed itself no longer leads, but its change is done.
@@ -537,6 +536,14 @@ export class Replica {
   }
 
   // --- applying -------------------------------------------------------------------------------------------------
+
+  #applyCommitted(first: Entry | undefined, hasTime: () => boolean): void {
+    let left = this.#options.raft.applyCountMax
+    for (let entry = first; entry !== undefined; ) {
+      this.#apply(entry)
+      entry = --left > 0 && hasTime() ? this.#raft.takeCommitted()[0] : undefined
+    }
+  }
 
   #apply(entry: Entry): void {
     const { proposals, same } = this.#writes.applied(entry) ?? NOT_PROPOSED

@@ -550,7 +550,8 @@ export class Runtime implements Service, TransportEvents {
     if (appliedIndex < commitIndex) this.#drainUrgent(replica)
     const { meter } = this.#parts
     meter?.drainBegins(appliedIndex)
-    const effects = replica.drain()
+    const untilMs = this.#parts.nowMs() + this.#limits.applyMsMax
+    const effects = replica.drain(() => this.#parts.nowMs() < untilMs)
     const { loads, offers, answers, events, alarms, wakeInMs, more } = effects
     meter?.drained(replica.raft.log.appliedIndex, answers.length > 0)
     this.#sendAndSave(replica, effects)

@@ -3,7 +3,6 @@
  * command`. Pure.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
-import { mayTakeLong, operationCodeAt } from '../../client/protocol.ts'
 import { PAYLOAD_BYTES_MAX } from '../raft/entry-codec.ts'
 import { mark } from '../raft/marks.ts'
 
@@ -21,15 +20,6 @@ export function encodeRun(commands: readonly Uint8Array[]): Uint8Array {
   const writer = new ByteWriter(commands.reduce((sum, command) => sum + bytesInRun(command), 0))
   for (const command of commands) writer.bytes(command)
   return writer.finish()
-}
-
-/** Looks only at the codes, because it runs for each entry. */
-export function mayRunLong(payload: Uint8Array): boolean {
-  const view = new DataView(payload.buffer, payload.byteOffset, payload.length)
-  for (let at = 0; at + LENGTH_BYTES <= payload.length; at += LENGTH_BYTES + view.getUint32(at)) {
-    if (mayTakeLong(operationCodeAt(payload, at + LENGTH_BYTES))) return true
-  }
-  return false
 }
 
 /** Views of the payload. Bytes behind the last whole command are none: every member leaves out the same. */

@@ -41,6 +41,8 @@ export class Leases {
   #nowMs: number
   /** When the first lease ends; null: it must be looked for. */
   #nextEndMs: number | null = null
+  /** No lease ends before this. It spares the time entry in front of each keep-alive a walk over all leases. */
+  #noEndBeforeMs = 0
 
   /** No leases, or the copy-on-write clone of others. */
   constructor(from?: Leases) {
@@ -78,6 +80,7 @@ export class Leases {
       for (const { endsMs } of this.#leases.values()) {
         if (endsMs < this.#nextEndMs) this.#nextEndMs = endsMs
       }
+      this.#noEndBeforeMs = this.#nextEndMs
     }
     return this.#nextEndMs
   }
@@ -140,6 +143,7 @@ export class Leases {
   /** Log time is `timeMs` now. Returns the leases that are over, which the caller ends. */
   advance(timeMs: number): number[] {
     this.#nowMs = timeMs
+    if (timeMs < this.#noEndBeforeMs) return []
     if ((this.dueMs ?? Number.POSITIVE_INFINITY) > timeMs) return []
     mark('leases: one ends')
     return [...this.#leases].flatMap(([id, { endsMs }]) => (endsMs <= timeMs ? [id] : []))
@@ -166,6 +170,7 @@ export class Leases {
     if (before !== undefined) this.#hash.remove(hashOf(id, before))
     this.#leases.set(id, lease)
     this.#hash.add(hashOf(id, lease))
+    this.#noEndBeforeMs = Math.min(this.#noEndBeforeMs, lease.endsMs)
     this.#nextEndMs = null
   }
 

@@ -7,12 +7,11 @@ import {
   encodeCommand,
   encodeKvOperation,
   encodeWideOperation,
-  KEYED_HEADER_BYTES,
 } from '../../client/protocol.ts'
 import type { ReplicaOptions } from '../../node/replica/replica.ts'
 import type { ServiceAnswer } from '../../node/replica/request-table.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
-import { encodeRun, mayRunLong, RUN_BYTES_MAX, readRun } from '../../node/state/command-run.ts'
+import { encodeRun, RUN_BYTES_MAX, readRun } from '../../node/state/command-run.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import {
   type FrameFlight,
@@ -234,28 +233,6 @@ runs('one forwarded write is refused, and those beside it run', () => {
       [7, 2, 'done'],
     ],
   )
-})
-
-runs('entries with range deletes, transactions or appends may take long for their size', () => {
-  const key = Uint8Array.of(16)
-  const condition = { type: 'none' } as const
-  const puts = encodeKvOperation({ type: 'put', key, value: key, condition })
-  const append = encodeKvOperation({ type: 'append', key, value: key, condition })
-  const wide = encodeWideOperation({ type: 'deleteRange', from: key, to: null })
-  const numbers = { session: 16, sessionKey: SESSION_KEY, sequence: 17, firstOutstanding: 18 }
-  const opening = encodeCommand({ kind: 'openSession', ...numbers, operation: NOTHING })
-  const command = (operation: Uint8Array) =>
-    encodeCommand({ kind: 'operation', ...numbers, operation })
-  const keyed = (operation: Uint8Array) => {
-    const hashed = Buffer.concat([new Uint8Array(KEYED_HEADER_BYTES).fill(16), operation])
-    return encodeCommand({ kind: 'keyed', ...numbers, operation: hashed })
-  }
-  const others = [command(puts), opening, keyed(puts)]
-  assert.is(mayRunLong(encodeRun(others)), false)
-  for (const long of [command(append), command(wide), keyed(wide)]) {
-    assert.is(mayRunLong(encodeRun([...others, long])), true)
-  }
-  assert.is(mayRunLong(Uint8Array.of(255, 255, 255, 255, 1)), false, 'a malformed run')
 })
 
 runs.run()

@@ -29,6 +29,15 @@ test('a lease ends after its time and one tick, and keeping it alive begins it a
   assert.is(leases.grant(1000), 3)
 })
 
+test('a short lease ends in time behind a long one', () => {
+  const leases = new Leases()
+  leases.grant(60_000)
+  assert.equal(leases.advance(1000), [])
+  const short = leases.grant(1000) as number
+  assert.equal(leases.advance(2099), [])
+  assert.equal(leases.advance(2100), [short])
+})
+
 test('its keys come in their order, however they were attached', () => {
   const leases = new Leases()
   const id = leases.grant(1000) as number

@@ -169,14 +169,6 @@ log('committed entries are handed out once, in order, in portions', () => {
   assert.is(one.appliedIndex, 5)
 })
 
-log('nothing is handed out behind an entry that ends the turn', () => {
-  const one = logOf([1, 1, 1, 1, 1], 5)
-  const isEven = ({ index }: { readonly index: Index }) => index % 2 === 0
-  const take = () => one.takeCommitted(10, 1000, isEven).map(({ index }) => index)
-  assert.equal([take(), take(), take(), take()], [[1, 2], [3, 4], [5], []])
-  assert.is(one.appliedIndex, 5)
-})
-
 const snapshotAt = (term: Term, index: Index) => ({
   id: { term, index },
   configuration: { index: 1, record: recordOf(3) },

@@ -25,6 +25,7 @@ import type { Log } from './options/log.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from './options/topic.ts'
 import { openStretchCache } from './options/topic-cache.ts'
 import { runtimeName, VERSION } from './options/version.ts'
+import { previewRefusal } from './preview/directory.ts'
 import { fromHex, toHex } from './raft/hex.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts'
 import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
@@ -60,6 +61,7 @@ export type StartErrorCode =
   | 'wrong-cluster'
   | 'storage-lost'
   | 'removed'
+  | 'preview-data'
   | 'io'
 
 /** A node that could not start. The message says what to try next. */
@@ -97,6 +99,10 @@ export async function startNode(
     options.data === null
       ? { dataRoot: dataRoot(), discoveryKey: toHex(derived.discoveryKey) }
       : { data: options.data },
+    async (path) => {
+      const refusal = await previewRefusal(nodeDisk, path)
+      if (refusal !== null) throw new StartError('preview-data', refusal)
+    },
   )
   try {
     if (directory.left) archive(nodeDisk, directory.path)

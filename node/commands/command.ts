@@ -6,6 +6,7 @@ import { EXIT, failureOf, failureText } from '../../client/command-error.ts'
 import { harmless } from '../../client/repl/words.ts'
 
 export { CommandError, EXIT, failureOf, UsageError } from '../../client/command-error.ts'
+export { dataFlag } from '../options/data-flag.ts'
 
 export type ExitCode = number
 
@@ -51,11 +52,6 @@ export function report(
   if (json) printJson(io, value)
   else for (const line of lines) io.stdout.write(`${line}\n`)
   return EXIT.ok
-}
-
-/** For a command that the user pastes into a shell. */
-export function dataFlag(path: string): string {
-  return `--data ${/^[\w./@:+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`}`
 }
 
 export function printJson(io: Io, value: unknown): void {

@@ -5,6 +5,7 @@ import type { NodeStatus } from '../../client/client.ts'
 import { diagnose, durationText, type Finding, step } from '../../client/diagnosis.ts'
 import { type Look, paintOf, stepLines, wrapped } from '../../client/repl/status-screen.ts'
 import { runtimeName } from '../options/version.ts'
+import { importCommand, isPreviewDirectory } from '../preview/directory.ts'
 import { dataRoot, holdsNode, type NodeDirectory } from '../storage/directory.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import { CommandError, EXIT, failureOf, type Invocation, type Run, report } from './command.ts'
@@ -97,6 +98,14 @@ async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[])
 async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked> {
   const { path, live, endpoint } = node
   const name = identityOf(path)?.name ?? path
+  if (isPreviewDirectory(nodeDisk, path)) {
+    const steps = [
+      step('Stop all old nodes, and import the data on one of them', importCommand(path)),
+      step('On each of the others', 'raft-p2p rejoin'),
+    ]
+    const detail = `${name} has data of the preview, which this version must import`
+    return { check: check('node', 'failed', detail, ...steps), status: null }
+  }
   const start = step('Start it as before', joinCommand(path))
   if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
   try {

@@ -2,6 +2,7 @@
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { withHint } from '../../client/repl/changes.ts'
+import { importCommand, isPreviewDirectory } from '../preview/directory.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../storage/directory.ts'
 import { isLocked } from '../storage/lock.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
@@ -127,7 +128,15 @@ export const rejoin: Run = (invocation) =>
       'Its next start enters as a new member, without that data.',
     ])
     const clusterId = identityOf(path)?.clusterId ?? null
+    const isPreview = isPreviewDirectory(nodeDisk, path)
     const archived = archive(nodeDisk, path)
+    if (isPreview) {
+      return report(invocation, { data: path, archived, clusterId }, [
+        `The data of ${path}, written by the preview, now lies in ${archived}.`,
+        `Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
+        `If no node has imported it yet: ${importCommand(archived)}`,
+      ])
+    }
     // An invite, because a blank node with the bare topic could help to found a second cluster.
     const topic = clusterId === null ? '<topic>' : `<topic>.${clusterId}`
     return report(invocation, { data: path, archived, clusterId }, [

@@ -1,9 +1,11 @@
 /**
  * `raft-p2p recover`: after a lost quorum, on one node that is not running: a new cluster with the data of this node, which leads it
- * alone (docs/recover.md). The old data is archived, never deleted.
+ * alone (docs/recover.md). It also imports a directory of the preview. The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { LIMITS } from '../options/config.ts'
+import { isPreviewDirectory } from '../preview/directory.ts'
+import { importDirectory } from '../preview/import.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { type NewCluster, type OldState, readState } from '../snapshots/reseed.ts'
 import { finishReseed, isReseedOpen, reseed } from '../snapshots/reseed-directory.ts'
@@ -18,6 +20,16 @@ import { machineFor } from './own-machine.ts'
 
 /** The digits of the old clusterId that are typed as confirmation. */
 const DIGITS = 8
+const WARNING = [
+  'If a majority of them can still run, start them instead: nothing is lost then.',
+  'Otherwise this node becomes a new cluster with all that its log holds. What only the others had is lost. None of them may',
+  'continue with its old data: run `raft-p2p rejoin` there.',
+]
+const IMPORT_WARNING = [
+  'This is data of the preview. It is imported into a new cluster, with all that the log of this node holds.',
+  'Stop all old nodes, and import on one only: the one that shows the highest term here, then the highest index.',
+  'On the others run `raft-p2p rejoin`.',
+]
 
 export const recover: Run = (invocation) =>
   inStoppedNode(invocation, belongsNowhere, async (path) => {
@@ -30,9 +42,11 @@ export const recover: Run = (invocation) =>
     if (identity === null || identity.clusterId === null) {
       throw belongsNowhere(path)
     }
-    const old = await stateOf(invocation, path, identity, identity.clusterId)
     const { clusterId } = identity
-    await confirm(invocation, { word: clusterId.slice(0, DIGITS), what: warning(clusterId, old) })
+    const isPreview = isPreviewDirectory(nodeDisk, path)
+    const old = await (isPreview ? importedStateOf : stateOf)(invocation, path, identity, clusterId)
+    const what = [summary(clusterId, old), ...(isPreview ? IMPORT_WARNING : WARNING)]
+    await confirm(invocation, { word: clusterId.slice(0, DIGITS), what })
     const made = await reseed(
       {
         disk: nodeDisk,
@@ -40,7 +54,7 @@ export const recover: Run = (invocation) =>
         identity,
         clusterId: randomBytes(16).toString('hex'),
         urls: identity.members.find((one) => one.nodeKey === identity.publicKey)?.urls ?? [],
-        reason: `recovered from cluster ${clusterId}`,
+        reason: `${isPreview ? 'imported' : 'recovered'} from cluster ${clusterId}`,
       },
       old,
     )
@@ -76,17 +90,22 @@ async function stateOf(
   }
 }
 
-function warning(clusterId: string, old: OldState): string[] {
+async function importedStateOf(
+  invocation: Invocation,
+  path: string,
+  { storageId }: IdentityRecord,
+  clusterId: string,
+): Promise<OldState> {
+  const machine = await machineFor(invocation, null, 'any-version')
+  return importDirectory(nodeDisk, { path, storageId, clusterId }, { machine, ...LIMITS })
+}
+
+function summary(clusterId: string, old: OldState): string {
   const { voters, members } = old.record.configuration
   const names = members
     .filter((member) => voters.includes(member.memberId))
     .map((member) => member.name)
-  return [
-    `Cluster ${clusterId}, log up to index ${old.last.index} of term ${old.last.term}; its voters were ${names.join(', ')}.`,
-    'If a majority of them can still run, start them instead: nothing is lost then.',
-    'Otherwise this node becomes a new cluster with all that its log holds. What only the others had is lost. None of them may',
-    'continue with its old data: run `raft-p2p rejoin` there.',
-  ]
+  return `Cluster ${clusterId}, log up to index ${old.last.index} of term ${old.last.term}; its voters were ${names.join(', ')}.`
 }
 
 function reportNew(

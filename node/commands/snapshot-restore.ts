@@ -6,6 +6,8 @@ import { createHash, randomBytes } from 'node:crypto'
 import { LIMITS } from '../options/config.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import { parseTopic } from '../options/topic.ts'
+import { importBackup } from '../preview/import.ts'
+import { isPreviewSnapshot } from '../preview/snapshot.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { loadSnapshot, type OldState } from '../snapshots/reseed.ts'
 import { isReseedOpen, reseed } from '../snapshots/reseed-directory.ts'
@@ -166,6 +168,10 @@ async function stateOf(
     const record = info === null ? null : decodeConfigurationRecord(info.configuration.payload)
     if (info === null || record === null) {
       throw new StorageError('corrupt-snapshot', `${file} is no whole snapshot.`)
+    }
+    if (isPreviewSnapshot(nodeDisk, file)) {
+      const machine = await machineFor(invocation, null, 'any-version')
+      return await importBackup(snapshots, info, { machine, ...LIMITS })
     }
     const machine = await machineFor(invocation, record, 'any-version')
     const restorer = AppliedState.restorer({ machine, ...LIMITS })

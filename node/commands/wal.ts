@@ -1,7 +1,8 @@
 /** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
 import { basename, dirname, resolve } from 'node:path'
 import { harmless } from '../../client/repl/words.ts'
-import { dumpLog } from '../storage/dump.ts'
+import { isPreviewLog, PREVIEW_SEGMENTS } from '../preview/log.ts'
+import { dumpLog, logFolderOf } from '../storage/dump.ts'
 import { LOG_FOLDER, readIdentity } from '../storage/identity.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import { StorageError } from '../storage/storage.ts'
@@ -18,7 +19,8 @@ export const dump: Run = async (invocation) => {
   }
   refuseNewer(directory)
   let isDamaged = false
-  for (const line of dumpLog(nodeDisk, directory)) {
+  const isPreview = isPreviewLog(nodeDisk, logFolderOf(nodeDisk, directory))
+  for (const line of dumpLog(nodeDisk, directory, isPreview ? PREVIEW_SEGMENTS : undefined)) {
     if (line.type === 'damage') isDamaged = true
     const { type, file, offset, ...fields } = line
     const shown = Object.entries(fields)

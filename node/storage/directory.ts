@@ -82,11 +82,13 @@ export function dataRoot(
 
 /**
  * Takes `data` when it is given (StorageError `locked` when a live process has it), else the lowest slot of the topic
- * that no live process holds, so that a restart finds its old slot. `discoveryKey`: hex, at least 16 digits.
+ * that no live process holds, so that a restart finds its old slot. `discoveryKey`: hex, at least 16 digits. `check` may refuse a
+ * directory before anything in it is touched.
  */
 export async function takeDirectory(
   disk: HostDisk,
   wanted: { readonly data: string } | { readonly dataRoot: string; readonly discoveryKey: string },
+  check?: (path: string) => Promise<void>,
 ): Promise<DataDirectory> {
   if ('data' in wanted) {
     const path = resolve(wanted.data)
@@ -94,6 +96,7 @@ export async function takeDirectory(
       throw new StorageError('io', `${path} is a file, and no directory for data.`, { path })
     }
     makePlace(disk, path)
+    await check?.(path)
     const lock = await acquireLock(disk, path)
     return { path, lock, slot: null, archived: false, left: hasLeft(disk, path) }
   }
@@ -101,6 +104,7 @@ export async function takeDirectory(
   for (let slot = 1; slot <= SLOTS_MAX; slot++) {
     const path = `${topicFolder}/${slot}`
     makePlace(disk, path)
+    await check?.(path)
     const lock = await acquireUnlessLocked(disk, path)
     if (lock === null) continue
     try {

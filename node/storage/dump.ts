@@ -22,13 +22,25 @@ const RECORD_MAGIC_BYTES = Uint8Array.of(0x52, 0x50, 0x32, 0x42)
 
 export type DumpLine = ReturnType<typeof dumpLog> extends Iterable<infer Line> ? Line : never
 
+/** What differs between the segments of the releases and those of the preview. */
+export interface SegmentFormat {
+  readonly decodeHeader: (bytes: Uint8Array) => SegmentHeader | string
+  readonly seedOf: (storageId: string, segmentNumber: number) => number
+}
+const RELEASED: SegmentFormat = { decodeHeader: decodeSegmentHeader, seedOf: recordSeed }
+
 /** `directory`: a node's data directory, or the `wal` folder in it. */
-export function* dumpLog(disk: Disk, directory: string) {
+export function logFolderOf(disk: Disk, directory: string): string {
   const inner = `${directory}/wal`
-  const place = disk.stat(inner)?.kind === 'directory' ? inner : directory
+  return disk.stat(inner)?.kind === 'directory' ? inner : directory
+}
+
+/** `directory`: as for `logFolderOf`. */
+export function* dumpLog(disk: Disk, directory: string, format = RELEASED) {
+  const place = logFolderOf(disk, directory)
   const chain: Chain = { sequence: null, checksum: null }
   for (const name of disk.list(place)) {
-    if (segmentNumber(name) !== null) yield* dumpSegment(disk, `${place}/${name}`, chain)
+    if (segmentNumber(name) !== null) yield* dumpSegment(disk, `${place}/${name}`, chain, format)
   }
 }
 
@@ -37,10 +49,10 @@ interface Chain {
   checksum: number | null
 }
 
-function* dumpSegment(disk: Disk, file: string, chain: Chain) {
+function* dumpSegment(disk: Disk, file: string, chain: Chain, format: SegmentFormat) {
   const bytes = disk.read(file)
   if (bytes === null) return
-  const header = decodeSegmentHeader(bytes)
+  const header = format.decodeHeader(bytes)
   if (typeof header === 'string') {
     yield damage(file, 0, header)
     return
@@ -53,16 +65,15 @@ function* dumpSegment(disk: Disk, file: string, chain: Chain) {
     const fault = `the file has lost its end, ${sizeBytes} bytes are expected`
     yield damage(file, fileBytes, fault)
   }
-  yield* dumpRecords(file, bytes, header, chain)
+  yield* dumpRecords(file, bytes, { ...header, seed: format.seedOf(storageId, number) }, chain)
 }
 
 function* dumpRecords(
   file: string,
   bytes: Uint8Array,
-  { storageId, number, isReused }: SegmentHeader,
+  { seed, isReused }: SegmentHeader & { readonly seed: number },
   chain: Chain,
 ) {
-  const seed = recordSeed(storageId, number)
   const contentEnd = endOfContent(bytes, SEGMENT_HEADER_BYTES)
   let at = SEGMENT_HEADER_BYTES
   while (at < contentEnd) {

@@ -52,8 +52,12 @@ export class Replay {
   }
 
   /** Applies the records of one segment up to the first that is not whole, or not the next one. */
-  segment(path: string, bytes: Uint8Array, header: SegmentHeader): SegmentRead {
-    const seed = recordSeed(header.storageId, header.number)
+  segment(
+    path: string,
+    bytes: Uint8Array,
+    header: SegmentHeader,
+    seed = recordSeed(header.storageId, header.number),
+  ): SegmentRead {
     if (!this.#begun && header.number > 1) this.#beginAt(path, bytes, seed)
     this.#begun = true
     let at = SEGMENT_HEADER_BYTES

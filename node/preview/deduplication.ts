@@ -1,0 +1,172 @@
+/**
+ * Which commands of the preview's log ran: a retried write stands in the log twice, and must be applied once. These are the preview's
+ * rules for sessions and idempotency keys, with its limits, and without the replies. They must never follow changes of node/state/. Pure.
+ */
+import { ByteReader, MalformedError } from '../../client/bytes.ts'
+import { toHex } from '../raft/hex.ts'
+
+const SESSIONS_MAX = 16_384
+const SESSION_TTL_MS = 60 * 60 * 1000
+const REPLIES_MAX = 4096
+const KEYS_MAX = 262_144
+const KEY_REPLIES_BYTES_MAX = 64 * 1024 * 1024
+const KEY_TTL_MS = 10 * 60 * 1000
+const HASH_BYTES = 32
+
+const COMMAND_VERSION = 1
+const COMMAND = { open: 1, operation: 2, close: 3, keyed: 4 } as const
+const RECORD = { session: 1, reply: 2 } as const
+
+/** Applies an operation, and returns the length of its result. */
+export type RunOperation = (operation: Uint8Array) => number
+
+interface Expiring {
+  /** The log time of the first time entry after the last use; null: none has come yet. */
+  lastUsedMs: number | null
+}
+
+interface Session extends Expiring {
+  /** Every sequence below has run, or never will. */
+  floor: number
+  /** The sequences that have run and still have a reply, in the order of the log. */
+  readonly ran: Set<number>
+}
+
+interface Key extends Expiring {
+  readonly replyBytes: number
+}
+
+export class Deduplication {
+  /** By the index that opened it, least recently used first. */
+  readonly #sessions = new Map<number, Session>()
+  /** By the hash of its name. */
+  readonly #keys = new Map<string, Key>()
+  #keyBytes = 0
+  #logTimeMs = 0
+  /** How often log time has moved. */
+  #moves = 0
+  #restoring: Session | null = null
+
+  /** Payload: u8 version, u8 kind, u64 session, u64 sequence, u64 first outstanding sequence, operation. Throws MalformedError. */
+  command(payload: Uint8Array, index: number, run: RunOperation): void {
+    const reader = new ByteReader(payload)
+    if (reader.u8() !== COMMAND_VERSION) throw new MalformedError('unknown command version')
+    const kind = reader.u8()
+    const [id, sequence, firstOutstanding] = [reader.u64(), reader.u64(), reader.u64()]
+    if (kind === COMMAND.keyed) return this.#keyed(reader, sequence, run)
+    if (kind === COMMAND.operation) {
+      if (this.#admit(id, { sequence, firstOutstanding })) run(reader.rest())
+      return
+    }
+    reader.end()
+    if (kind === COMMAND.open) this.#open(index)
+    else if (kind === COMMAND.close) this.#sessions.delete(id)
+    else throw new MalformedError(`unknown command kind ${kind}`)
+  }
+
+  /** A time entry. */
+  advance(timeMs: number): void {
+    if (timeMs <= this.#logTimeMs) return
+    this.#logTimeMs = timeMs
+    this.#moves++
+    for (const [id, session] of this.#sessions) {
+      session.lastUsedMs ??= timeMs
+      if (session.lastUsedMs + SESSION_TTL_MS <= timeMs) this.#sessions.delete(id)
+    }
+    for (const [name, key] of this.#keys) {
+      key.lastUsedMs ??= timeMs
+      if (key.lastUsedMs + KEY_TTL_MS > timeMs) continue
+      this.#keys.delete(name)
+      this.#keyBytes -= key.replyBytes
+    }
+  }
+
+  #open(id: number): void {
+    if (this.#sessions.size >= SESSIONS_MAX) this.#sessions.delete(first(this.#sessions.keys()))
+    this.#sessions.set(id, { floor: 0, lastUsedMs: null, ran: new Set() })
+  }
+
+  /** Whether the operation runs now. */
+  #admit(
+    id: number,
+    { sequence, firstOutstanding }: Readonly<Record<'sequence' | 'firstOutstanding', number>>,
+  ): boolean {
+    const session = this.#sessions.get(id)
+    if (session === undefined) return false
+    this.#sessions.delete(id)
+    this.#sessions.set(id, session)
+    session.lastUsedMs = null
+    if (session.ran.has(sequence) || sequence < session.floor) return false
+    raiseFloor(session, Math.min(firstOutstanding, sequence))
+    session.ran.add(sequence)
+    if (session.ran.size > REPLIES_MAX) raiseFloor(session, first(session.ran) + 1)
+    return true
+  }
+
+  /** The hashes of name and request stand before the operation. `moves`: as the node that accepted the write knew them. */
+  #keyed(reader: ByteReader, moves: number, run: RunOperation): void {
+    const name = toHex(reader.raw(HASH_BYTES))
+    reader.raw(HASH_BYTES)
+    const isFull = this.#keys.size >= KEYS_MAX || this.#keyBytes >= KEY_REPLIES_BYTES_MAX
+    if (this.#keys.has(name) || this.#moves >= moves + 2 || isFull) return
+    // A reply is a status byte and the result.
+    this.#keep(name, { lastUsedMs: null, replyBytes: 1 + run(reader.rest()) })
+  }
+
+  #keep(name: string, key: Key): void {
+    this.#keys.set(name, key)
+    this.#keyBytes += key.replyBytes
+  }
+
+  // --- from a snapshot; each method throws MalformedError ---------------------------------------------------------
+
+  restoreTime({ logTimeMs, moves }: Readonly<Record<'logTimeMs' | 'moves', number>>): void {
+    this.#logTimeMs = logTimeMs
+    this.#moves = moves
+  }
+
+  /** A session is u8 1, u64 id, u64 floor, u64 last used, u8 used since. Each of its replies follows as u8 2, u64 sequence, bytes. */
+  restoreSessions(record: Uint8Array): void {
+    const reader = new ByteReader(record)
+    while (reader.remaining > 0) {
+      const type = reader.u8()
+      if (type === RECORD.session) {
+        const [id, floor, lastUsedMs] = [reader.u64(), reader.u64(), reader.u64()]
+        this.#restoring = { floor, lastUsedMs: reader.flag() ? null : lastUsedMs, ran: new Set() }
+        this.#sessions.set(id, this.#restoring)
+      } else if (type === RECORD.reply && this.#restoring !== null) {
+        this.#restoring.ran.add(reader.u64())
+        reader.bytes()
+      } else throw new MalformedError(`record ${type} is no session`)
+    }
+  }
+
+  /** u8 1 and u64 last used, or u8 0. Then for each key: the hashes of name and request, and the reply as bytes. */
+  restoreKeys(record: Uint8Array): void {
+    const reader = new ByteReader(record)
+    const lastUsedMs = reader.flag() ? reader.u64() : null
+    while (reader.remaining > 0) {
+      const name = toHex(reader.raw(HASH_BYTES))
+      reader.raw(HASH_BYTES)
+      this.#keep(name, { lastUsedMs, replyBytes: reader.bytes().length })
+    }
+  }
+
+  get counts(): Readonly<Record<'sessions' | 'keys', number>> {
+    return { sessions: this.#sessions.size, keys: this.#keys.size }
+  }
+}
+
+function first([number]: Iterable<number>): number {
+  return number as number
+}
+
+/** Stops at the first sequence that is still wanted, as the preview did: one that a retry put out of order stays a little longer. */
+function raiseFloor(session: Session, floor: number): void {
+  if (floor <= session.floor) return
+  session.floor = floor
+  for (const sequence of session.ran) {
+    if (sequence >= floor) break
+    session.ran.delete(sequence)
+  }
+}

@@ -1,0 +1,35 @@
+/** Recognises a data directory of the preview, and says what to do with it. Changes nothing. */
+import { dataFlag } from '../options/data-flag.ts'
+import { hasLeft } from '../storage/directory.ts'
+import type { Disk, HostDisk } from '../storage/disk.ts'
+import { LOG_FOLDER, readIdentity } from '../storage/identity.ts'
+import { isLocked } from '../storage/lock.ts'
+import { StorageError } from '../storage/storage.ts'
+import { isPreviewLog } from './log.ts'
+
+/** False for a node that never belonged to a cluster: it has no data, and this version uses its identity as it is. */
+export function isPreviewDirectory(disk: Disk, path: string): boolean {
+  if (!isPreviewLog(disk, `${path}/${LOG_FOLDER}`)) return false
+  try {
+    return readIdentity(disk, path)?.clusterId !== null
+  } catch (failure) {
+    // The import reports a damaged identity.
+    if (failure instanceof StorageError) return true
+    throw failure
+  }
+}
+
+export function importCommand(path: string): string {
+  return `raft-p2p recover ${dataFlag(path)}`
+}
+
+/** Why no node may start in the directory. Null also when it is locked or its node has left: `takeDirectory` deals with both. */
+export async function previewRefusal(disk: HostDisk, path: string): Promise<string | null> {
+  if (!isPreviewDirectory(disk, path) || hasLeft(disk, path)) return null
+  if (await isLocked(disk, path)) return null
+  return (
+    `${path} holds data of the preview of raft-p2p, which must be imported first. Nothing was changed. Stop all nodes of the old ` +
+    `cluster, and run \`${importCommand(path)}\` on one of them. If another node has imported the cluster already, run ` +
+    `\`raft-p2p rejoin ${dataFlag(path)}\` instead.`
+  )
+}

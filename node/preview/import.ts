@@ -1,0 +1,137 @@
+/**
+ * Imports data of the preview (commit d75d589), whose formats no release reads: a backup, or a data directory. The result is the state
+ * from which reseed.ts makes a new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys only decide
+ * which entries of the log apply. It must never skip what it cannot read.
+ */
+import { MalformedError } from '../../client/bytes.ts'
+import { UsageError } from '../../client/command-error.ts'
+import { newestRecord } from '../raft/configuration.ts'
+import type { ConfigurationRecord, Entry } from '../raft/types.ts'
+import type { OldState } from '../snapshots/reseed.ts'
+import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
+import { HISTORY_BYTES_MAX } from '../state/history.ts'
+import { KvMachine } from '../state/kv.ts'
+import { decodeLogTime } from '../state/log-clock.ts'
+import type { StateMachine } from '../state/machine.ts'
+import type { Disk } from '../storage/disk.ts'
+import { LOG_FOLDER } from '../storage/identity.ts'
+import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshot-folder.ts'
+import { type SnapshotInfo, type SnapshotStorage, snapshotFor } from '../storage/snapshots.ts'
+import { StorageError } from '../storage/storage.ts'
+import { Deduplication } from './deduplication.ts'
+import { readPreviewLog } from './log.ts'
+import { importKeys, importOwn, type MachineImport } from './machines.ts'
+import { inMachine, loadPreviewSnapshot, OtherMachineError } from './snapshot.ts'
+
+/** A snapshot, if there is one, and the entries after it. */
+interface Source {
+  readonly snapshots: SnapshotStorage
+  readonly info: SnapshotInfo | null
+  readonly entries: readonly Entry[]
+}
+
+/** `options.machine` is the machine that the user has named. Rejects with StorageError, or UsageError when the data is of another one. */
+export function importBackup(
+  snapshots: SnapshotStorage,
+  info: SnapshotInfo,
+  options: AppliedStateOptions,
+): Promise<OldState> {
+  return importSource({ snapshots, info, entries: [] }, options)
+}
+
+/** As `importBackup`. Applies every entry, committed or not, as `readState` does. An older snapshot stands in for a damaged one. */
+export async function importDirectory(
+  disk: Disk,
+  { path, storageId, clusterId }: Readonly<Record<'path' | 'storageId' | 'clusterId', string>>,
+  options: AppliedStateOptions,
+): Promise<OldState> {
+  const log = readPreviewLog(disk, `${path}/${LOG_FOLDER}`, storageId)
+  const snapshots = openSnapshots({ disk, directory: `${path}/${SNAPSHOT_FOLDER}` })
+  for (let { found } = snapshots; ; ) {
+    const info = snapshotFor(log, found, clusterId)
+    const entries = log.entries.filter(({ index }) => index > (info?.index ?? 0))
+    try {
+      return await importSource({ snapshots, info, entries }, options)
+    } catch (error) {
+      found = found.filter((other) => other !== info)
+      const isDamaged = error instanceof StorageError && error.code === 'corrupt-snapshot'
+      if (!isDamaged || (found.length === 0 && log.base.index > 0)) throw error
+    }
+  }
+}
+
+async function importSource(source: Source, options: AppliedStateOptions): Promise<OldState> {
+  const last = source.entries.at(-1) ?? source.info
+  const record = newestRecord(source.entries, source.info)
+  if (last === null || record === null) {
+    throw new StorageError('storage-lost', 'This node of the preview never received any data.')
+  }
+  const named = options.machine instanceof KvMachine ? null : options.machine
+  const machine = await machineOf(source, named)
+  return {
+    applied: new AppliedState({ ...options, machine }),
+    last: { term: last.term, index: last.index },
+    record: translated(record, named),
+  }
+}
+
+/** The preview numbered its feature levels differently: all that it had is level 1 today. */
+function translated(record: ConfigurationRecord, own: StateMachine | null): ConfigurationRecord {
+  const { featureLevel: _ofPreview, ...kept } = record
+  const machine = own === null ? {} : { machine: own.name ?? 'unnamed' }
+  return { ...kept, settings: { historyBytes: HISTORY_BYTES_MAX, ...record.settings, ...machine } }
+}
+
+async function machineOf(source: Source, own: StateMachine | null): Promise<StateMachine> {
+  const keys = await replay(source, importKeys())
+  if (own === null) {
+    if (!(keys instanceof OtherMachineError)) return keys
+    throw new UsageError(
+      'this is data of the preview, and not of its key-value store: name its state machine with --machine',
+    )
+  }
+  if (keys instanceof KvMachine && (source.info !== null || keys.revision > 0)) {
+    throw new UsageError(
+      'this is data of the key-value store: leave out --machine and --machine-exec',
+    )
+  }
+  const machine = await replay(source, importOwn(own))
+  if (!(machine instanceof OtherMachineError)) return machine
+  throw new UsageError(`this state machine cannot read the preview's data: ${machine.message}`)
+}
+
+async function replay(
+  { snapshots, info, entries }: Source,
+  into: MachineImport,
+): Promise<StateMachine | OtherMachineError> {
+  try {
+    const { machine, deduplication } =
+      info === null
+        ? { machine: into.empty, deduplication: new Deduplication() }
+        : await loadPreviewSnapshot(snapshots, info, into.restorer())
+    for (const entry of entries) {
+      applyEntry(entry, deduplication, (operation) =>
+        inMachine(() => into.apply(machine, operation, entry.index)),
+      )
+    }
+    return machine
+  } catch (error) {
+    if (error instanceof OtherMachineError) return error
+    throw error
+  }
+}
+
+function applyEntry(
+  { kind, index, payload }: Entry,
+  deduplication: Deduplication,
+  run: (operation: Uint8Array) => number,
+): void {
+  try {
+    if (kind === 'time') deduplication.advance(decodeLogTime(payload) ?? 0)
+    if (kind === 'command') deduplication.command(payload, index, run)
+  } catch (error) {
+    if (!(error instanceof MalformedError)) throw error
+    const what = `Entry ${index} of the log is no command of the preview: ${error.message}.`
+    throw new StorageError('corrupt-log', what)
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The write-ahead log of the preview (commit d75d589). Its records are laid out as today's. Its segments say version 2, which no release
+ * writes, are never reused, and start every checksum from the storageId alone. Reads only: a torn last batch is left out, not repaired.
+ */
+import { crc32 } from 'node:zlib'
+import { readU64 } from '../raft/entry-codec.ts'
+import { toHex } from '../raft/hex.ts'
+import type { Disk } from '../storage/disk.ts'
+import type { SegmentFormat } from '../storage/dump.ts'
+import { listSegments } from '../storage/recovery.ts'
+import { corrupt, Replay } from '../storage/replay.ts'
+import {
+  findLaterRecord,
+  SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
+  segmentNumber,
+  storageSeed,
+} from '../storage/segment.ts'
+import type { Recovered } from '../storage/storage.ts'
+
+const MAGIC = 0x52503257_414c0d0an // "RP2WAL\r\n"
+const VERSION = 2
+const CHECKED_BYTES = 60
+
+export const PREVIEW_SEGMENTS: SegmentFormat = { decodeHeader, seedOf: storageSeed }
+
+/** Whether a segment in the folder has an intact header of the preview. */
+export function isPreviewLog(disk: Disk, folder: string): boolean {
+  return disk.list(folder).some((name) => {
+    if (segmentNumber(name) === null) return false
+    const head = disk.readPart(`${folder}/${name}`, 0, SEGMENT_HEADER_BYTES)
+    return head !== null && typeof decodeHeader(head) !== 'string'
+  })
+}
+
+/** Throws StorageError `corrupt-log` for any damage but a torn last batch. */
+export function readPreviewLog(
+  disk: Disk,
+  folder: string,
+  storageId: string,
+): Pick<Recovered, 'base' | 'entries'> {
+  const replay = new Replay(storageId)
+  const seed = storageSeed(storageId)
+  const segments = listSegments(disk, folder)
+  for (const { path, number } of segments) {
+    const file = disk.read(path) ?? new Uint8Array(0)
+    // Not a Buffer, whose `slice` is no copy.
+    const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
+    const header = decodeHeader(bytes)
+    if (typeof header === 'string') throw corrupt(path, 0, header)
+    if (header.storageId !== storageId || header.number !== number) {
+      throw corrupt(path, 16, `it is segment ${header.number} of storage ${header.storageId}`)
+    }
+    if (bytes.length < header.sizeBytes) throw corrupt(path, bytes.length, 'it has lost its end')
+    const { at } = replay.segment(path, bytes, header, seed)
+    if (findLaterRecord(bytes, at, seed, replay.sequence + 1) !== null) {
+      throw corrupt(path, at, `batch ${replay.sequence + 1} is damaged and later batches follow it`)
+    }
+  }
+  return replay.result(segments.at(-1)?.path ?? folder)
+}
+
+/** A sentence fragment when the bytes begin with no header of the preview. */
+function decodeHeader(bytes: Uint8Array): SegmentHeader | string {
+  if (bytes.length < SEGMENT_HEADER_BYTES) return 'it ends in its header'
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const isIntact = view.getUint32(CHECKED_BYTES) === crc32(bytes.subarray(0, CHECKED_BYTES))
+  if (!isIntact || view.getBigUint64(0) !== MAGIC) return 'its header is damaged'
+  const [version, number, sizeBytes] = [view.getUint16(8), readU64(view, 32), readU64(view, 40)]
+  if (version !== VERSION || number === null || sizeBytes === null) {
+    return 'it was written by another version than the segments beside it'
+  }
+  return { version, storageId: toHex(bytes.subarray(16, 32)), number, sizeBytes, isReused: false }
+}

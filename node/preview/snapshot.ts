@@ -1,0 +1,127 @@
+/**
+ * Snapshots and backups of the preview. The file format and its version number are today's; the pieces in it are not. They are told apart
+ * by the fields of the first piece: every release writes `movedMs` and `maxStateBytes` there.
+ */
+import { MalformedError } from '../../client/bytes.ts'
+import { decodeAsciiJson } from '../raft/ascii-json.ts'
+import { type Checked, integer, objectOf } from '../raft/shapes.ts'
+import type { Restorer, StateMachine } from '../state/machine.ts'
+import { PieceJoiner } from '../state/pieces.ts'
+import type { Disk } from '../storage/disk.ts'
+import { SnapshotReading } from '../storage/snapshot-format.ts'
+import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots.ts'
+import { promised, StorageError } from '../storage/storage.ts'
+import { Deduplication } from './deduplication.ts'
+
+/** The first byte of a piece. */
+const PART = { meta: 0, sessions: 1, machine: 2, keys: 3 } as const
+const META_FIELDS = 'hash hashVersion hashes index keys logTimeMs moves sessions'
+const CHUNK_BYTES = 64 * 1024
+
+const isMeta = objectOf({
+  logTimeMs: integer(0),
+  moves: integer(0),
+  sessions: integer(0),
+  keys: integer(0),
+})
+type Meta = Checked<typeof isMeta>
+
+export interface PreviewState {
+  readonly machine: StateMachine
+  readonly deduplication: Deduplication
+}
+
+/** The data is intact, but the state machine cannot read it. */
+export class OtherMachineError extends Error {
+  override readonly name = 'OtherMachineError'
+}
+
+/** Runs code of the state machine. Throws OtherMachineError. */
+export function inMachine<T>(run: () => T): T {
+  try {
+    return run()
+  } catch (error) {
+    throw new OtherMachineError(error instanceof Error ? error.message : String(error))
+  }
+}
+
+/** Reads up to the first piece. False also when the file is damaged before its end. */
+export function isPreviewSnapshot(disk: Disk, path: string): boolean {
+  const sizeBytes = disk.stat(path)?.sizeBytes ?? 0
+  const reading = new SnapshotReading(sizeBytes)
+  const pieces: Uint8Array[] = []
+  for (let at = 0; at < sizeBytes && pieces.length === 0; at += CHUNK_BYTES) {
+    const bytes = disk.readPart(path, at, CHUNK_BYTES) ?? new Uint8Array(0)
+    if (reading.push(bytes, (piece) => pieces.push(piece)) !== null) break
+  }
+  return pieces[0] !== undefined && metaIn(pieces[0]) !== null
+}
+
+function metaIn(piece: Uint8Array): Meta | null {
+  const meta = piece[0] === PART.meta ? decodeAsciiJson(piece.subarray(1)) : null
+  return isMeta(meta) && Object.keys(meta).sort().join(' ') === META_FIELDS ? meta : null
+}
+
+/** Rejects with StorageError when the file is damaged, else with OtherMachineError when `restorer` refuses the records. */
+export async function loadPreviewSnapshot(
+  snapshots: SnapshotStorage,
+  info: SnapshotInfo,
+  restorer: Restorer,
+): Promise<PreviewState> {
+  const reader = pieceReader(restorer)
+  const failures: unknown[] = []
+  // The file is verified to its end first: damage explains whatever else has failed.
+  await promised((done) => {
+    snapshots.load(info, {
+      piece: (piece) => {
+        try {
+          if (failures.length === 0) reader.write(piece)
+        } catch (error) {
+          failures.push(error)
+        }
+      },
+      done,
+    })
+  })
+  try {
+    if (failures.length > 0) throw failures[0]
+    return reader.finish()
+  } catch (error) {
+    if (!(error instanceof MalformedError)) throw error
+    const what = `The preview's snapshot at index ${info.index} is damaged: ${error.message}.`
+    throw new StorageError('corrupt-snapshot', what)
+  }
+}
+
+function pieceReader(restorer: Restorer): {
+  write(piece: Uint8Array): void
+  finish(): PreviewState
+} {
+  const deduplication = new Deduplication()
+  const joiners = new Map<number | undefined, PieceJoiner>([
+    [PART.sessions, new PieceJoiner((record) => deduplication.restoreSessions(record))],
+    [PART.machine, new PieceJoiner((record) => inMachine(() => restorer.write(record)))],
+    [PART.keys, new PieceJoiner((record) => deduplication.restoreKeys(record))],
+  ])
+  let meta: Meta | null = null
+  return {
+    write(piece) {
+      if (meta === null) {
+        meta = metaIn(piece)
+        if (meta === null) throw new MalformedError('its first piece is of another version')
+        return deduplication.restoreTime(meta)
+      }
+      const joiner = joiners.get(piece[0])
+      if (joiner === undefined) throw new MalformedError(`it has no part ${piece[0]}`)
+      joiner.write(piece.subarray(1))
+    },
+    finish() {
+      for (const joiner of joiners.values()) joiner.finish()
+      const { sessions, keys } = deduplication.counts
+      if (sessions !== meta?.sessions || keys !== meta.keys) {
+        throw new MalformedError('sessions or idempotency keys are missing')
+      }
+      return { machine: inMachine(() => restorer.finish()), deduplication }
+    },
+  }
+}

@@ -519,7 +519,8 @@ export function rangeOf(prefix: Uint8Array): KeyRange {
   let length = prefix.length
   while (length > 0 && prefix[length - 1] === 0xff) length--
   if (length === 0) return { from: prefix, to: null }
-  const to = prefix.slice(0, length)
+  // The `slice` of a Buffer would be a view.
+  const to = new Uint8Array(prefix.subarray(0, length))
   to[length - 1] = (to[length - 1] as number) + 1
   return { from: prefix, to }
 }

@@ -51,6 +51,7 @@ import {
   type OperationType,
   type OperationTypeWith,
   type ResultRefusal,
+  rangeOf,
   TRANSACTION_ANSWER_BYTES_MAX,
   type Transaction,
   type TransactionStep,
@@ -201,8 +202,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     switch (step.type) {
       case 'deleteRange':
         return this.#items.count(step, DELETED_KEYS_MAX)
-      case 'list':
-        return Math.min(step.limit, LISTED_MAX) / LISTED_PER_WRITE
+      case 'list': {
+        const limit = Math.min(step.limit, LISTED_MAX)
+        return Math.min(limit, this.#items.count(rangeOf(step.prefix), limit)) / LISTED_PER_WRITE
+      }
       case 'append':
         return Math.floor((this.#items.find(step.key).item?.bytes ?? 0) / COPIED_BYTES_PER_WRITE)
       case 'put':

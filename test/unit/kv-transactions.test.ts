@@ -295,8 +295,22 @@ test('the work of an operation is what it touches besides the keys that it names
   assert.is(machine.extraWork(encodeKvOperation({ ...put('long', 'x'), type: 'append' })), 14)
   assert.is(workOf(deleteRange('k')), 1000)
   assert.is(workOf({ type: 'transaction', if: [], do: steps, else: [deleteRange('k1')] }), 11 + 111)
+  const listed = (prefix: string, limit: number) => {
+    const range = { prefix: Buffer.from(prefix), after: null, limit, keysOnly: false }
+    return workOf({ type: 'transaction', if: [], do: [{ type: 'list', ...range }], else: [] })
+  }
+  assert.equal([listed('none', 1000), listed('k', 1000), listed('k', 80)], [0, 125, 10])
   assert.is(workOf({ type: 'revokeLease', lease: id }), 300)
   assert.is(workOf({ type: 'keepLease', lease: id }), 0)
+})
+
+test('the range of a prefix that is a Buffer ends behind it, and leaves it as it is', () => {
+  const prefix = Buffer.from('ab')
+  const { from, to } = rangeOf(prefix)
+  assert.equal(
+    [prefix, from, to].map((bytes) => `${Buffer.from(bytes ?? [])}`),
+    ['ab', 'ab', 'ac'],
+  )
 })
 
 test('leases that are over together end one after the other when they have many keys', () => {

@@ -5,6 +5,7 @@
 
 import { UsageError } from '../client/command-error.ts'
 import { type LocalNode, startNode } from './local-node.ts'
+import { machineOf } from './machines/define-machine.ts'
 import {
   gatherProgramOptions,
   type NodeOptions,
@@ -13,14 +14,14 @@ import {
 } from './options/config.ts'
 import { createLog, type Log, type LogFunction, logInto } from './options/log.ts'
 import { parseTopic } from './options/topic.ts'
-import { machineOf } from './state/defined-machine.ts'
 import type { StateMachine } from './state/machine.ts'
 
 export { type LocalNode, type NodeEvents, StartError, type StartErrorCode } from './local-node.ts'
+export { defineMachine } from './machines/define-machine.ts'
 export type { ProgramOptions } from './options/config.ts'
 export type { LogFields, LogFunction } from './options/log.ts'
 export type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
-export { defineMachine, type MachineDefinition } from './state/defined-machine.ts'
+export type { MachineDefinition } from './state/defined-machine.ts'
 export type { Restorer, StateMachine } from './state/machine.ts'
 export { UsageError }
 

@@ -8,7 +8,7 @@ import type { StateHash } from '../../client/status.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { mark } from '../raft/marks.ts'
-import { type Checked, hex, integer, listOf, objectOf } from '../raft/shapes.ts'
+import { type Checked, hex, integer, listOf, objectOf, optional } from '../raft/shapes.ts'
 import type { Entry, Index } from '../raft/types.ts'
 import { readRun } from './command-run.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
@@ -67,6 +67,8 @@ const isMeta = objectOf({
   hashes: listOf(isNoted, Number.POSITIVE_INFINITY),
   sessions: integer(0),
   keys: integer(0),
+  /** In force at `index`. Absent for 1, as in the configuration. */
+  featureLevel: optional(integer(1)),
 })
 type Meta = Checked<typeof isMeta>
 
@@ -91,7 +93,10 @@ interface Parts {
 }
 
 /** Restored with the parts, but not hashed. */
-type Before = Pick<Meta, 'index' | 'hashes' | 'maxStateBytes'> & { readonly machineBytes: number }
+type Before = Pick<Meta, 'index' | 'hashes' | 'maxStateBytes'> & {
+  readonly machineBytes: number
+  readonly featureLevel: number
+}
 
 export class AppliedState {
   readonly #options: AppliedStateOptions
@@ -111,6 +116,7 @@ export class AppliedState {
   #machineBytes: number
   /** Of the entry that is being applied. */
   #outcomeBytes = 0
+  #featureLevel = 1
 
   constructor(options: AppliedStateOptions, from?: Parts & Before) {
     this.#options = options
@@ -127,6 +133,7 @@ export class AppliedState {
     this.#machineBytes = from === undefined ? 0 : from.machineBytes
     this.#maxStateBytes = from === undefined ? MAX_STATE_BYTES : from.maxStateBytes
     this.#limit(this.#maxStateBytes)
+    this.#useLevel(from === undefined ? 1 : from.featureLevel)
   }
 
   /**
@@ -217,7 +224,8 @@ export class AppliedState {
     const outcomes = commands.map((command) => this.#applyCommand(command))
     if (entry.kind === 'time') this.#advance(entry)
     if (entry.kind === 'configuration') {
-      const settings = decodeConfigurationRecord(entry.payload)?.settings
+      const { settings, featureLevel = 1 } = decodeConfigurationRecord(entry.payload) ?? {}
+      if (featureLevel > this.#featureLevel) this.#useLevel(featureLevel)
       this.#limit(maxStateOf(settings))
       if (settings !== undefined) this.#machine.configure?.(settings)
     }
@@ -287,6 +295,7 @@ export class AppliedState {
       hashes: this.#hashes,
       sessions: sessions.count,
       keys: keys.count,
+      ...(this.#featureLevel > 1 && { featureLevel: this.#featureLevel }),
     }
     const before = this.#machineBytes
     const measured = (bytes: number): void => {
@@ -376,6 +385,11 @@ export class AppliedState {
     return this.#machine.apply(operation)
   }
 
+  #useLevel(level: number): void {
+    this.#featureLevel = level
+    this.#machine.useLevel?.(level)
+  }
+
   /** Part of the replicated state: every member forgets the same replies at the same index. */
   #limit(maxStateBytes: number): void {
     this.#maxStateBytes = maxStateBytes
@@ -435,14 +449,16 @@ function joined(
   const { sessions, keys, machine } = parts
   if (sessions.count !== meta.sessions) throw new MalformedError('sessions are missing')
   if (keys.count !== meta.keys) throw new MalformedError('keys are missing')
+  const { index, maxStateBytes, featureLevel = 1 } = meta
+  // The hash of a machine may depend on the level.
+  machine.useLevel?.(featureLevel)
   // Another version hashes differently: then only the file's checksums count.
   if (meta.hashVersion === HASH_VERSION && hashOf(parts) !== meta.hash) {
     throw new MalformedError(`the state has another hash than ${meta.hash}`)
   }
   // The hashes that it noted cannot be compared with those of this version.
   const hashes = meta.hashVersion === HASH_VERSION ? meta.hashes : []
-  const { index, maxStateBytes } = meta
-  const before = { index, maxStateBytes, machineBytes, hashes }
+  const before = { index, maxStateBytes, machineBytes, hashes, featureLevel }
   return new AppliedState({ ...options, machine }, { ...before, ...parts })
 }
 

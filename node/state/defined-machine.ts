@@ -5,13 +5,12 @@
  * All members run the same commands on the same state, and must get the same result. So a command is given everything that differs between
  * machines, such as the time, as an argument. What JSON cannot hold is refused: it would be another value after a restart.
  */
-import { applyPatches, enablePatches, freeze, type Patch, produceWithPatches } from 'immer'
 import { MalformedError } from '../../client/bytes.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
-import { hashItem, MultisetHash } from './hash.ts'
+import { DEPTH_MAX, type JsonState } from './json-state.ts'
 import type { Restorer, StateMachine } from './machine.ts'
-
-enablePatches()
+import { PatchedState } from './patched-state.ts'
+import { TreeState } from './tree-state.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the functions of a program take and return what they like
 type Functions<State> = Readonly<Record<string, (state: State, ...args: any[]) => unknown>>
@@ -27,25 +26,6 @@ export interface MachineDefinition<State> {
   readonly commands: Functions<State>
   /** Each reads `state` and returns an answer. */
   readonly queries?: Functions<State>
-}
-
-/** Makes the machines of such a definition: one for each node. Clients use `call` and `ask`. */
-export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
-  return () => new DefinedMachine(definition)
-}
-
-const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
-
-/**
- * From what `defineMachine` takes or returns, or from a StateMachine. For anything else it returns
- * the name of a method that is missing.
- */
-export function machineOf(given: unknown): StateMachine | string {
-  const { commands, apply } = (given ?? {}) as Record<string, unknown>
-  const isDefinition = typeof commands === 'object' && commands !== null && apply === undefined
-  const make = isDefinition ? defineMachine(given as MachineDefinition<unknown>) : given
-  const machine = (typeof make === 'function' ? make() : make) as Partial<StateMachine> | null
-  return METHODS.find((name) => typeof machine?.[name] !== 'function') ?? (machine as StateMachine)
 }
 
 /** The `name` of a StateMachine: `votes`, or `votes@2` with a version. */
@@ -64,47 +44,52 @@ export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | n
 type Answer = { readonly value: unknown } | { readonly error: string }
 
 const PIECE_BYTES = 64 * 1024
-const NO_BYTES = new Uint8Array()
+/** From this feature level on the state is a TreeState, and functions run isolated. */
+const TREE_LEVEL = 2
 
-class DefinedMachine<State> implements StateMachine {
+/** Runs a function so that it sees nothing of this host (node/machines/fixed-globals.ts). */
+export type Isolate = <T>(kind: 'command' | 'query', run: () => T) => T
+
+export class DefinedMachine<State> implements StateMachine {
   readonly name: string
   readonly #definition: MachineDefinition<State>
-  #state: State
-  /** Of the state; null when it has changed since. */
-  #encoded: Uint8Array | null = null
+  readonly #isolate: Isolate
+  /** A machine outside a cluster is told no level. */
+  #isTree = true
+  /** Encoded until its first use: a clone needs no more. */
+  #kept: JsonState | Uint8Array
 
-  constructor(definition: MachineDefinition<State>, state = frozen(definition.initial)) {
-    this.#definition = definition
+  constructor(
+    definition: MachineDefinition<State>,
+    isolate: Isolate,
+    kept: JsonState | Uint8Array = encodeAsciiJson(definition.initial ?? null),
+  ) {
     this.name = versionedName(definition)
-    this.#state = state
+    this.#definition = definition
+    this.#isolate = isolate
+    this.#kept = kept
+  }
+
+  useLevel(level: number): void {
+    const isTree = level >= TREE_LEVEL
+    if (isTree !== this.#isTree) this.#kept = this.#bytes
+    this.#isTree = isTree
   }
 
   apply(operation: Uint8Array): Uint8Array {
-    return resultOf(operation, this.#definition.commands, (run) => {
-      let value: unknown
-      const [, patches] = produceWithPatches(this.#state, (draft) => {
-        value = asJson(run(draft as State))
-      })
-      this.#change(patches)
-      return value
-    })
+    return this.#call('command', operation, this.#definition.commands)
   }
 
   query(query: Uint8Array): Uint8Array {
-    const { queries = {} } = this.#definition
-    return resultOf(query, queries, (run) => asJson(run(this.#state)))
+    return this.#call('query', query, this.#definition.queries ?? {})
   }
 
   hash(): string {
-    const sum = new MultisetHash()
-    sum.add(hashItem(NO_BYTES, this.#bytes, 0))
-    return sum.hex()
+    return this.#state.hash()
   }
 
   clone(): DefinedMachine<State> {
-    const copy = new DefinedMachine(this.#definition, this.#state)
-    copy.#encoded = this.#encoded
-    return copy
+    return this.#withState(this.#bytes)
   }
 
   *pieces(): Iterable<Uint8Array> {
@@ -117,53 +102,56 @@ class DefinedMachine<State> implements StateMachine {
   restorer(): Restorer {
     const pieces: Uint8Array[] = []
     return {
-      write: (piece) => void pieces.push(piece.slice()),
+      write: (piece) => void pieces.push(new Uint8Array(piece)),
       finish: () => {
         const bytes = joined(pieces)
         const state = isShallow(bytes) ? decodeAsciiJson(bytes) : undefined
         if (state === undefined) throw new MalformedError('the state is not JSON')
-        return new DefinedMachine(this.#definition, frozen(state as State))
+        return this.#withState(this.#stateOf(state))
       },
     }
   }
 
-  get #bytes(): Uint8Array {
-    this.#encoded ??= encodeAsciiJson(this.#state)
-    return this.#encoded
+  #withState(kept: JsonState | Uint8Array): DefinedMachine<State> {
+    const machine = new DefinedMachine(this.#definition, this.#isolate, kept)
+    machine.#isTree = this.#isTree
+    return machine
   }
 
-  /** What was changed goes through JSON: -0 is 0 from now on, not only after a restart. */
-  #change(patches: readonly Patch[]): void {
-    if (patches.length === 0) return
-    const plain = patches.map((patch) => {
-      if (patch.op === 'remove') return patch
-      check(patch.value, ['state', ...patch.path].join('.'), patch.path.length)
-      return { ...patch, value: asJson(patch.value) }
-    })
-    this.#state = applyPatches(this.#state as object, plain) as State
-    this.#encoded = null
+  #stateOf(json: unknown): JsonState {
+    return this.#isTree ? new TreeState(json) : new PatchedState(json)
+  }
+
+  get #state(): JsonState {
+    if (this.#kept instanceof Uint8Array) this.#kept = this.#stateOf(decodeAsciiJson(this.#kept))
+    return this.#kept
+  }
+
+  get #bytes(): Uint8Array {
+    return this.#kept instanceof Uint8Array ? this.#kept : this.#kept.encode()
+  }
+
+  /** Runs the function that the bytes name (client/calls.ts). */
+  #call(kind: 'command' | 'query', call: Uint8Array, functions: Functions<State>): Uint8Array {
+    const { name, args = [] } = callIn(call) ?? {}
+    const known = name !== undefined && Object.hasOwn(functions, name) ? functions[name] : undefined
+    if (known === undefined) {
+      return encodeAsciiJson({ error: `there is no function "${name}": ${WHICH_VERB}` })
+    }
+    const state = this.#state
+    const run = (value: unknown): unknown => atOnce(known(value as State, ...args))
+    const answer = (): Answer => {
+      try {
+        return { value: kind === 'command' ? state.change(run) : state.read(run) }
+      } catch (error) {
+        return { error: this.#isTree ? portableReasonOf(error) : reasonOf(error) }
+      }
+    }
+    return encodeAsciiJson(this.#isTree ? this.#isolate(kind, answer) : answer())
   }
 }
 
 const WHICH_VERB = '`call` runs commands, `ask` runs queries'
-
-/** Of the function that the bytes name (client/calls.ts). */
-function resultOf<State>(
-  call: Uint8Array,
-  functions: Functions<State>,
-  answer: (run: (state: State) => unknown) => unknown,
-): Uint8Array {
-  const { name, args = [] } = callIn(call) ?? {}
-  const known = name !== undefined && Object.hasOwn(functions, name) ? functions[name] : undefined
-  let result: Answer
-  try {
-    if (known === undefined) throw new Error(`there is no function "${name}": ${WHICH_VERB}`)
-    result = { value: answer((state) => atOnce(known(state, ...args))) }
-  } catch (error) {
-    result = { error: reasonOf(error) }
-  }
-  return encodeAsciiJson(result)
-}
 
 /** A function that waits would go on when its state is another one. */
 function atOnce(value: unknown): unknown {
@@ -172,9 +160,6 @@ function atOnce(value: unknown): unknown {
   later.then(undefined, () => {})
   throw new Error('a function of a state machine cannot wait')
 }
-
-/** A deeper value could exhaust the stack of one member and not of another. */
-const DEPTH_MAX = 64
 
 /** Of JSON, as bytes. */
 const [QUOTE, BACKSLASH] = [0x22, 0x5c]
@@ -205,31 +190,15 @@ function reasonOf(error: unknown): string {
   return `the function failed with a ${error.name}`
 }
 
-/** A copy, as it comes back from a snapshot. */
-function asJson(value: unknown): unknown {
-  return JSON.parse(JSON.stringify(value ?? null))
-}
-
-function frozen<State>(state: State): State {
-  return freeze(asJson(state) as State, true)
-}
-
-/** Throws when JSON would lose the value or a part of it. `where` names it. */
-function check(value: unknown, where: string, depth = 0): void {
-  if (depth > DEPTH_MAX) throw new Error(`a state has at most ${DEPTH_MAX} levels`)
-  if (value === null || typeof value === 'string' || typeof value === 'boolean') return
-  if (typeof value === 'number' && Number.isFinite(value)) return
-  if (typeof value === 'object' && isPlain(value)) {
-    for (const [key, item] of Object.entries(value)) check(item, `${where}.${key}`, depth + 1)
-    return
+/** Also without the texts that a runtime makes for `atob`, `assert` and the like, and whatever was thrown. */
+function portableReasonOf(error: unknown): string {
+  try {
+    const { name, generatedMessage, [Symbol.toStringTag]: tag } = Object(error)
+    const isOfRuntime = tag === 'DOMException' || generatedMessage === true
+    return isOfRuntime ? `the function failed with a ${name}` : `${reasonOf(error)}`
+  } catch {
+    return 'the function threw a value that is no Error'
   }
-  const kind = typeof value === 'object' ? 'an object with a class of its own' : `${value}`
-  throw new Error(`${where} would be ${kind}, which JSON cannot hold`)
-}
-
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return Array.isArray(value) || prototype === Object.prototype || prototype === null
 }
 
 function joined(pieces: readonly Uint8Array[]): Uint8Array {

@@ -51,6 +51,11 @@ export interface StateMachine {
   readonly dueMs?: number | null
   /** The cluster's settings, at the index where they come into force. The machine keeps what it needs of them. */
   configure?(settings: Readonly<Record<string, unknown>>): void
+  /**
+   * The feature level in force. Called before the first operation, after a restore and before its hash is compared, and at the index
+   * where the level rises. A machine that wraps another one passes it on.
+   */
+  useLevel?(level: number): void
   /** Log time is `timeMs` now, later than before. */
   advance?(timeMs: number): void
   needsLogTime?(operation: Uint8Array): boolean

@@ -3,9 +3,9 @@
 import fc from 'fast-check'
 import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
 import { encodeCommand, encodeKvQuery } from '../../client/protocol.ts'
+import { defineMachine } from '../../node/machines/define-machine.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun, readRun } from '../../node/state/command-run.ts'
-import { defineMachine } from '../../node/state/defined-machine.ts'
 import { IdempotencyKeys } from '../../node/state/idempotency-keys.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { decodeLogTime, encodeLogTime } from '../../node/state/log-clock.ts'
@@ -106,7 +106,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, StateMachine>({
     name: "a defined machine's part of a snapshot",
-    covers: ['node/state/defined-machine.ts#defineMachine'],
+    covers: ['node/state/defined-machine.ts#DefinedMachine'],
     kind: 'bytes',
     inner: 'json',
     values: fc.jsonValue().map((initial) => defineMachine({ initial, commands: {} })()),

@@ -64,6 +64,10 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/snapshots/reseed.ts#readState': 'puts together what the log and the snapshots have read',
   'node/snapshots/reseed-directory.ts#isReseedOpen':
     'asks the disk for names, and compares two identities that were read',
+  'node/state/json-state.ts#isJsonPrimitive': 'asks for the type of a value',
+  'node/state/json-state.ts#isPlain': 'asks for the prototype of a value',
+  'node/state/json-state.ts': 'reads the JSON that it has just written',
+  'node/machines/utc-date.ts#parseDate': 'compared with Date.parse: fixed-globals.test.ts',
   'node/raft/shapes.ts#isObject': 'asks for the type of a value',
   'node/raft/shapes.ts#isInteger': 'compares a number with two others',
   'node/raft/change.ts#isJoint': 'a rule over a configuration that was read before',

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeCall, readResult } from '../../client/calls.ts'
-import { defineMachine } from '../../node/state/defined-machine.ts'
+import { defineMachine } from '../../node/machines/define-machine.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { SimulatedCluster } from '../../node/testing/testing.ts'
 
@@ -167,6 +167,178 @@ defined('a simulated cluster runs it through a power cut', () => {
   cluster.until(() => cluster.leader !== null)
   const reply = cluster.apply(cluster.leader as number, encodeCall('vote', ['tea']))
   assert.is(outcome(reply), 2)
+})
+
+type Loose = Record<string, Record<string, unknown> & unknown[]>
+
+/** The result of one command, and the state after it as JSON. */
+function after<S>(initial: S, command: (state: S) => unknown): [unknown, string] {
+  const machine = defineMachine({ initial, commands: { command } })()
+  const result = call(machine, 'command')
+  return [result, Buffer.concat([...restored(machine).pieces()]).toString()]
+}
+
+defined('a change counts when the changed object is also nested in a new one', () => {
+  const initial = { account: { cash: 100 }, log: [] as { from: { cash: number } }[] }
+  const machine = defineMachine({
+    initial,
+    commands: {
+      pay(s) {
+        s.account.cash -= 10
+        s.log.push({ from: s.account })
+        return s.account.cash
+      },
+    },
+    queries: { all: (s) => s },
+  })()
+  assert.equal([call(machine, 'pay'), call(machine, 'pay')], [90, 80])
+  assert.equal(outcome(machine.query(encodeCall('all', []))), {
+    account: { cash: 80 },
+    log: [{ from: { cash: 90 } }, { from: { cash: 80 } }],
+  })
+})
+
+defined('a key that is deleted and set again comes last, unless the command fails', () => {
+  const again = (s: Record<string, number>): void => {
+    delete s.a
+    s.a = 1
+  }
+  assert.is(after({ a: 1, b: 2 }, again)[1], '{"b":2,"a":1}')
+  const failing = (s: Record<string, number>): void => {
+    again(s)
+    s.c = Number.NaN
+  }
+  assert.is(after({ a: 1, b: 2 }, failing)[1], '{"a":1,"b":2}')
+})
+
+defined('what JSON would lose is refused with its place', () => {
+  const cases: [string, (s: Loose) => unknown][] = [
+    ['state.a.A1 would be a named property', (s) => Object.assign(s.a ?? [], { A1: true })],
+    ['state.a.1x would be a named property', (s) => Object.assign(s.a ?? [], { '1x': true })],
+    ['state.a.-1 would be a named property', (s) => Object.assign(s.a ?? [], { '-1': true })],
+    ['state.b.A1 would be a named', (s) => Object.assign(s, { b: Object.assign([], { A1: 1 }) })],
+    ['state.a.1 would be a hole', (s) => Object.assign(s.a ?? [], { 4000000000: 1 }).length],
+    ['state.a.0 would be a hole', (s) => delete s.a?.[0]],
+    ['state would be an object with a symbol', (s) => Object.assign(s, { [Symbol()]: 1 })],
+    ['state.b would be an object with a symbol', (s) => Reflect.set(s, 'b', { [Symbol()]: 1 })],
+    ['state.b would be a function', (s) => Reflect.set(s, 'b', () => 1)],
+    ['state.b would be a property with', (s) => Object.defineProperty(s, 'b', { get: () => 1 })],
+    ['state.a would be frozen', (s) => Object.freeze(s.a)],
+    ['a state has at most 64 levels', (s) => s.a?.push(s)],
+    ['the function threw a value that is no Error', () => raise(Object.create(null))],
+  ]
+  for (const [reason, command] of cases) {
+    const [result, state] = after({ a: [0] } as unknown as Loose, command)
+    assert.match(`${result}`, `failed: ${reason}`)
+    assert.is(state, '{"a":[0]}', reason)
+  }
+})
+
+function raise(value: unknown): never {
+  throw value
+}
+
+defined('a value that moves down must fit the depth with all that it holds', () => {
+  const deep = JSON.parse(`${'['.repeat(64)}${']'.repeat(64)}`)
+  assert.is(after({ deep }, (s) => Reflect.set(s, 'beside', s.deep))[0], true)
+  const [result] = after({ deep }, (s) => Reflect.set(s, 'deep', [s.deep]))
+  assert.match(`${result}`, 'at most 64 levels')
+})
+
+defined('the state may be an array or a primitive; a new array may have holes', () => {
+  assert.equal(
+    after<unknown[]>([1], (s) => s.push(new Array(2))),
+    [2, '[1,[null,null]]'],
+  )
+  assert.equal(
+    after(7, (s) => s + 1),
+    [8, '7'],
+  )
+})
+
+defined('"__proto__" is a key like any other, and reaches no prototype', () => {
+  const name = '__proto__'
+  const [, state] = after<Record<string, Record<string, number>>>({}, (s) => {
+    s[name] ??= {}
+    s[name].cash = 1
+  })
+  assert.is(state, '{"__proto__":{"cash":1}}')
+  assert.not('cash' in {})
+})
+
+defined('a reference that outlives its call cannot change the state', () => {
+  const made = { n: 1 }
+  let kept: number[] = []
+  const machine = defineMachine({
+    initial: { list: [] as number[], made: { n: 0 } },
+    commands: {
+      keep(s) {
+        kept = s.list
+        s.made = made
+      },
+      use: () => kept.push(1),
+    },
+    queries: { all: (s) => s },
+  })()
+  call(machine, 'keep')
+  made.n = 2
+  assert.match(`${call(machine, 'use')}`, 'kept from an earlier call')
+  assert.equal(outcome(machine.query(encodeCall('all', []))), { list: [], made: { n: 1 } })
+})
+
+defined('a query that scans sees each change, and cannot write', () => {
+  const machine = defineMachine({
+    initial: Array.from({ length: 100 }, () => ({ inner: { n: 1 } })),
+    commands: { add: (s, at: number) => Object.assign(s[at]?.inner ?? {}, { n: 2 }) },
+    queries: {
+      sum: (s) => s.reduce((sum, { inner }) => sum + inner.n, 0),
+      write: (s, at: number) => Object.assign([...s][at]?.inner ?? {}, { n: 0 }),
+      shift: (s) => s.shift(),
+    },
+  })()
+  const ask = (name: string, ...args: unknown[]) => outcome(machine.query(encodeCall(name, args)))
+  assert.is(ask('sum'), 100)
+  call(machine, 'add', 99)
+  for (const refused of [ask('write', 0), ask('write', 99), ask('shift')]) {
+    assert.is(refused, 'failed: the function failed with a TypeError')
+  }
+  assert.is(ask('sum'), 101)
+})
+
+/** How many times `run` multiplies, which is the step of every hash. */
+function hashingSteps(run: () => void): number {
+  const { imul } = Math
+  let steps = 0
+  Math.imul = (a, b) => {
+    steps++
+    return imul(a, b)
+  }
+  try {
+    run()
+  } finally {
+    Math.imul = imul
+  }
+  return steps
+}
+
+defined('a command and the hash after it cost what was changed, whatever the size', () => {
+  const [small = 0, large = 0] = [100, 10_000].map((size) => {
+    const list = Array.from({ length: size }, (_, n) => ({ n }))
+    const byName = Object.fromEntries(list.map((item) => [`k${item.n}`, item]))
+    const change = (s: { list: typeof list; byName: typeof byName }): void => {
+      s.byName.new = { n: 1 }
+      delete s.byName.k5
+      s.list.push({ n: 1 })
+      s.list.shift()
+    }
+    const machine = defineMachine({ initial: { list, byName }, commands: { change } })()
+    machine.hash()
+    return hashingSteps(() => {
+      assert.is(call(machine, 'change'), null)
+      machine.hash()
+    })
+  })
+  assert.ok(small > 0 && large <= 2 * small, `${small} and ${large} steps`)
 })
 
 defined.run()

@@ -1,0 +1,23 @@
+/** `defineMachine`: the pure machine of node/machines/define-machine.ts, with functions that cannot see the host. */
+import { DefinedMachine, type MachineDefinition } from '../state/defined-machine.ts'
+import type { StateMachine } from '../state/machine.ts'
+import { withFixedGlobals } from './fixed-globals.ts'
+
+/** Makes the machines of such a definition: one for each node. Clients use `call` and `ask`. */
+export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
+  return () => new DefinedMachine(definition, withFixedGlobals)
+}
+
+const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
+
+/**
+ * From what `defineMachine` takes or returns, or from a StateMachine. For anything else it returns
+ * the name of a method that is missing.
+ */
+export function machineOf(given: unknown): StateMachine | string {
+  const { commands, apply } = (given ?? {}) as Record<string, unknown>
+  const isDefinition = typeof commands === 'object' && commands !== null && apply === undefined
+  const make = isDefinition ? defineMachine(given as MachineDefinition<unknown>) : given
+  const machine = (typeof make === 'function' ? make() : make) as Partial<StateMachine> | null
+  return METHODS.find((name) => typeof machine?.[name] !== 'function') ?? (machine as StateMachine)
+}

@@ -10,6 +10,7 @@ import { callIn } from '../state/defined-machine.ts'
 import { hashItem, lanesOfHex, MultisetHash } from '../state/hash.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 import type { Journal, Program } from './program.ts'
+import { QueryGuard } from './query-guard.ts'
 
 const PIECE_BYTES = 64 * 1024
 const HASH_CHARS = 16
@@ -23,14 +24,21 @@ const JOURNAL_PER_SNAPSHOT = 5
 export class ProgramMachine implements StateMachine {
   readonly name: string
   readonly #program: Program
+  readonly #guard: QueryGuard
   readonly #journal: Journal
   /** Of all commands and their results. Two snapshots of one state may differ, as in key order. */
   readonly #hash: MultisetHash
   #journalMsLeft = JOURNAL_MS
 
-  constructor(program: Program, snapshot = program.initial, hash = new MultisetHash()) {
+  constructor(
+    program: Program,
+    snapshot = program.initial,
+    hash = new MultisetHash(),
+    guard = new QueryGuard(program),
+  ) {
     this.name = program.name
     this.#program = program
+    this.#guard = guard
     this.#journal = { snapshot, commands: [] }
     this.#hash = hash
   }
@@ -40,7 +48,10 @@ export class ProgramMachine implements StateMachine {
     if (call === null) return NO_CALL
     const request = encodeAsciiJson({ type: 'apply', ...call })
     const startedMs = performance.now()
-    const result = this.#program.apply(this.#journal, request, `the command ${quoted(call.name)}`)
+    const what = `the command ${quoted(call.name)}`
+    const result = this.#program.apply(this.#journal, request, what)
+    const isUndone = this.#journal.commands.at(-1)?.request !== request
+    if (!isUndone) this.#guard.applied(this.#journal, what)
     this.#hash.add(hashItem(operation, result, this.#hash.lanes.a >>> 0))
     this.#journalMsLeft -= performance.now() - startedMs
     if (this.#journalMsLeft < 0) this.#compact()
@@ -53,7 +64,7 @@ export class ProgramMachine implements StateMachine {
     if (call === null) return NO_CALL
     const request = encodeAsciiJson({ type: 'query', ...call })
     try {
-      return this.#program.query(this.#journal, request, `the query ${quoted(call.name)}`)
+      return this.#guard.answer(this.#journal, request, `the query ${quoted(call.name)}`)
     } catch (error) {
       return encodeAsciiJson({ error: (error as Error).message })
     }
@@ -66,7 +77,7 @@ export class ProgramMachine implements StateMachine {
   clone(): ProgramMachine {
     this.#compact()
     const hash = new MultisetHash(this.#hash.lanes)
-    return new ProgramMachine(this.#program, this.#journal.snapshot, hash)
+    return new ProgramMachine(this.#program, this.#journal.snapshot, hash, this.#guard)
   }
 
   /** The hash, then the snapshot of the program. */
@@ -90,7 +101,7 @@ export class ProgramMachine implements StateMachine {
         const snapshot = bytes.subarray(HASH_CHARS)
         const isAnswer = !snapshot.includes('\n') && decodeJsonObject(snapshot)?.value !== undefined
         if (lanes === null || !isAnswer) throw new MalformedError('no program wrote this state')
-        return new ProgramMachine(this.#program, snapshot, new MultisetHash(lanes))
+        return new ProgramMachine(this.#program, snapshot, new MultisetHash(lanes), this.#guard)
       },
     }
   }

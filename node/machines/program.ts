@@ -40,14 +40,17 @@ export class Program {
   readonly name: string
   /** The snapshot before the first command. */
   readonly initial: Buffer
+  readonly log: Log
   readonly #parts: ProgramParts
   #process: LineProcess | null = null
   /** The state that the process has; null: an unknown one. */
   #loaded: Journal | null = null
+  #twin: Program | null = null
 
   /** Tries `snapshot` and `restore` at once: a flaw in them must not wait for a crash. */
   constructor(parts: ProgramParts) {
     this.#parts = parts
+    this.log = parts.log
     try {
       const process = this.#start()
       this.name = nameOf(process)
@@ -64,7 +67,7 @@ export class Program {
     const { result, undo } = this.#attempt(journal, what, (process) => ask(process, request))
     if (undo) {
       this.#loaded = null
-      this.#parts.log('warn', 'machine.skipped', { what, answer: shown(result) })
+      this.log('warn', 'machine.skipped', { what, answer: shown(result) })
     } else journal.commands.push({ request, result })
     return result
   }
@@ -76,12 +79,55 @@ export class Program {
   /** Replaces the commands of the journal by a new snapshot. */
   compact(journal: Journal): void {
     if (journal.commands.length === 0) return
-    journal.snapshot = this.#attempt(journal, 'a snapshot', (process) => demand(process, SNAPSHOT))
+    journal.snapshot = this.snapshot(journal)
     journal.commands = []
+  }
+
+  snapshot(journal: Journal): Buffer {
+    return this.#attempt(journal, 'a snapshot', (process) => demand(process, SNAPSHOT))
+  }
+
+  /** What the program prints for a snapshot right after it has restored it. */
+  reprint(snapshot: Buffer): Buffer {
+    return this.snapshot({ snapshot, commands: [] })
+  }
+
+  /** A second process of the program (query-guard.ts), which `close` ends too. Null: it does not start. */
+  startTwin(): Program | null {
+    try {
+      const twin = new Program(this.#parts)
+      this.#twin = twin
+      if (twin.name !== this.name) throw new Error(`it calls itself "${twin.name}"`)
+    } catch (error) {
+      this.#twin?.close()
+      this.#twin = null
+      this.log('warn', 'machine.no-second-process', { reason: (error as Error).message })
+    }
+    return this.#twin
+  }
+
+  /** Runs the newest command of the journal, which another process has answered. False: this one answered differently. */
+  follow(journal: Journal, what: string): boolean {
+    const [process, command] = [this.#process, journal.commands.at(-1)]
+    if (this.#loaded !== journal || process === null || command === undefined) return true
+    try {
+      if (Buffer.compare(ask(process, command.request).result, command.result) === 0) return true
+      this.#loaded = null
+      return false
+    } catch (error) {
+      this.#stop()
+      this.log('warn', 'machine.restarting', { what, reason: (error as Error).message })
+      return true
+    }
   }
 
   /** Idempotent. The next request starts a new process. */
   close(): void {
+    this.#stop()
+    this.#twin?.close()
+  }
+
+  #stop(): void {
     this.#process?.kill()
     this.#process = null
     this.#loaded = null
@@ -92,10 +138,10 @@ export class Program {
       try {
         return run(this.#processWith(journal))
       } catch (error) {
-        this.close()
+        this.#stop()
         const reason = (error as Error).message
         if (attempt === ATTEMPTS) throw new MachineError({ name: this.name, what, reason })
-        this.#parts.log('warn', 'machine.restarting', { what, reason })
+        this.log('warn', 'machine.restarting', { what, reason })
       }
     }
   }

@@ -1,203 +1,214 @@
-// timeout: 300 s
+// timeout: 400 s
 // long
 /**
- * A cluster of two versions: nodes of this build beside a node of the next one. They found a cluster, serve it whichever of them leads,
- * and are upgraded one by one. The next version is made here: it is this source with one feature level more, which brings the operation
- * `delete`. Once there are releases, the oldest supported one takes the place of this build, and this build that of the next.
+ * The real 0.1.0 beside this build: they form one cluster, serve both client libraries whichever of them leads, and are upgraded one by
+ * one under writes.
  */
-import { spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Client } from '../../client/node.ts'
 import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
+import { haveRelease } from '../support/release.ts'
 import {
   agreed,
   cleanUp,
   eventually,
   get,
-  http,
-  NodeProcess,
+  leaderOf,
+  type NodeOptions,
+  type NodeProcess,
   putUntilAcknowledged,
-  ROOT,
-  raft,
   temporaryDirectory,
 } from './harness.ts'
-
-const SOURCES = [
-  'client',
-  'discovery',
-  'node',
-  'package.json',
-  'tsconfig.base.json',
-  'tsconfig.build.json',
-]
-const NEXT_LEVEL = FEATURE_LEVEL + 1
-
-/** What the next version changes: the files, and what becomes of their text. */
-const CHANGES: readonly (readonly [string, RegExp, string])[] = [
-  ['node/members/feature-level.ts', /(?<=^export const FEATURE_LEVEL = )\d+$/m, `${NEXT_LEVEL}`],
-  [
-    'client/kv-operations.ts',
-    /(?<=^ {2}delete: \{\n {4}code: 2,\n {4}level: )\d+/m,
-    `${NEXT_LEVEL}`,
-  ],
-]
-
-/** The command line of the next version. */
-function buildNext(): string {
-  const directory = join(temporaryDirectory(), 'next')
-  mkdirSync(directory)
-  for (const name of SOURCES) {
-    cpSync(join(ROOT, name), join(directory, name), { recursive: true })
-  }
-  for (const [name, before, after] of CHANGES) {
-    const path = join(directory, name)
-    const source = readFileSync(path, 'utf8')
-    assert.match(source, before)
-    writeFileSync(path, source.replace(before, after))
-  }
-  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
-  const args = ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json']
-  const { status, stdout } = spawnSync(process.execPath, args, { cwd: directory, encoding: 'utf8' })
-  assert.is(status, 0, stdout)
-  const cli = join(directory, 'dist/node/cli.js')
-  assert.ok(existsSync(cli))
-  return cli
-}
+import { clientOf, commandOf, nodeOf, outputOf, VERSIONS, type Version } from './versions.ts'
 
 const mixed = suite('mixed versions')
-mixed.after(cleanUp)
+mixed.after.each(cleanUp)
+const test = haveRelease() ? mixed : mixed.skip
 
-/** One of the next version first, then two of this one. */
-const nodes: NodeProcess[] = []
-const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-let next = ''
-
-async function writesEverywhere(word: string): Promise<void> {
-  for (const [i, node] of nodes.entries()) {
-    await putUntilAcknowledged(await node.url(), `${word} ${i}`, `by ${i}`)
-  }
-  for (const node of nodes) {
-    for (const i of nodes.keys()) {
-      const url = await node.url()
-      await eventually(`${word} ${i} at ${url}`, async () => {
-        try {
-          return (await get(url, `${word} ${i}`)) === `by ${i}`
-        } catch {
-          return false
-        }
-      })
-    }
-  }
-}
-
-/** The newer node refuses the operation that it alone knows, whichever version leads. */
-async function checkRefused(key: string): Promise<void> {
-  const url = await (nodes[0] as NodeProcess).url()
-  const refused = await http(url, `/v1/kv/${encodeURIComponent(key)}`, { method: 'DELETE' })
-  assert.match(refused.text, 'not every member runs a version that knows this write')
-}
-
-/** Enough that states are compared: a hash is noted every 1,024 entries. */
-const MANY = 1100
-
-async function writeMany(word: string, url: string): Promise<void> {
-  let written = 0
-  const writer = async (): Promise<void> => {
-    for (let i = written++; i < MANY; i = written++)
-      await putUntilAcknowledged(url, `${word} ${i % 50}`, 'x')
-  }
-  await Promise.all(Array.from({ length: 50 }, writer))
-}
-
-/** No node has sent a frame that its peer could not read. */
-function noneMalformed(): void {
-  for (const { running } of nodes) {
-    const refused = running.events.filter(({ event }) => event === 'link.refused')
-    assert.equal(
-      refused.filter(({ reason }) => reason === 'malformed'),
-      [],
-    )
-  }
-}
-
-mixed('one newer and two older nodes found a cluster and serve it', async () => {
-  next = buildNext()
-  for (const cli of [next, null, null]) {
-    const data = temporaryDirectory()
-    nodes.push(new NodeProcess({ env, data, ...(cli === null ? {} : { cli }) }))
-  }
+async function clusterOf(
+  versions: readonly Version[],
+  args: readonly string[] = [],
+): Promise<NodeProcess[]> {
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const common = { env, args: ['--no-lan', '--snapshot-entries', '500', ...args] }
+  const nodes = versions.map((one) => nodeOf(one, { ...common, data: temporaryDirectory() }))
   await agreed(nodes)
-  await writesEverywhere('founded')
-})
+  return nodes
+}
 
-mixed('each node can be killed, and comes back', async () => {
-  for (const [i, node] of nodes.entries()) {
-    await node.kill()
-    const other = nodes[(i + 1) % nodes.length] as NodeProcess
-    await putUntilAcknowledged(await other.url(), `without ${i}`, 'still here')
-    node.restart()
-    await agreed(nodes)
-    assert.is(await get(await node.url(), `without ${i}`), 'still here')
-  }
-  await writesEverywhere('killed')
-})
+const dataOf = ({ options }: { options: NodeOptions }) => ['--data', options.data as string]
 
-/** Without a named target, two nodes of this build could hand over to each other again and again, and the newer one would never lead. */
-async function lead(wanted: number): Promise<void> {
-  const { memberId } = await (nodes[wanted] as NodeProcess).status()
-  await eventually(`node ${wanted} leads`, async () => {
-    const all = await agreed(nodes)
-    const at = all.findIndex(({ role }) => role === 'leader')
-    if (at === wanted) return true
-    const leader = (await (nodes[at] as NodeProcess).url()).replace('http', 'ws')
-    await raft(['leader', 'transfer', String(memberId), '--connect', leader], { env })
+async function lead(nodes: readonly NodeProcess[], wanted: NodeProcess): Promise<void> {
+  const { memberId } = await wanted.status()
+  await eventually(`member ${memberId} leads`, async () => {
+    const leader = await leaderOf(nodes)
+    if (leader === wanted) return true
+    await commandOf('present', ['leader', 'transfer', String(memberId), ...dataOf(leader)])
     return false
   })
 }
 
-mixed('each version leads, when the others hand over to it', async () => {
-  for (const at of [1, 0, 2]) {
-    await lead(at)
-    await writeMany(`led by ${at}`, await (nodes[at] as NodeProcess).url())
-    await checkRefused(`led by ${at} 0`)
-    await agreed(nodes)
-    noneMalformed()
+/** Each part of the library once, on keys that begin with `at`. */
+async function useEverything(db: Client, at: string): Promise<void> {
+  const { revision } = await db.put(`${at}/a`, 'one')
+  await db.append(`${at}/a`, ' two')
+  const { lease } = await db.grantLease(60_000)
+  await db.keepLease(lease)
+  const { succeeded, results } = await db.txn({
+    if: [[`${at}/a`, 'value', '=', 'one two']],
+    do: [
+      ['increment', `${at}/n`, 7],
+      ['put', `${at}/leased`, '', { lease }],
+      ['deleteRange', { prefix: `${at}/a` }],
+    ],
+  })
+  assert.equal([succeeded, (results[0] as { value: number }).value], [true, 7])
+  await db.revokeLease(lease)
+  const seen: string[] = []
+  for await (const event of db.watch(`${at}/`, { from: revision })) {
+    if (seen.push(event.type) === 6) break
   }
-  await writesEverywhere('led')
+  assert.equal(seen.sort(), ['delete', 'delete', 'put', 'put', 'put', 'put'])
+  const { items } = await db.list(`${at}/`)
+  assert.equal(
+    items.map(({ key, value }) => [key, value]),
+    [[`${at}/n`, '7']],
+  )
+  assert.is(await db.lock(at, () => db.once(at, () => 'first')), 'first')
+  assert.is(await db.once(at, () => 'second'), 'first')
+}
+
+/** Every node has the same state, no node has an alarm, and none has sent a frame that its peer could not read. */
+async function checkInStep(nodes: readonly NodeProcess[]): Promise<void> {
+  await eventually('one state hash on all nodes', async () => {
+    const hashes = (await agreed(nodes)).map(({ stateHash }) => JSON.stringify(stateHash))
+    return new Set(hashes).size === 1
+  })
+  for (const { running } of nodes) {
+    const isFault = ({ event, reason }: Record<string, unknown>) =>
+      event === 'state.diverged' || (event === 'link.refused' && reason === 'malformed')
+    assert.equal(running.events.filter(isFault), [])
+  }
+}
+
+test('each version leads, and both libraries work through every node', async () => {
+  const nodes = await clusterOf(['present', '0.1.0', '0.1.0'])
+  for (const [led, leader] of nodes.slice(0, 2).entries()) {
+    await lead(nodes, leader)
+    for (const version of VERSIONS) {
+      for (const [at, node] of nodes.entries()) {
+        const topic = at === led ? { topic: 'demo' } : {}
+        const db = await clientOf(version, [node], { followLeader: false, ...topic })
+        await useEverything(db, `${led} ${version} ${at}`).finally(() => db.close())
+      }
+    }
+    await checkInStep(nodes)
+  }
+  for (const { featureLevel } of await agreed(nodes)) assert.is(featureLevel, 1)
 })
 
-mixed('the level in use stays, until the last one is upgraded', async () => {
-  const [fresh, ...rest] = nodes as [NodeProcess, NodeProcess, NodeProcess]
-  const level = async (): Promise<number> => (await fresh.status()).featureLevel
-  for (const [i, node] of rest.entries()) {
-    assert.is(await level(), FEATURE_LEVEL)
-    assert.equal(await node.stop(), { code: 0, signal: null })
-    nodes[i + 1] = new NodeProcess({ ...node.options, cli: next })
-    await agreed(nodes)
-    await writesEverywhere(`upgraded ${i}`)
-  }
-  await eventually('the next level', async () => (await level()) === NEXT_LEVEL)
-  const gone = await http(await fresh.url(), '/v1/kv/founded%200', { method: 'DELETE' })
-  assert.is(gone.status, 200, 'the operation of the next level is in use')
-  for (const word of ['founded', 'killed', 'led', 'upgraded 0']) {
-    for (const node of nodes) assert.is(await get(await node.url(), `${word} 2`), 'by 2')
+test('a node of either version catches up from a snapshot of the other', async () => {
+  const nodes = await clusterOf(['present', '0.1.0', '0.1.0'])
+  const [present, old] = nodes as [NodeProcess, NodeProcess]
+  for (const [leader, away] of [
+    [present, old],
+    [old, present],
+  ] as const) {
+    await lead(nodes, leader)
+    await away.kill()
+    const url = await leader.url()
+    const { lastIndex } = await leader.status()
+    const db = await clientOf('present', [leader])
+    // More than the tail of the log that stays after a snapshot.
+    for (let i = 0; i < 20; i++) await db.put('large', 'x'.repeat(1024 * 1024))
+    await eventually('the log is compacted', async () => {
+      for (let i = 0; i < 100; i++) await db.increment('small')
+      return (await leader.status()).firstIndex > lastIndex + 3
+    }).finally(() => db.close())
+    await putUntilAcknowledged(url, 'last', url)
+    away.restart()
+    assert.is(await get(await away.ready(), 'last'), url)
+    await away.running.waitForEvent('snapshot.installed')
+    await checkInStep(nodes)
   }
 })
 
-mixed('an older node that comes too late is turned away, and knows why', async () => {
-  const [fresh] = nodes as [NodeProcess]
-  const peer = (await fresh.url()).replace('http', 'ws')
-  const data = temporaryDirectory()
-  const late = new NodeProcess({ env, data, args: ['--peer', peer] })
-  await late.running.waitForEvent('link.refused', ({ reason }) => reason === 'version')
-  const said = await fresh.running.waitForEvent('link.refused', (one) => one.reason === 'version')
-  const levels = `supports feature level ${FEATURE_LEVEL}, the cluster uses ${NEXT_LEVEL}`
-  assert.match(String(said.detail), levels)
+test('0.1.0 is upgraded node by node under writes, and no call fails', async () => {
+  const nodes = await clusterOf(['0.1.0', '0.1.0', '0.1.0'])
+  const [first] = nodes as [NodeProcess]
+  await outputOf('0.1.0', ['token', 'rotate', '--revoke', ...dataOf(first)])
+  const token = await outputOf('0.1.0', ['token', ...dataOf(first)])
+  const clients = await Promise.all(VERSIONS.map((one) => clientOf(one, nodes, { token })))
+  const counts = [0, 0, 0, 0, 0, 0, 0, 0]
+  let isOver = false
+  const load = Promise.all(
+    counts.map(async (_, at) => {
+      const db = clients[at % 2] as Client
+      for (let count = 1; !isOver; counts[at] = count++) {
+        assert.is((await db.increment(`count ${at}`)).value, count)
+        assert.is(await db.get(`count ${at}`), String(count))
+      }
+    }),
+  )
+  const writesGoOn = () => {
+    const before = [...counts]
+    const moved = () => counts.every((count, at) => count > (before[at] as number) + 20)
+    return Promise.race([load, eventually('every writer goes on', moved)])
+  }
+  try {
+    for (const [at, node] of [...nodes].entries()) {
+      // Each is stopped while it leads, the worst moment.
+      await lead(nodes, node)
+      await writesGoOn()
+      assert.is((await node.status()).featureLevel, 1)
+      const listen = new URL(await node.url()).host
+      assert.equal(await node.stop(), { code: 0, signal: null })
+      nodes[at] = nodeOf('present', { ...node.options, listen })
+      await agreed(nodes)
+      await writesGoOn()
+    }
+    await eventually('the level rises', async () => {
+      return (await agreed(nodes)).every(({ featureLevel }) => featureLevel === FEATURE_LEVEL)
+    })
+    await writesGoOn()
+    for (const [at, db] of clients.entries()) await useEverything(db, `upgraded ${at}`)
+  } finally {
+    isOver = true
+    await load.finally(() => {
+      for (const db of clients) db.close()
+    })
+  }
+  await checkInStep(nodes)
+  assert.is(await outputOf('present', ['token', ...dataOf(first)]), token)
+  assert.is(await outputOf('0.1.0', ['get', 'count 0', ...dataOf(first)]), String(counts[0]))
+})
+
+test('0.1.0 is turned away by a cluster at a higher level, and both say why', async () => {
+  const [present] = (await clusterOf(['present'], ['--expect', '1'])) as [NodeProcess]
+  const peer = (await present.url()).replace('http', 'ws')
+  const late = nodeOf('0.1.0', { data: temporaryDirectory(), args: ['--no-lan', '--peer', peer] })
+  const isVersion = ({ reason }: Record<string, unknown>) => reason === 'version'
+  await late.running.waitForEvent('link.refused', isVersion)
+  const { detail } = await present.running.waitForEvent('link.refused', isVersion)
+  assert.match(String(detail), `supports feature level 1, the cluster uses ${FEATURE_LEVEL}`)
   assert.is((await late.status()).clusterId, null)
-  await late.kill()
-  await writesEverywhere('at the end')
+})
+
+test('beside 0.1.0 a node refuses to revoke itself, and another one does it', async () => {
+  const nodes = await clusterOf(['present', 'present', '0.1.0'])
+  const [stolen, other, old] = nodes as [NodeProcess, NodeProcess, NodeProcess]
+  await lead(nodes, old)
+  const token = await outputOf('present', ['token', ...dataOf(other)])
+  const remove = ['members', 'remove', String((await stolen.status()).memberId), '--revoke']
+  const refused = await commandOf('present', [...remove, ...dataOf(stolen)])
+  assert.is(refused.code, 1)
+  assert.match(refused.said, /ask another member; nothing was changed/)
+  assert.is((await old.status()).members.length, 3)
+  await outputOf('present', [...remove, ...dataOf(other)])
+  assert.is((await old.status()).members.length, 2)
+  const url = await old.url()
+  assert.is((await commandOf('present', ['list', '--connect', url, '--token', token])).code, 5)
 })
 
 mixed.run()

@@ -1,0 +1,55 @@
+/**
+ * The real 0.1.0: its commit, built with its own lock file and its own build script. The result is kept among the caches of this
+ * checkout, so only the first test pays for it.
+ */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { ROOT } from '../process/harness.ts'
+import { REGISTRY_TRUST } from '../process/installed.ts'
+
+const COMMIT = '531e752'
+const FOLDER = join(ROOT, 'node_modules/.cache', `raft-p2p-${COMMIT}`)
+
+export const RELEASE_CLI = join(FOLDER, 'dist/node/raft-p2p.cjs')
+
+/** Builds it if need be. Where the history lacks the commit, as in a shallow clone, it prints the reason to skip and returns false. */
+export function haveRelease(): boolean {
+  if (existsSync(FOLDER)) return true
+  if (spawnSync('git', ['cat-file', '-e', `${COMMIT}^{commit}`], { cwd: ROOT }).status !== 0) {
+    console.log('SKIP version 1: its commit is not in the history here')
+    return false
+  }
+  const work = mkdtempSync(join(tmpdir(), 'rp2p-release-'))
+  const staged = `${FOLDER}.${process.pid}`
+  try {
+    build(work)
+    mkdirSync(dirname(FOLDER), { recursive: true })
+    for (const name of ['package.json', 'dist', 'node_modules']) {
+      cpSync(join(work, name), join(staged, name), { recursive: true, verbatimSymlinks: true })
+    }
+    // Another test file may have been quicker.
+    if (!existsSync(FOLDER)) renameSync(staged, FOLDER)
+  } finally {
+    for (const path of [work, staged]) rmSync(path, { recursive: true, force: true })
+  }
+  return true
+}
+
+function build(work: string): void {
+  const source = execFileSync('git', ['archive', COMMIT], { cwd: ROOT, maxBuffer: 1 << 28 })
+  execFileSync('tar', ['-x', '-C', work], { input: source })
+  const env = { ...process.env, ...REGISTRY_TRUST }
+  const npm = (...args: string[]) => execFileSync('npm', args, { cwd: work, env, stdio: 'pipe' })
+  const quietly = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
+  npm('ci', ...quietly)
+  npm('run', 'build')
+  npm('prune', '--omit=dev', ...quietly)
+}
+
+/** A module of the release, by its path below dist/. */
+export function importRelease<Module>(path: string): Promise<Module> {
+  return import(pathToFileURL(join(FOLDER, 'dist', path)).href)
+}

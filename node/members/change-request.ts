@@ -73,6 +73,8 @@ const isRequest = objectOf({
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** `access`: what becomes of the secret of the cluster. */
   access: optional((value): value is AccessChange => isRotation(value) || isInvitation(value)),
+  /** `remove`: the same entry revokes the secret. A leader of feature level 1 would ignore it. */
+  revoke: optional(objectOf({ graceMs: period })),
   dryRun: optional(flag),
   /** Only when the configuration in force is the one of this index. */
   ifConfig: optional(integer(0)),
@@ -99,6 +101,7 @@ export function parseChangeRequest(value: unknown): ChangeRequest | null {
   if (verb !== 'transfer' && (id === undefined) !== hasNoId) return null
   if ((access !== undefined) !== (verb === 'access')) return null
   if ((settings !== undefined) !== (verb === 'settings')) return null
+  if (request.revoke !== undefined && verb !== 'remove') return null
   return isRequest.pick(request)
 }
 

@@ -11,6 +11,14 @@ import type { AccessChange } from './change-request.ts'
 /** No request waits for the outcome: a refused change is proposed again. */
 const NO_TICKET = -1
 
+/** The feature level from which a removal and its revocation are one entry. */
+export const REVOKING_LEVEL = 2
+
+/** 64 hex digits. `randomId` gives 32. */
+export function newSecret(randomId: () => string): string {
+  return randomId() + randomId()
+}
+
 /** Call it now and then on every node. The first leader of a cluster makes the secret; the topic alone still admits. */
 export function makeFirstSecret(
   raft: Pick<Raft, 'role' | 'termCommitted' | 'log' | 'changeConfiguration'>,
@@ -22,7 +30,7 @@ export function makeFirstSecret(
   if (record.configuration.votersOutgoing.length > 0) return
   const access: AccessRecord = {
     epoch: 0,
-    secret: randomId() + randomId(),
+    secret: newSecret(randomId),
     earlier: [],
     changedAtMs: 0,
     earlierUntilMs: 0,
@@ -57,6 +65,16 @@ export function changedAccess(
     // A stranger may hold an invitation.
     invites: revoke ? [] : invites,
   }
+}
+
+/** The record after the revocation that `access.revoking` has begun. `nowMs` is log time. */
+export function revokedAccess(access: AccessRecord, secret: string, nowMs: number): AccessRecord {
+  const graceMs = access.revoking?.graceMs ?? 0
+  return changedAccess(
+    access,
+    { type: 'rotate', secret, graceMs, revoke: true },
+    nowMs,
+  ) as AccessRecord
 }
 
 /**
@@ -101,12 +119,4 @@ export function clientAccess(access: AccessRecord | undefined, logTimeMs: number
     earlier: earlierUntilMs > logTimeMs ? before : null,
     revoked,
   }
-}
-
-/**
- * Used after a start, until the replica has its state. `record` is the newest configuration on disk. Log time is unknown, so that the
- * earlier epoch does not count.
- */
-export function recoveredAccess(record: ConfigurationRecord | null): ClientAccess {
-  return clientAccess(record?.access, Number.POSITIVE_INFINITY)
 }

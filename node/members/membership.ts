@@ -18,12 +18,14 @@ import {
   peerIdOf,
 } from '../raft/types.ts'
 import {
+  ACCESS_MS_MAX,
   type AccessChange,
   type ChangeAnswer,
   type ChangeRequest,
   decodeChangeRequest,
 } from './change-request.ts'
-import { changedAccess } from './member-secret.ts'
+import { featureLevelOf } from './feature-level.ts'
+import { changedAccess, newSecret, REVOKING_LEVEL, revokedAccess } from './member-secret.ts'
 
 /** Linked, of this cluster, and in no configuration. */
 export interface Applicant extends Newcomer {
@@ -60,6 +62,8 @@ const CODES: Record<Exclude<ChangeRefusal, 'not-leader'>, ErrorCode> = {
 /** More than a cluster may have members. A later applicant is noted when one of these has gone. */
 const APPLICANTS_MAX = 128
 const NODE_ID_PREFIX_MIN = 4
+const RENEWED = 'the secret is renewed'
+const JUST_CHANGED = 'another change has only just been made'
 
 export class MemberChanges<Requester> {
   readonly #parts: MemberChangesParts<Requester>
@@ -121,8 +125,42 @@ export class MemberChanges<Requester> {
     }
     const before = raft.log.configuration?.record
     if (before === undefined) return this.#parts.retryLater(requester)
-    if (request.dryRun === true) return this.#dryRun(requester, [meant], options, before)
-    this.#change([meant], options, { requester, index: null, before })
+    if (this.#waitsForSecret([meant])) return this.#refuse(requester, 'overloaded', JUST_CHANGED)
+    const changes = [meant]
+    if (request.revoke !== undefined) {
+      const { access } = before
+      if (access === undefined || featureLevelOf(before) < REVOKING_LEVEL) {
+        return this.#refuse(requester, 'overloaded', 'the cluster cannot revoke in one step yet')
+      }
+      // Of two revocations under way the stricter one counts.
+      const graceMs = Math.min(request.revoke.graceMs, access.revoking?.graceMs ?? ACCESS_MS_MAX)
+      changes.push({ type: 'access', access: { ...access, revoking: { graceMs } } })
+    }
+    if (request.dryRun === true) return this.#dryRun(requester, changes, options, before)
+    this.#change(changes, options, { requester, index: null, before })
+  }
+
+  /** Call it now and then on every node. Whichever member leads renews the secret that a removal has revoked. */
+  completeRevocation(randomId: () => string): void {
+    const { raft, logTimeMs } = this.#parts
+    const record = raft.log.configuration?.record
+    if (raft.role !== 'leader' || record?.access?.revoking === undefined) return
+    if (this.#reachesRemoved(record)) return
+    const access = revokedAccess(record.access, newSecret(randomId), logTimeMs())
+    this.decide([{ type: 'access', access }], RENEWED)
+  }
+
+  /** The leader still sends entries to a removed member, or is one. That member must not learn a new secret. */
+  #reachesRemoved({ configuration }: ConfigurationRecord): boolean {
+    const { self, tracker } = this.#parts.raft
+    const members = new Set(configuration.members.map(peerIdOf))
+    return [self, ...tracker.progress.keys()].some((peer) => !members.has(peer))
+  }
+
+  /** A node that entered with the revoked secret would learn the next one. */
+  #waitsForSecret(changes: readonly ConfChange[]): boolean {
+    const isRevoking = this.#parts.raft.log.configuration?.record.access?.revoking !== undefined
+    return isRevoking && changes.some(({ type }) => type === 'add')
   }
 
   /** Hands leadership to the voter that is furthest, if there is one. */
@@ -167,21 +205,19 @@ export class MemberChanges<Requester> {
     const { raft, retryLater, logTimeMs } = this.#parts
     const before = raft.log.configuration?.record
     if (raft.role !== 'leader' || before === undefined) return retryLater(requester)
-    const members = new Set(before.configuration.members.map(peerIdOf))
-    // The leader still sends entries to a removed member, which must not learn the secret.
-    const isTelling = [...raft.tracker.progress.keys()].some((peer) => !members.has(peer))
-    if (before.access === undefined || isTelling) {
-      return this.#refuse(requester, 'overloaded', 'another change has only just been made')
+    if (before.access === undefined || before.access.revoking || this.#reachesRemoved(before)) {
+      return this.#refuse(requester, 'overloaded', JUST_CHANGED)
     }
     const access = changedAccess(before.access, change, logTimeMs())
     if (typeof access === 'string') return this.#refuse(requester, 'overloaded', access)
-    const reason = change.type === 'rotate' ? 'the secret is renewed' : 'an invitation is made'
+    const reason = change.type === 'rotate' ? RENEWED : 'an invitation is made'
     const options = { ifIndex: null, reason }
     this.#change([{ type: 'access', access }], options, { requester, index: null, before })
   }
 
-  /** A change that the autopilot decided. No request waits for its answer. */
+  /** A change that the leader decided itself. No request waits for its answer. */
   decide(changes: readonly ConfChange[], reason: string): void {
+    if (this.#waitsForSecret(changes)) return
     this.#parts.raft.changeConfiguration(this.#nextTicket++, changes, { ifIndex: null, reason })
   }
 
@@ -293,7 +329,7 @@ export class MemberChanges<Requester> {
 }
 
 /** By memberId, by name, or by a unique prefix of the nodeId. A sentence when none or several match. */
-function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: number }>(
+export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: number }>(
   members: readonly M[],
   id: string,
 ): M | string {
@@ -324,7 +360,7 @@ function reportOf(
       ...Object.entries(record.settings)
         .filter(([name, value]) => before.settings[name] !== value)
         .map(([name, value]) => `${name} = ${value}`),
-      ...(record.access?.epoch === before.access?.epoch ? [] : ['the secret is renewed']),
+      ...(record.access?.epoch === before.access?.epoch ? [] : [RENEWED]),
     ],
     dryRun,
     voters,

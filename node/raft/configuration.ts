@@ -146,6 +146,11 @@ const isAccess = objectOf({
   /** The secret was renewed to lock out its holders: clients are not told the new one. */
   revoked: flag,
   invites: listOf(isInvite, INVITES_MAX),
+  /**
+   * From feature level 2. A member was removed with `--revoke`: the secret admits nothing any more, and the leader renews it once it
+   * sends that member no more entries.
+   */
+  revoking: optional(objectOf({ graceMs: integer(0) })),
 })
 /** The secret by which members recognise each other (docs/access.md). The core only carries it. */
 export type AccessRecord = Checked<typeof isAccess>

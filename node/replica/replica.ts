@@ -347,6 +347,11 @@ export class Replica {
     return this.#memberChanges.handOver()
   }
 
+  /** Call it now and then (MemberChanges.completeRevocation). */
+  completeRevocation(randomId: () => string): void {
+    this.#memberChanges.completeRevocation(randomId)
+  }
+
   /** Answers every open request with `closing`. */
   close(): void {
     this.#answers.close()

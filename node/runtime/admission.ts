@@ -5,11 +5,23 @@
  */
 
 import type { PeerFrame } from '../frames.ts'
-import { type ClientAccess, clientAccess, makeFirstSecret } from '../members/member-secret.ts'
+import {
+  type ClientAccess,
+  clientAccess,
+  makeFirstSecret,
+  newSecret,
+  revokedAccess,
+} from '../members/member-secret.ts'
 import { RemovalClaims } from '../members/removal-claims.ts'
 import { tickMsFor } from '../options/config.ts'
 import { mark } from '../raft/marks.ts'
-import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
+import {
+  type AccessRecord,
+  type ConfigurationRecord,
+  type PeerId,
+  type PeerIdentity,
+  peerIdOf,
+} from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Hello, Link } from '../transport/transport.ts'
 import type { Alarms } from './alarms.ts'
@@ -53,6 +65,8 @@ export class Admission {
   /** Linked peers that may not enter, by the tick of their arrival. Their invitation may still be on its way. */
   readonly #uninvited = new Map<PeerId, number>()
   #access = ''
+  #recovered: AccessRecord | undefined
+  #interimSecret: string | undefined
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts
@@ -91,9 +105,10 @@ export class Admission {
     if (committed === null) return null
     const { access, configuration } = committed
     const peer = peerIdOf({ nodeKey, storageId })
+    if (configuration.members.some((member) => member.nodeKey === nodeKey)) return { may: true }
+    if (access?.revoking !== undefined) return { may: false, why: 'not-invited' }
     if (access === undefined || access.epoch === 0) return { may: true }
     if (this.#known.proves(peer, access)) return { may: true }
-    if (configuration.members.some((member) => member.nodeKey === nodeKey)) return { may: true }
     const shown = this.#invitations.get(peer)
     if (shown === undefined) return { may: false, why: 'not-invited' }
     const invite = access.invites.find(({ hash }) => hash === shown)
@@ -104,16 +119,36 @@ export class Admission {
     return counts ? { may: true, invite: shown } : { may: false, why: 'invitation-ended' }
   }
 
-  /** What clients must prove. Null while this node has no configuration: then no token and no topic lets a client in. */
-  get clientAccess(): ClientAccess | null {
+  /** `record`: the newest configuration that a start has found on disk. */
+  recovered(record: ConfigurationRecord | null): void {
+    this.#recovered = record?.access
+  }
+
+  /** What clients must prove. */
+  get clientAccess(): ClientAccess {
     const replica = this.#parts.replica()
-    if (replica?.committed == null) return null
-    return clientAccess(replica.committed.access, replica.logTime.logTimeMs)
+    const applied = replica?.committed?.access
+    const inForce = replica?.raft.log.configuration?.record.access
+    const recovered = epochOf(this.#recovered)
+    // A start applies old configurations again, and what was revoked since must not count meanwhile. The log time of the recovered one
+    // is unknown, so that its earlier epoch does not count. If it was never committed and is truncated, it is forgotten.
+    if (replica === null || (epochOf(applied) < recovered && recovered <= epochOf(inForce))) {
+      return this.#accessAt(this.#recovered, Number.POSITIVE_INFINITY)
+    }
+    this.#recovered = undefined
+    return this.#accessAt(applied, replica.logTime.logTimeMs)
+  }
+
+  /** Until a revoked secret is renewed, one that only this process knows takes its place, for the commands on this machine. */
+  #accessAt(access: AccessRecord | undefined, logTimeMs: number): ClientAccess {
+    if (access?.revoking === undefined) return clientAccess(access, logTimeMs)
+    this.#interimSecret ??= newSecret(this.#parts.node.founding.randomId)
+    return clientAccess(revokedAccess(access, this.#interimSecret, logTimeMs), logTimeMs)
   }
 
   #noteAccess(): void {
     const access = this.clientAccess
-    const text = `${access?.present.secret} ${access?.earlier?.epoch}`
+    const text = `${access.present.epoch} ${access.present.secret} ${access.earlier?.epoch}`
     if (text === this.#access) return
     this.#access = text
     this.#parts.node.accessChanged?.()
@@ -138,7 +173,9 @@ export class Admission {
 
   tick(): void {
     const replica = this.#parts.replica()
-    if (replica !== null) makeFirstSecret(replica.raft, this.#parts.node.founding.randomId)
+    const { randomId } = this.#parts.node.founding
+    if (replica !== null) makeFirstSecret(replica.raft, randomId)
+    replica?.completeRevocation(randomId)
     this.#known.tick()
     this.#noteAccess()
     if (this.#ticks % INVITATION_TICKS === 0) {
@@ -224,4 +261,9 @@ export class Admission {
   #tellRemoved(hello: Hello): void {
     this.#parts.node.transport.send(hello, [{ type: 'removed' }])
   }
+}
+
+/** As clients see it: a revocation ends an epoch before the next secret is there. */
+function epochOf(access: AccessRecord | undefined): number {
+  return (access?.epoch ?? 0) + (access?.revoking === undefined ? 0 : 1)
 }

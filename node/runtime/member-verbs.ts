@@ -3,12 +3,16 @@
  * leader. Part of the runtime.
  */
 import { decodeJson } from '../../client/json.ts'
-import { type ErrorBody, errorBody } from '../../client/protocol.ts'
+import { type ErrorBody, errorBody, UNCHANGED } from '../../client/protocol.ts'
+import type { ChangeResult } from '../../client/status.ts'
 import {
   type ChangeRequest,
   encodeChangeRequest,
   parseChangeRequest,
 } from '../members/change-request.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
+import { pick } from '../members/membership.ts'
 import { UsageError } from '../options/config.ts'
 import { readSettings } from '../options/settings.ts'
 import type { ConfigurationRecord, Index, MemberId } from '../raft/types.ts'
@@ -29,6 +33,9 @@ const GRACE_MS = 10 * 60_000
 const INVITATION_MS = 24 * 3_600_000
 const RETRY_MS = 250
 const ATTEMPTS_MAX = 30
+/** A revoked secret is renewed one election timeout after the removal. */
+const RENEWAL_MS_MAX = 5000
+const POLL_MS = 20
 
 export interface MemberVerbsParts {
   readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
@@ -55,13 +62,7 @@ export class MemberVerbs {
     if (name === 'config.get') return this.#config()
     if (name === 'token.rotate') return this.#rotate(args)
     if (name === 'invite') return this.#invite(args)
-    if (name === 'members.remove' && isRevoking(args)) {
-      const { revoke: _revoke, graceMs, ...removal } = args
-      return this.#change(name, { ...removal, verb: 'remove' }).then(async (report) => {
-        if (removal.dryRun !== true) await this.#rotate({ revoke: true, graceMs })
-        return report
-      })
-    }
+    if (name === 'members.remove' && isRevoking(args)) return this.#removeAndRevoke(args)
     if (name === 'leader.transfer') {
       const { to, ...more } = (args ?? {}) as { readonly to?: unknown }
       return this.#change(name, { ...more, verb: 'transfer', ...(to == null ? {} : { id: to }) })
@@ -69,7 +70,8 @@ export class MemberVerbs {
     const verb = VERBS[name]
     if (verb === undefined) return null
     const given: Record<string, unknown> = { ...(args as object | null) }
-    return verb === 'settings' ? this.#set(given) : this.#change(name, { ...given, verb })
+    if (verb === 'settings') return this.#set(given)
+    return this.#change(name, { ...given, verb, revoke: undefined })
   }
 
   #change(name: string, args: object): Promise<unknown> {
@@ -84,16 +86,70 @@ export class MemberVerbs {
     })
   }
 
+  /** One entry removes the member and revokes the secret, and the leader renews it. So this node may be the one that goes. */
+  async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
+    const { revoke: _revoke, graceMs, ...removal } = args
+    const revoke = { graceMs: graceMs ?? 0 }
+    const request = parseChangeRequest({ ...removal, verb: 'remove', revoke })
+    if (request === null) return rejected('these are no arguments for members.remove')
+    const record = this.#parts.config()?.record
+    if (record !== undefined && featureLevelOf(record) < REVOKING_LEVEL) {
+      return this.#removeThenRevoke(request, record)
+    }
+    const report = (await this.#change('members.remove', request)) as ChangeResult
+    const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
+    // If it takes longer, the report is still true: the revocation is committed.
+    if (stays && !report.dryRun) await this.#isRenewed(report.configIndex)
+    return report
+  }
+
+  /** While a member runs 0.1.0 these are two changes, and this node must live to ask for the second. */
+  async #removeThenRevoke(
+    { revoke, ...removal }: ChangeRequest,
+    { configuration }: ConfigurationRecord,
+  ): Promise<unknown> {
+    const meant = pick(configuration.members, removal.id ?? '')
+    if (typeof meant !== 'string' && meant.memberId === this.#parts.memberId()) {
+      return rejected(
+        `until every member runs this version, ${meant.name} cannot revoke its own removal: ask another member; ${UNCHANGED}`,
+      )
+    }
+    const report = await this.#change('members.remove', removal)
+    if (removal.dryRun === true) return report
+    await this.#rotate({ revoke: true, ...revoke }).catch((error: Error & ErrorBody) => {
+      const message = `the member is removed, but the secret may not be renewed (${error.message}): run \`raft-p2p token rotate --revoke\``
+      throw asError({ ...errorBody(error.code, message, true), retriable: false })
+    })
+    return report
+  }
+
+  /** For what is derived from the secret: it would be outdated in a moment. Rejects with `timeout`. */
+  async untilRenewed(): Promise<void> {
+    if (await this.#isRenewed(0)) return
+    throw asError(errorBody('timeout', 'the secret is revoked, and no leader has renewed it yet'))
+  }
+
+  /** Waits until this node has applied `index`, and no revocation is under way. False: that takes too long. */
+  async #isRenewed(index: Index): Promise<boolean> {
+    for (let waitedMs = 0; waitedMs < RENEWAL_MS_MAX; waitedMs += POLL_MS) {
+      const at = this.#parts.config()
+      if ((at?.index ?? 0) >= index && at?.record.access?.revoking === undefined) return true
+      await new Promise<void>((resolve) => this.#parts.wakeIn(POLL_MS, resolve))
+    }
+    return false
+  }
+
   /** Clients that connect with what they have now may do so for `graceMs` more. */
   #rotate(args: unknown): Promise<unknown> {
     const { revoke = false, graceMs } = (args ?? {}) as Record<string, unknown>
-    const secret = this.#parts.randomId() + this.#parts.randomId()
+    const secret = newSecret(this.#parts.randomId)
     const grace = graceMs ?? (revoke === true ? 0 : GRACE_MS)
     return this.#changeAccess({ type: 'rotate', secret, graceMs: grace, revoke })
   }
 
   async #invite(args: unknown): Promise<unknown> {
     const { once = false, validMs = INVITATION_MS } = (args ?? {}) as Record<string, unknown>
+    await this.untilRenewed()
     const { clusterId = null, access } = this.#parts.config()?.record ?? {}
     if (access === undefined || access.epoch === 0) return { clusterId, key: null }
     const key = this.#parts.randomId()

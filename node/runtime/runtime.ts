@@ -16,7 +16,7 @@ import {
   framesFor,
   raiseFeatureLevel,
 } from '../members/feature-level.ts'
-import { type ClientAccess, clientAccess, recoveredAccess } from '../members/member-secret.ts'
+import type { ClientAccess } from '../members/member-secret.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
 import type { Readings } from '../metrics/report.ts'
 import { LIMITS, tickMsFor } from '../options/config.ts'
@@ -156,7 +156,6 @@ export class Runtime implements Service, TransportEvents {
   #logStorage: LogStorage | null = null
   #loader: LogLoader | null = null
   #contact: LeaderContact | null = null
-  #recoveredAccess = clientAccess(undefined, 0)
   #snapshots: SnapshotDriver | null = null
   /** By request id. */
   readonly #answers = new PassingMap<number, Asked>()
@@ -255,7 +254,7 @@ export class Runtime implements Service, TransportEvents {
 
   /** What clients must prove. */
   get clientAccess(): ClientAccess {
-    return this.#admission.clientAccess ?? this.#recoveredAccess
+    return this.#admission.clientAccess
   }
 
   /** The replicated settings, null before there are any. */
@@ -487,6 +486,8 @@ export class Runtime implements Service, TransportEvents {
   }
 
   admin(name: string, args: unknown): Promise<unknown> {
+    if (name === 'token')
+      return this.#verbs.untilRenewed().then(() => this.#parts.admin(name, args))
     return this.#verbs.run(name, args) ?? this.#parts.admin(name, args)
   }
 
@@ -682,7 +683,7 @@ export class Runtime implements Service, TransportEvents {
     refuseNewerData(featureLevelOf(record), 'The log')
     const otherMachine = this.#otherMachineIn(record)
     if (otherMachine !== null) throw new StorageError('wrong-machine', otherMachine)
-    this.#recoveredAccess = recoveredAccess(record)
+    this.#admission.recovered(record)
     const snapshots = new SnapshotDriver({
       storage: files,
       logStorage: storage,

@@ -78,7 +78,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/commands/recover.ts#recover': 'a command: what it reads from disk has rows',
   'node/commands/confirm.ts#isAsked': 'one flag that commander has read, and the kind of stdin',
   'node/commands/default-topic.ts#readOrMakeTopic': 'reads through readTopicFile, which has a row',
-  'node/members/member-secret.ts#recoveredAccess': 'looks at a configuration that was read before',
   'client/repl/calls.ts': 'an argument that is no JSON is a text',
   // They read what this very program wrote, or write text for people.
   'client/secure/web-socket-over-channel.ts':

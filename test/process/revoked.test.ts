@@ -164,4 +164,26 @@ revoked(
   },
 )
 
+for (const role of ['follower', 'leader']) {
+  revoked(`a ${role} that carries the command for its own removal is revoked too`, async () => {
+    const { nodes, folders, urls, env } = await founded()
+    const all = await agreed(nodes)
+    const stolen = all.findIndex((status) => status.role === role)
+    const others = [0, 1, 2].filter((at) => at !== stolen)
+    const old = await run(['token', '--role', 'admin', '--data', folders[stolen] as string], env)
+    const id = String(all[stolen]?.memberId)
+    await run(['members', 'remove', id, '--revoke', '--data', folders[stolen] as string], env)
+    assert.is((await nodes[stolen]?.running.ended())?.code, 1)
+    for (const at of others) {
+      const url = urls[at] as string
+      await eventually('the old token ends', async () => (await answers(url, old)) === 401)
+    }
+    const fresh = await run(['token', '--data', folders[others[0] ?? 0] as string], env)
+    for (const at of others) {
+      const url = urls[at] as string
+      await eventually('the new token counts', async () => (await answers(url, fresh)) === 200)
+    }
+  })
+}
+
 revoked.run()

@@ -270,7 +270,7 @@ export class Healing {
       if (raft !== undefined) leaders.add(raft.leader ?? '')
     }
     if (leaders.size !== 1) return `${leaders.size} leaders are followed`
-    const unsettled = this.#unsettled()
+    const unsettled = this.#unsettled() ?? this.#world.oracle.revocations.unfinished
     if (unsettled !== null) return unsettled
     return this.#world.waiting()
   }

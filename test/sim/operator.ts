@@ -14,6 +14,7 @@ import type { Half } from './configurations.ts'
 import { wrong } from './failure.ts'
 import type { OperatorOptions } from './options.ts'
 import type { Oracle } from './oracle.ts'
+import { REVOKING_REASON } from './revocations.ts'
 
 export interface OperatorWorld {
   readonly timeline: Timeline
@@ -35,6 +36,8 @@ const RECHECKS = 300
 const HOP_US = 1000
 /** A change with fewer voters than this is not asked for: a world of one voter shows nothing. */
 const VOTERS_MIN = 2
+/** One removal in so many revokes the secret. Afterwards no new node enters. */
+const REVOKES_EVERY = 3
 
 type Wish = Pick<ChangeRequest, 'verb' | 'id' | 'with' | 'settings' | 'access'>
 
@@ -67,7 +70,16 @@ export class Operator {
     if (wish === null) return
     // Now and then it must be the configuration that the operator has seen.
     const ifConfig = dice.below(4) === 0 ? { ifConfig: newest.index } : {}
-    this.#send(dice.pick(processes), { ...wish, ...ifConfig })
+    const asked = dice.pick(processes)
+    if (wish.verb !== 'remove' || newest.index % REVOKES_EVERY !== 0) {
+      return this.#send(asked, { ...wish, ...ifConfig })
+    }
+    // Often through the node that is removed, which stops before the secret can be renewed.
+    const member = newest.record.configuration.members.find((one) => `${one.memberId}` === wish.id)
+    const stolen = processes.find(({ storageId }) => storageId === member?.storageId)
+    const revoking = { revoke: { graceMs: dice.pick([0, 2000]) }, reason: REVOKING_REASON }
+    this.#world.count('operator: asks to revoke')
+    this.#send(dice.pick([asked, stolen ?? asked]), { ...wish, ...ifConfig, ...revoking })
   }
 
   #wish(configuration: Configuration): Wish | null {

@@ -14,6 +14,7 @@ import { Configurations, halvesOf, isQuorum, type KnownConfiguration } from './c
 import type { DurableLog } from './durability.ts'
 import { wrong } from './failure.ts'
 import { Model, type ModelLives } from './model.ts'
+import { Revocations } from './revocations.ts'
 
 interface KnownEntry {
   readonly entry: Entry
@@ -49,6 +50,7 @@ const DEEP_EVERY = 1024
 export class Oracle {
   readonly model: Model
   readonly configurations = new Configurations()
+  readonly revocations = new Revocations()
   readonly #durable: (peer: PeerId) => DurableLog | undefined
   /** The world itself has spoilt its state. */
   readonly #isCorrupt: (process: SimProcess) => boolean
@@ -118,6 +120,7 @@ export class Oracle {
       const { name } = process.machine.options
       wrong('in-force', `${name} goes by another configuration than the newest of its log`)
     }
+    this.revocations.look(process)
     cursor.ledTerm = raft.role === 'leader' ? raft.term : 0
     if (raft.log.appliedIndex > cursor.appliedIndex) {
       cursor.appliedIndex = raft.log.appliedIndex
@@ -317,7 +320,9 @@ export class Oracle {
     const at = before(raft, entry.index + 1)
     // The founding entry is committed by founding.
     if (entry.index > 1 && at !== null) this.#checkDisks(entry, at)
-    if (entry.kind === 'configuration') this.configurations.committed(entry)
+    if (entry.kind !== 'configuration') return
+    this.configurations.committed(entry)
+    this.revocations.committed(this.configurations.newest as KnownConfiguration)
   }
 
   #checkDisks({ index, term }: Entry, at: KnownConfiguration): void {

@@ -2,6 +2,7 @@
  * Keys, values and transactions as JSON: one form for HTTP and for the commands. Bytes are text under `key` and `value`, and base64 under
  * `keyBase64` and `valueBase64` where they are not UTF-8. docs/http.md describes the form of a transaction.
  */
+import { isUtf8 } from 'node:buffer'
 import { MalformedError } from './bytes.ts'
 import { type KvItem, RELATIONS } from './kv-operations.ts'
 import {
@@ -19,21 +20,19 @@ import {
 type Steps = readonly Step[]
 type Json = Readonly<Record<string, unknown>>
 
-/** Fatal, because what is not text goes as base64; and a byte order mark is part of the value. */
-const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+/** A byte order mark is part of the value. */
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export function bytesJson(name: 'key' | 'value', bytes: Uint8Array): Json {
-  try {
-    return { [name]: UTF8.decode(bytes) }
-  } catch {
-    const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
-    return { [`${name}Base64`]: base64 }
-  }
+  // Not by a fatal decoder: its exception costs ten times the rest of an item.
+  if (isUtf8(bytes)) return { [name]: UTF8.decode(bytes) }
+  const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
+  return { [`${name}Base64`]: base64 }
 }
 
 export function itemJson(item: Pick<KvItem, 'key' | 'value' | 'revision'>): Json {
   const { key, value, revision } = item
-  return { ...bytesJson('key', key), ...bytesJson('value', value), revision }
+  return Object.assign(bytesJson('key', key), bytesJson('value', value), { revision })
 }
 
 export function outcomeJson(outcome: TransactionOutcome<Steps, Steps>): Json {

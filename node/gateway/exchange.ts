@@ -13,9 +13,13 @@ import type { Target } from './request-target.ts'
 /** After an early answer the rest of the body is thrown away. Beyond this many bytes the connection is cut. */
 const LINGER_BYTES_MAX = 8 * 1024 * 1024
 
+const CROWDED = 'too many reads wait for their answers'
+
 export interface Reply {
   readonly status: number
   readonly headers?: OutgoingHttpHeaders
+  /** Sent before `body`, without the copy that would join them. */
+  readonly parts?: readonly Uint8Array[]
   readonly body?: Uint8Array | string
 }
 
@@ -103,15 +107,37 @@ export class Exchange {
     return this.ask(effect, this.#traces?.ofHttp(effect, this.request.headers, ask) ?? ask)
   }
 
-  /** Calls `read` when there is room for its answer, whose size is `sizeOf`. */
-  whenRoom<T>(read: () => T, sizeOf: (answer: T) => number): Promise<T> {
+  /** Calls `read` when there is room for its answer, whose size is `sizeOf`. `write`: the request has taken effect already. */
+  whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
+    const maybeApplied = effect === 'write'
     return this.#wait((resolve, reject) => {
       const isTaken = this.reader.ask(0, () => {
-        const answer = read()
-        resolve(answer)
-        return sizeOf(answer)
+        try {
+          const answer = read()
+          resolve(answer)
+          return sizeOf(answer)
+        } catch (error) {
+          reject(error)
+          return 0
+        }
       })
-      if (!isTaken) reject(refuse('overloaded', 'too many reads wait for their answers'))
+      if (!isTaken) reject(new Refusal(errorBody('overloaded', CROWDED, maybeApplied)))
+    }, maybeApplied)
+  }
+
+  /** Runs a long read in slices (read-turns.ts). */
+  inSlices(work: Generator<number, void>): Promise<void> {
+    return this.#wait((resolve, reject, onAbandon) => {
+      function* guarded(): Generator<number, void> {
+        try {
+          resolve(yield* work)
+        } catch (error) {
+          reject(error)
+        }
+      }
+      const slices = guarded()
+      onAbandon(() => slices.return())
+      this.reader.askInSlices(slices)
     }, false)
   }
 
@@ -151,16 +177,18 @@ export class Exchange {
   reply(reply: Reply): void {
     if (this.#answered) return
     this.#answered = true
-    const { body = '' } = reply
+    const { parts = [], body = '' } = reply
+    const partBytes = parts.reduce((sum, { length }) => sum + length, 0)
     const headers: OutgoingHttpHeaders = { ...this.#headers, ...reply.headers }
     // These two have no body, and a length would be wrong for the one and is forbidden for the other.
     if (reply.status !== 204 && reply.status !== 304) {
-      headers['content-length'] = typeof body === 'string' ? Buffer.byteLength(body) : body.length
+      headers['content-length'] = partBytes + Buffer.byteLength(body)
     }
-    this.reader.sent(body.length)
+    this.reader.sent(partBytes + body.length)
     const unread = hasBody(this.request) && !this.request.complete
     if (unread) headers.connection = 'close'
     this.#response.writeHead(reply.status, headers)
+    for (const part of parts) this.#response.write(part)
     if (unread && this.#expectsMore()) this.#linger(body)
     else this.#response.end(body)
   }
@@ -204,6 +232,18 @@ export class Exchange {
     this.reply({ status: 200, headers, body: `${JSON.stringify(value)}\n` })
   }
 
+  /** As `json`, from pieces of the text. Each piece is a slice. */
+  *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
+    const parts: Uint8Array[] = []
+    for (const piece of pieces) {
+      const part = Buffer.from(piece)
+      parts.push(part)
+      yield part.length
+    }
+    const headers = { 'content-type': 'application/json' }
+    this.reply({ status: 200, headers, parts, body: '\n' })
+  }
+
   refuse(refusal: Refusal): void {
     const { status, headers, text } = problemOf(refusal)
     this.reply({ status, headers, body: text })
@@ -226,7 +266,7 @@ export class Exchange {
   #wait<T>(
     start: (
       resolve: (value: T) => void,
-      reject: (refusal: Refusal) => void,
+      reject: (error: unknown) => void,
       onAbandon: (release: () => void) => void,
     ) => void,
     maybeApplied: boolean,
@@ -248,7 +288,7 @@ export class Exchange {
       }
       start(
         (value) => settle() && resolve(value),
-        (refusal) => settle() && reject(refusal),
+        (error) => settle() && reject(error),
         (given) => {
           release = given
         },

@@ -1,10 +1,8 @@
 /** The keys over HTTP: one handler an endpoint. Each turns a request into bytes of client/protocol.ts and an answer back. */
-import { itemJson } from '../../client/kv-json.ts'
 import {
   type Attributes,
   type Consistency,
   decodeKvGot,
-  decodeKvList,
   decodeKvResult,
   encodeKvOperation,
   encodeKvQuery,
@@ -19,6 +17,7 @@ import { etagOf, readStatus, writeCondition } from './conditions.ts'
 import type { Exchange } from './exchange.ts'
 import { idempotencyKeyOf, writeKeyed } from './idempotent-writes.ts'
 import type { GatewayLimits } from './limits.ts'
+import { keyListPieces } from './list-json.ts'
 import { errorBody, Refusal, refuse } from './problem.ts'
 import { checkedOperation, requireBound, requireKey } from './request-checks.ts'
 import { decodePercent, type Target, wordOf } from './request-target.ts'
@@ -55,8 +54,10 @@ export async function writeKey(
 
 export async function getKey(parts: KvParts, exchange: Exchange): Promise<void> {
   const key = keyOf(parts, exchange)
-  const { body } = await ask(parts, exchange, { type: 'get', key })
-  const got = decodeKvGot(body)
+  const read = await prepareRead(parts, exchange, { type: 'get', key })
+  const given = await exchange.whenRoom('read', read, bytesOf)
+  if (!given.ok) throw new Refusal(given.error)
+  const got = decodeKvGot(given.body)
   const status = readStatus(exchange.request.headers, got?.revision ?? 0)
   if (got !== null) exchange.header({ etag: etagOf(got.revision) })
   if (status === 412) throw refuse('compare-failed', 'the key is not at the revision of If-Match')
@@ -97,9 +98,7 @@ export async function listKeys(parts: KvParts, exchange: Exchange): Promise<void
   requireBound(after, limits)
   const limit = limitOf(exchange, limits)
   const list: KvQuery = { type: 'list', prefix, after, limit, keysOnly: false }
-  const { body, revision } = await ask(parts, exchange, list)
-  const { items, more } = decodeKvList(body)
-  exchange.json({ items: items.map(itemJson), revision, more })
+  await answerList(parts, exchange, list, keyListPieces)
 }
 
 function keyOf({ limits }: KvParts, exchange: Exchange): Uint8Array {
@@ -130,11 +129,14 @@ function consistencyOf(exchange: Exchange): Consistency {
   throw refuse('bad-request', 'consistency is linearizable or stale')
 }
 
-export async function ask(
+type Answered = ServiceAnswer & { readonly revision: number }
+
+/** Waits until the query may be answered. The returned function reads the answer from the state of that moment. */
+async function prepareRead(
   { service, limits }: KvParts,
   exchange: Exchange,
   query: KvQuery,
-): Promise<ServiceAnswer & { ok: true; revision: number }> {
+): Promise<() => Answered> {
   const consistency = consistencyOf(exchange)
   const { requestTimeoutMs: timeoutMs } = limits
   const encoded = encodeKvQuery(query)
@@ -143,15 +145,30 @@ export async function ask(
     service.request({ type: 'query', query: encoded, consistency, timeoutMs, isDeferred }, done),
   )
   if (!answer.ok) throw new Refusal(answer.error)
-  // Both in one step: a watch that begins behind this revision must miss no change.
-  const read = () => ({ revision: service.revision(), ...(answer.read?.() ?? answer) })
-  const given = await exchange.whenRoom(read, bytesOf)
-  if (!given.ok) throw new Refusal(given.error)
-  if (consistency === 'stale') {
-    const lagMs = service.lagMs()
+  return () => {
+    // Both in one step: a watch that begins behind this revision must miss no change.
+    const given = { revision: service.revision(), ...(answer.read?.() ?? answer) }
+    const lagMs = given.ok && consistency === 'stale' ? service.lagMs() : null
     if (lagMs !== null) exchange.header({ 'raft-lag-ms': String(Math.round(lagMs)) })
+    return given
   }
-  return given
+}
+
+/** The state is read in one step, so the answer is of one revision. Its JSON is made in slices. */
+export async function answerList(
+  parts: KvParts,
+  exchange: Exchange,
+  query: KvQuery,
+  piecesOf: (body: Uint8Array, revision: number) => Iterable<string>,
+): Promise<void> {
+  const read = await prepareRead(parts, exchange, query)
+  function* answer(): Generator<number, void> {
+    const given = read()
+    if (!given.ok) throw new Refusal(given.error)
+    yield given.body.length
+    yield* exchange.jsonInSlices(piecesOf(given.body, given.revision))
+  }
+  await exchange.inSlices(answer())
 }
 
 function bytesOf(answer: ServiceAnswer): number {

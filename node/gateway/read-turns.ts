@@ -1,12 +1,17 @@
 /**
  * Decides when a read may run, over all clients of the node. A read of 20 bytes may answer with a megabyte, so the limits count answers:
- * the bytes made in one turn of the event loop, the bytes that one client has not read, and those that all clients have not read.
- * A read that finds no room waits. Clients take turns, one read each.
+ * the bytes made and the time spent in one turn of the event loop, the bytes that one client has not read, and those that all clients have
+ * not read. A read that finds no room waits. Clients take turns, one read each.
+ *
+ * Work that is too long for one turn, such as the JSON of a list, comes in slices. Such jobs run one after the other, so that only one
+ * unfinished answer is in memory, and on a budget of their own, so that a small read never waits behind them.
  */
 
 export const READ_LIMITS = {
   /** Bytes of answers made in one turn: heartbeats wait no longer than this takes. */
   turnBytesMax: 4 * 1024 * 1024,
+  /** No read or slice begins later than this after the first one of its turn. Bytes do not tell what many small items or a user's query cost. */
+  turnMsMax: 5,
   /** A client with more unread bytes gets no further answer to a read. */
   readerBytesMax: 1024 * 1024,
   /** Unread bytes of all clients together. */
@@ -29,15 +34,22 @@ interface Waiting {
   readonly run: () => number
 }
 
+/** Each step is a slice of about a millisecond, and yields the bytes that it has made. It must not throw. */
+export type Slices = Iterator<number, void>
+
 export class ReadTurns {
   readonly limits: ReadLimits
   readonly #now: () => number
   readonly #readers = new Set<Reader>()
   /** Readers with reads that wait; the first reader is next. */
   readonly #queue = new Set<Reader>()
+  /** The first one is under way. */
+  readonly #sliced = new Map<Reader, Slices>()
   #unreadBytes = 0
   #waitingBytes = 0
   #turnBytes = 0
+  /** Null until the first read of the turn. */
+  #turnEndMs: number | null = null
   #scheduled = false
   #relief: ReturnType<typeof setTimeout> | null = null
 
@@ -65,7 +77,7 @@ export class ReadTurns {
       this.#hasRoom() &&
       reader.unreadBytes < this.limits.readerBytesMax
     ) {
-      this.#run(read)
+      this.#run(read.run)
       return true
     }
     const share = this.limits.waitingBytesMax / Math.max(1, this.#queue.size)
@@ -78,15 +90,22 @@ export class ReadTurns {
     return true
   }
 
+  askInSlices(reader: Reader, slices: Slices): void {
+    this.#sliced.set(reader, slices)
+    if (this.#hasRoom()) this.#serveSlices()
+    else this.#schedule()
+  }
+
   count(bytes: number): void {
     this.#unreadBytes += bytes
-    if (bytes < 0 && this.#queue.size > 0) this.#schedule()
+    if (bytes < 0 && this.#queue.size + this.#sliced.size > 0) this.#schedule()
     if (this.#unreadBytes >= this.limits.unreadBytesMax) this.#relieveLater()
   }
 
   forget(reader: Reader): void {
     this.#readers.delete(reader)
     this.#queue.delete(reader)
+    this.#sliced.delete(reader)
     this.#countWaiting(reader, -reader.waitingBytes)
   }
 
@@ -97,7 +116,8 @@ export class ReadTurns {
 
   #hasRoom(): boolean {
     const { turnBytesMax, unreadBytesMax } = this.limits
-    return this.#turnBytes < turnBytesMax && this.#unreadBytes < unreadBytesMax
+    if (this.#turnBytes >= turnBytesMax || this.#unreadBytes >= unreadBytesMax) return false
+    return this.#turnEndMs === null || this.#now() < this.#turnEndMs
   }
 
   #serve(): void {
@@ -117,12 +137,27 @@ export class ReadTurns {
       const read = reader.waiting.shift() as Waiting
       if (reader.waiting.length > 0) this.#queue.add(reader)
       this.#countWaiting(reader, -read.bytes)
-      this.#run(read)
+      this.#run(read.run)
     }
   }
 
-  #run(read: Waiting): void {
-    this.#turnBytes += READ_BYTES + read.run()
+  /** Runs at least one slice. */
+  #serveSlices(): void {
+    for (const [reader, slices] of this.#sliced) {
+      while (this.#sliced.has(reader)) {
+        this.#run(() => {
+          const slice = slices.next()
+          if (slice.done) this.#sliced.delete(reader)
+          return slice.value ?? 0
+        })
+        if (!this.#hasRoom()) return
+      }
+    }
+  }
+
+  #run(work: () => number): void {
+    this.#turnEndMs ??= this.#now() + this.limits.turnMsMax
+    this.#turnBytes += READ_BYTES + work()
     // The turn ends for all that was spent in it, whether or not anything waits.
     this.#schedule()
   }
@@ -132,9 +167,19 @@ export class ReadTurns {
     this.#scheduled = true
     setImmediate(() => {
       this.#scheduled = false
-      this.#turnBytes = 0
+      // Decided first: reads that fill all room that becomes free must not starve the slices.
+      const maySlice = this.#sliced.size > 0 && this.#unreadBytes < this.limits.unreadBytesMax
+      this.#renewBudget()
       if (this.#queue.size > 0) this.#serve()
+      if (!maySlice) return
+      this.#renewBudget()
+      this.#serveSlices()
     })
+  }
+
+  #renewBudget(): void {
+    this.#turnBytes = 0
+    this.#turnEndMs = null
   }
 
   /** Clients that take nothing must not keep the others from reading. */
@@ -180,6 +225,11 @@ export class Reader {
    */
   ask(queryBytes: number, run: () => number): boolean {
     return this.#ended || this.#turns.ask(this, { bytes: READ_BYTES + queryBytes, run })
+  }
+
+  /** Runs the slices, now or later, until they end or the connection does. One such job at a time. */
+  askInSlices(slices: Slices): void {
+    if (!this.#ended) this.#turns.askInSlices(this, slices)
   }
 
   /** An answer of any kind was handed to the connection. */

@@ -133,12 +133,15 @@ function requireOperation(operation: KvOperation | WideOperation, limits: SizeLi
   }
 }
 
-function requireTransaction(transaction: Transaction, limits: SizeLimits): void {
-  const { if: comparisons, do: steps, else: otherSteps } = transaction
-  const { stepsMax } = limits
-  if (Math.max(comparisons.length, steps.length, otherSteps.length) > stepsMax) {
+export function requireSteps(lists: readonly unknown[], { stepsMax }: SizeLimits): void {
+  if (lists.some((list) => Array.isArray(list) && list.length > stepsMax)) {
     throw refuse('too-large', `a transaction has at most ${stepsMax} comparisons and steps`)
   }
+}
+
+function requireTransaction(transaction: Transaction, limits: SizeLimits): void {
+  const { if: comparisons, do: steps, else: otherSteps } = transaction
+  requireSteps([comparisons, steps, otherSteps], limits)
   for (const { key, target, operand } of comparisons) {
     requireKey(key, limits)
     if (target === 'value') requireValue(operand, limits)

@@ -5,8 +5,8 @@ import {
   decodeChanges,
   type ErrorBody,
   type WatchCursor,
+  type WatchPlace,
 } from '../../client/protocol.ts'
-import type { WatchRead } from '../service.ts'
 import type { Exchange, StreamSource } from './exchange.ts'
 import type { KvParts } from './kv.ts'
 import { Refusal, refuse } from './problem.ts'
@@ -14,10 +14,17 @@ import { requireBound } from './request-checks.ts'
 import { wordOf } from './request-target.ts'
 import { answerWatch, type WatchParts } from './watch-answers.ts'
 
-type Given = WatchRead | ErrorBody
+/** Changes as the text of the stream, and where the watch goes on. */
+interface Events extends WatchPlace {
+  readonly text: Uint8Array
+}
+
+type Given = Events | ErrorBody
 
 /** After this time a browser that has lost its stream asks again, with the id of the last event. */
 const RETRY_MS = 500
+/** In one part of the stream: their JSON takes a few milliseconds. */
+const EVENTS_MAX = 1500
 const NOTHING = new Uint8Array(0)
 
 export async function watchKeys({ service, limits }: KvParts, exchange: Exchange): Promise<void> {
@@ -26,7 +33,7 @@ export async function watchKeys({ service, limits }: KvParts, exchange: Exchange
   const parts = { service, reader: exchange.reader, timeoutMs: limits.requestTimeoutMs }
   // This answer comes at once, so that a watch that cannot begin is refused with a status of its own.
   const first = await exchange.ask<Given>('read', (answer) =>
-    answerWatch(parts, { ...cursor, isBrief: true }, answer),
+    answerEvents(parts, { ...cursor, isBrief: true }, answer),
   )
   if ('code' in first) throw new Refusal(first)
   exchange.stream(new WatchStream(parts, cursor, first))
@@ -61,7 +68,7 @@ class WatchStream implements StreamSource {
   #cancel = (): void => {}
   #isOver = false
 
-  constructor(parts: WatchParts, cursor: WatchCursor, first: WatchRead) {
+  constructor(parts: WatchParts, cursor: WatchCursor, first: Events) {
     this.#parts = parts
     this.#cursor = cursor
     this.#ready = first
@@ -71,12 +78,12 @@ class WatchStream implements StreamSource {
     if (this.#isOver) return give(NOTHING)
     this.#take = (given) => {
       this.#take = null
-      give(Buffer.from(this.#textOf(given)))
+      give(this.#textOf(given))
     }
     const ready = this.#ready
     this.#ready = null
     if (ready !== null) return this.#take(ready)
-    this.#cancel = answerWatch(this.#parts, this.#cursor, (given) => {
+    this.#cancel = answerEvents(this.#parts, this.#cursor, (given) => {
       setImmediate(() => this.#take?.(given))
     })
   }
@@ -92,16 +99,37 @@ class WatchStream implements StreamSource {
     this.#cancel()
   }
 
-  #textOf(given: Given): string {
+  #textOf(given: Given): Uint8Array {
     if ('code' in given) {
       this.#isOver = true
-      return `event: error\ndata: ${JSON.stringify(given)}\n\n`
+      return Buffer.from(`event: error\ndata: ${JSON.stringify(given)}\n\n`)
     }
-    const changes = decodeChanges(given.body)
-    const { from, skip } = changes
+    const { from, skip, text } = given
     this.#cursor = { ...this.#cursor, from, skip }
-    return textOfChanges(changes)
+    return text
   }
+}
+
+/** Makes the text inside the read, so that its time counts towards the budget of the turn. */
+function answerEvents(
+  parts: WatchParts,
+  cursor: WatchCursor,
+  answer: (given: Given) => void,
+): () => void {
+  return answerWatch(parts, cursor, (given) => {
+    if ('code' in given) return answer(given)
+    const changes = firstOf(decodeChanges(given.body), cursor)
+    answer({ from: changes.from, skip: changes.skip, text: Buffer.from(textOfChanges(changes)) })
+  })
+}
+
+/** At most EVENTS_MAX of the changes that were read from `start`. The next read finds the others again. */
+function firstOf(changes: Changes, start: WatchPlace): Changes {
+  const from = changes.events[EVENTS_MAX]?.item.revision
+  if (from === undefined) return changes
+  const events = changes.events.slice(0, EVENTS_MAX)
+  const sent = events.filter(({ item }) => item.revision === from).length
+  return { from, skip: sent + (from === start.from ? start.skip : 0), events }
 }
 
 /**

@@ -2,7 +2,6 @@
 import { decodeJsonObject } from '../../client/json.ts'
 import { outcomeJson, parseTransaction } from '../../client/kv-json.ts'
 import {
-  decodeLeaseList,
   decodeLeaseResult,
   decodeRangeDeleteResult,
   decodeTransactionResult,
@@ -14,21 +13,33 @@ import {
   type WideOperation,
 } from '../../client/protocol.ts'
 import { resultsFrom, toTransaction } from '../../client/transaction.ts'
+import type { Effect } from '../service.ts'
 import type { Exchange } from './exchange.ts'
-import { ask, type KvParts, limitOf, numberOf, writeEncoded } from './kv.ts'
+import { answerList, type KvParts, limitOf, numberOf, writeEncoded } from './kv.ts'
+import { leaseListPieces } from './list-json.ts'
 import { Refusal, refuse } from './problem.ts'
-import { checkedOperation, wellFormed } from './request-checks.ts'
+import { checkedOperation, requireSteps, wellFormed } from './request-checks.ts'
 
 /** The largest value fits in as base64. More would hold up the node while it reads the JSON. */
 const BODY_VALUES_MAX = 2
+/** Converted from or to JSON at once. More waits for its share of a turn. */
+const BRIEF_BYTES_MAX = 2048
 const TTL_MS_TOO_LONG = LEASE_TTL_MS_MAX + 1
 
+type Refusable = { readonly refused?: ResultRefusal }
+
 export async function runTransaction(parts: KvParts, exchange: Exchange): Promise<void> {
-  const json = await bodyOf(parts, exchange)
-  const transaction = wellFormed(() => parseTransaction(json))
-  const operation = toTransaction(transaction)
-  const result = await write(parts, exchange, operation, decodeTransactionResult)
-  exchange.json(outcomeJson(resultsFrom(transaction, result)))
+  const { transaction, encoded } = await readBody(parts, exchange, (json) => {
+    // Counted first: to parse all steps that fit into a body takes too long.
+    requireSteps([json.compare, json.then, json.else], parts.limits)
+    const parsed = wellFormed(() => parseTransaction(json))
+    return { transaction: parsed, encoded: encode(parts, toTransaction(parsed)) }
+  })
+  const body = await writeEncoded(parts, exchange, encoded)
+  const result = accepted(decodeTransactionResult(body))
+  await convert(exchange, 'write', body, () => {
+    exchange.json(outcomeJson(resultsFrom(transaction, result)))
+  })
 }
 
 export async function deleteKeys(parts: KvParts, exchange: Exchange): Promise<void> {
@@ -56,7 +67,7 @@ export async function changeLease(
   verb: keyof typeof LEASE_VERBS,
 ): Promise<void> {
   const [field, operationFor] = LEASE_VERBS[verb]
-  const number = (await bodyOf(parts, exchange))[field]
+  const number = await readBody(parts, exchange, (json) => json[field])
   if (typeof number !== 'number' || !Number.isSafeInteger(number) || number < 1) {
     throw refuse('bad-request', `the number ${field} is missing`)
   }
@@ -67,25 +78,47 @@ export async function changeLease(
 export async function listLeases(parts: KvParts, exchange: Exchange): Promise<void> {
   const after = numberOf(exchange.target, 'after') ?? 0
   const limit = limitOf(exchange, parts.limits)
-  const { body } = await ask(parts, exchange, { type: 'leases', after, limit })
-  exchange.json(decodeLeaseList(body))
+  await answerList(parts, exchange, { type: 'leases', after, limit }, leaseListPieces)
 }
 
-async function bodyOf({ limits }: KvParts, exchange: Exchange): Promise<Record<string, unknown>> {
-  const bytesMax = BODY_VALUES_MAX * limits.valueBytesMax
-  const json = decodeJsonObject(await exchange.body('the body', bytesMax))
-  if (json === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
-  return json
+async function readBody<T>(
+  { limits }: KvParts,
+  exchange: Exchange,
+  read: (json: Record<string, unknown>) => T,
+): Promise<T> {
+  const bytes = await exchange.body('the body', BODY_VALUES_MAX * limits.valueBytesMax)
+  return convert(exchange, 'read', bytes, () => {
+    const json = decodeJsonObject(bytes)
+    if (json === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
+    return read(json)
+  })
 }
 
-async function write<Result extends { readonly refused?: ResultRefusal }>(
+/** Runs `work`, whose cost grows with `input`. */
+function convert<T>(
+  exchange: Exchange,
+  effect: Effect,
+  input: Uint8Array,
+  work: () => T,
+): T | Promise<T> {
+  if (input.length <= BRIEF_BYTES_MAX) return work()
+  return exchange.whenRoom(effect, work, () => input.length)
+}
+
+async function write<Result extends Refusable>(
   parts: KvParts,
   exchange: Exchange,
   operation: WideOperation,
   decode: (body: Uint8Array) => Result,
 ): Promise<Result> {
-  const encoded = checkedOperation(() => encodeWideOperation(operation), parts.limits)
-  const result = decode(await writeEncoded(parts, exchange, encoded))
+  return accepted(decode(await writeEncoded(parts, exchange, encode(parts, operation))))
+}
+
+function encode({ limits }: KvParts, operation: WideOperation): Uint8Array {
+  return checkedOperation(() => encodeWideOperation(operation), limits)
+}
+
+function accepted<Result extends Refusable>(result: Result): Result {
   if (result.refused !== undefined) throw new Refusal(errorOfRefusal(result.refused))
   return result
 }

@@ -284,7 +284,7 @@ class SilentService extends LocalService {
 
 /** Returns the answers of one turn; a frame that is none closes the socket. */
 function served(frame: Uint8Array) {
-  const reads = new ReadTurns(GATEWAY_LIMITS)
+  const reads = new ReadTurns(GATEWAY_LIMITS, () => 0)
   const clients = new Clients(new SilentService(), GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
   const socket = new TakingSocket()
   const admitted = { role: 'write', epoch: undefined, origin: '127.0.0.1' } as const

@@ -5,6 +5,7 @@ import { type Reader, ReadTurns } from '../../node/gateway/read-turns.ts'
 
 const LIMITS = {
   turnBytesMax: 10_000,
+  turnMsMax: 5,
   readerBytesMax: 4000,
   unreadBytesMax: 20_000,
   waitingBytesMax: 100_000,

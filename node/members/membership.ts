@@ -5,12 +5,14 @@
 import { type ErrorCode, errorBody } from '../../client/protocol.ts'
 import type { ChangeResult } from '../../client/status.ts'
 import { type ConfChange, isJoint } from '../raft/change.ts'
+import type { ConfigurationAt } from '../raft/log.ts'
 import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ChangeOutcome, ChangeRefusal } from '../raft/reconfiguration.ts'
 import {
   type Configuration,
   type ConfigurationRecord,
+  type EntryId,
   type Index,
   type Member,
   type Newcomer,
@@ -48,7 +50,7 @@ export interface MemberChangesParts<Requester> {
 interface Waiting<Requester> {
   readonly requester: Requester
   /** Null until the first entry of the change is in the log. */
-  index: Index | null
+  id: EntryId | null
   readonly before: ConfigurationRecord
 }
 
@@ -137,7 +139,7 @@ export class MemberChanges<Requester> {
       changes.push({ type: 'access', access: { ...access, revoking: { graceMs } } })
     }
     if (request.dryRun === true) return this.#dryRun(requester, changes, options, before)
-    this.#change(changes, options, { requester, index: null, before })
+    this.#change(changes, options, { requester, id: null, before })
   }
 
   /** Call it now and then on every node. Whichever member leads renews the secret that a removal has revoked. */
@@ -212,7 +214,7 @@ export class MemberChanges<Requester> {
     if (typeof access === 'string') return this.#refuse(requester, 'overloaded', access)
     const reason = change.type === 'rotate' ? RENEWED : 'an invitation is made'
     const options = { ifIndex: null, reason }
-    this.#change([{ type: 'access', access }], options, { requester, index: null, before })
+    this.#change([{ type: 'access', access }], options, { requester, id: null, before })
   }
 
   /** A change that the leader decided itself. No request waits for its answer. */
@@ -226,7 +228,7 @@ export class MemberChanges<Requester> {
     const waiting = this.#waiting.get(ticket)
     if (waiting === undefined) return
     if (result.ok) {
-      waiting.index = result.id.index
+      waiting.id = result.id
       const { role, log } = this.#parts.raft
       // Appended in the turn in which the leadership ended: no later call would answer this request.
       if (role !== 'leader' && result.id.index > log.commitIndex) this.#inDoubt(ticket, waiting)
@@ -242,19 +244,34 @@ export class MemberChanges<Requester> {
     if (this.#waiting.size === 0) return
     const at = this.#parts.committed()
     if (at === null || isJoint(at.record.configuration)) return
-    for (const [ticket, { requester, index, before }] of this.#waiting) {
-      if (index === null || index > at.index) continue
-      this.#waiting.delete(ticket)
-      const report = reportOf(at.index, before, at.record, false)
-      this.#parts.answer(requester, { ok: true, report })
+    for (const [ticket, waiting] of this.#waiting) {
+      if (waiting.id !== null && waiting.id.index <= at.index) this.#done(ticket, waiting, at)
     }
   }
 
-  /** This node stopped leading. The next leader may commit the changes in the log, or not. */
+  /**
+   * This node stopped leading. The next leader may commit the changes in the log, or not. A change that is committed is done, though it may
+   * not be applied here yet: a leader that removes itself steps down at the commit.
+   */
   leadershipEnded(): void {
+    const { log } = this.#parts.raft
     for (const [ticket, waiting] of this.#waiting) {
-      if (waiting.index !== null) this.#inDoubt(ticket, waiting)
+      const { id } = waiting
+      if (id === null) continue
+      const at = log.configurationAt(log.commitIndex)
+      const isSettled = at !== null && at.index >= id.index && !isJoint(at.record.configuration)
+      // The next leader may have put another entry in its place.
+      if (isSettled && log.matches(id)) this.#done(ticket, waiting, at)
+      else this.#inDoubt(ticket, waiting)
     }
+  }
+
+  #done(ticket: number, { requester, before }: Waiting<Requester>, at: ConfigurationAt): void {
+    this.#waiting.delete(ticket)
+    this.#parts.answer(requester, {
+      ok: true,
+      report: reportOf(at.index, before, at.record, false),
+    })
   }
 
   #inDoubt(ticket: number, { requester }: Waiting<Requester>): void {
@@ -346,7 +363,7 @@ export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: 
   return meant.length === 1 ? only : `${id} may be any of ${meant.length} members`
 }
 
-function reportOf(
+export function reportOf(
   configIndex: Index,
   before: ConfigurationRecord,
   record: ConfigurationRecord,

@@ -27,6 +27,7 @@ import type { Hello, Link } from '../transport/transport.ts'
 import type { Alarms } from './alarms.ts'
 import { KnownPeers } from './known-peers.ts'
 import { hashOfInvitation } from './member-proof.ts'
+import type { OwnRemoval } from './own-removal.ts'
 import type { RuntimeParts } from './runtime.ts'
 
 export interface AdmissionParts {
@@ -36,6 +37,7 @@ export interface AdmissionParts {
   readonly clusterId: () => string | null
   readonly replica: () => Replica | null
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
+  readonly ownRemoval: Pick<OwnRemoval, 'committed'>
 }
 
 /** `invite`: the hash of the invitation that must be used up. */
@@ -248,6 +250,8 @@ export class Admission {
       // The members tell this node again after its next start.
       log('warn', 'identity.not-updated', { reason: (error as Error).message })
     }
+    const newest = this.#parts.replica()?.raft.log.configuration
+    if (newest != null) this.#parts.ownRemoval.committed(newest)
     if (identity.record.leaving)
       fatal('left', 'This node has left the cluster, as it was asked to.')
     else fatal('removed', REMOVED)

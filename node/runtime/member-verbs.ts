@@ -18,6 +18,7 @@ import { readSettings } from '../options/settings.ts'
 import type { ConfigurationRecord, Index, MemberId } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
+import { OwnRemoval } from './own-removal.ts'
 
 const VERBS: Readonly<Record<string, ChangeRequest['verb']>> = {
   'members.add': 'add',
@@ -44,16 +45,18 @@ export interface MemberVerbsParts {
   readonly noteLeaving: (leaving: boolean) => void
   /** 32 random hex digits. */
   readonly randomId: () => string
-  readonly wakeIn: (delayMs: number, run: () => void) => unknown
+  readonly wakeIn: (delayMs: number, run: () => void) => () => void
   /** The settings that are committed and applied here, and where; null before there are any. */
   readonly config: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
 }
 
 export class MemberVerbs {
   readonly #parts: MemberVerbsParts
+  readonly ownRemoval: OwnRemoval
 
   constructor(parts: MemberVerbsParts) {
     this.#parts = parts
+    this.ownRemoval = new OwnRemoval(parts)
   }
 
   /** Null when the verb is not one of these. Rejects with errors shaped as an ErrorBody. */
@@ -78,12 +81,13 @@ export class MemberVerbs {
     const request = parseChangeRequest(args)
     if (request === null) return rejected(`these are no arguments for ${name}`)
     const body = encodeChangeRequest(request)
-    return new Promise((resolve, reject) => {
+    const asked = new Promise((resolve, reject) => {
       this.#parts.request({ type: 'change', body, timeoutMs: TIMEOUT_MS }, (answer) => {
         if (answer.ok) resolve(decodeJson(answer.body))
         else reject(asError(answer.error))
       })
     })
+    return this.ownRemoval.follow(request, asked)
   }
 
   /** One entry removes the member and revokes the secret, and the leader renews it. So this node may be the one that goes. */
@@ -186,7 +190,7 @@ export class MemberVerbs {
     }
   }
 
-  /** Asks to be removed. The process ends when that is committed; the answer usually comes first. */
+  /** Asks to be removed. The process ends when that is committed, behind the answer (own-removal.ts). */
   #leave(): Promise<unknown> {
     const memberId = this.#parts.memberId()
     if (memberId === null) return rejected('this node is no member')

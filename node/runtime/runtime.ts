@@ -222,6 +222,7 @@ export class Runtime implements Service, TransportEvents {
       self: this.#self,
       node: parts,
       alarms: this.#alarms,
+      ownRemoval: this.#verbs.ownRemoval,
       clusterId: () => this.clusterId,
       replica: () => this.#replica,
       send: (to, frames) => this.#sendTo(to, frames),

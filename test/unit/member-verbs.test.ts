@@ -31,7 +31,10 @@ function echoing(): { verbs: MemberVerbs; asked: (ChangeRequest | null)[] } {
     memberId: () => 2,
     noteLeaving: () => {},
     randomId: () => 'ab'.repeat(16),
-    wakeIn: (_, run) => run(),
+    wakeIn: (_, run) => {
+      run()
+      return () => {}
+    },
     config: () => ({ index: 7, record: RECORD }),
   })
   return { verbs: made, asked }

@@ -1,0 +1,71 @@
+/**
+ * Requests that remove the node which carries them: `leave`, and `members remove` or `replace` of itself. The node stops as soon as it
+ * learns that its removal is committed, and the leader's answer may come later or never. So the removal itself answers them.
+ *
+ * Example: n2 forwards its `leave` to n1, which appends the change and dies. n3 commits it and tells n2, and the request succeeds.
+ */
+import type { ErrorBody } from '../../client/protocol.ts'
+import type { ChangeRequest } from '../members/change-request.ts'
+import { pick, reportOf } from '../members/membership.ts'
+import type { ConfigurationAt } from '../raft/log.ts'
+import type { ConfigurationRecord, MemberId } from '../raft/types.ts'
+import type { MemberVerbsParts } from './member-verbs.ts'
+
+/** After an answer that leaves the outcome open: time for an election, and for the next leader to finish the change. */
+const DOUBT_MS = 5000
+
+export class OwnRemoval {
+  readonly #parts: Pick<MemberVerbsParts, 'memberId' | 'config' | 'wakeIn'>
+  readonly #waiting = new Set<(newest: ConfigurationAt) => void>()
+
+  constructor(parts: Pick<MemberVerbsParts, 'memberId' | 'config' | 'wakeIn'>) {
+    this.#parts = parts
+  }
+
+  /** Settles as `asked` does, unless the request removes this node and that happens first, or soon after a `timeout`. */
+  follow(request: ChangeRequest, asked: Promise<unknown>): Promise<unknown> {
+    const memberId = this.#parts.memberId()
+    const before = this.#parts.config()?.record
+    if (memberId === null || before === undefined || !removes(request, before, memberId))
+      return asked
+    return new Promise((resolve, reject) => {
+      let cancelDoubt = (): void => {}
+      const removed = ({ index, record }: ConfigurationAt): void => {
+        // Another request may have removed this node, without revoking anything.
+        if (request.revoke !== undefined && record.access?.revoking === undefined) return
+        cancelDoubt()
+        resolve(reportOf(index, before, without(record, memberId), false))
+      }
+      const end = (settle: (outcome: unknown) => void, outcome: unknown): void => {
+        this.#waiting.delete(removed)
+        settle(outcome)
+      }
+      const failed = (error: ErrorBody): void => {
+        if (error.code !== 'timeout' || !this.#waiting.has(removed)) end(reject, error)
+        else cancelDoubt = this.#parts.wakeIn(DOUBT_MS, () => end(reject, error))
+      }
+      this.#waiting.add(removed)
+      asked.then((report) => end(resolve, report), failed)
+    })
+  }
+
+  /** The removal of this node is committed. `newest`: of its log, which may not reach as far. */
+  committed(newest: ConfigurationAt): void {
+    for (const removed of this.#waiting) removed(newest)
+    this.#waiting.clear()
+  }
+}
+
+function removes(request: ChangeRequest, record: ConfigurationRecord, memberId: MemberId): boolean {
+  const { verb, id = '', dryRun } = request
+  if ((verb !== 'remove' && verb !== 'replace') || dryRun === true) return false
+  const meant = pick(record.configuration.members, id)
+  return typeof meant !== 'string' && meant.memberId === memberId
+}
+
+function without(record: ConfigurationRecord, memberId: MemberId): ConfigurationRecord {
+  const { configuration } = record
+  const voters = configuration.voters.filter((id) => id !== memberId)
+  const learners = configuration.learners.filter((id) => id !== memberId)
+  return { ...record, configuration: { ...configuration, voters, learners } }
+}

@@ -530,7 +530,8 @@ export class Client implements OperationMethods {
    *     for await (const { type, key, value, revision } of db.watch('settings/', { initial: true })) { ... }
    *
    * It begins with the first step of the loop, and goes on by itself after lost connections and changes of leader. All changes of a
-   * transaction come one after the other, with one revision. Fails with `compacted` when changes that it has not seen are forgotten.
+   * transaction come one after the other, with one revision. Fails with `compacted` when changes that it has not seen are forgotten,
+   * and with `no-leader` when the only node that this client reaches is cut off from a cluster that goes on without it.
    */
   watch(target: WatchTarget, options: WatchOptions = {}): AsyncGenerator<WatchEvent, never> {
     return watchKeys(this.#dispatcher, target, options)

@@ -2,7 +2,7 @@
  * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the places. A claim's
  * `createRevision` is its place in the order and its fencing token. docs/locks.md says what a lock can and cannot mean.
  */
-import { RaftError } from './errors.ts'
+import { LeaderLostError, RaftError } from './errors.ts'
 import {
   type Clock,
   deletionUnder,
@@ -202,10 +202,21 @@ async function waitForPlace(
       // One key for each caller of a lock: a holder that leaves wakes only the next one.
       const last = earlier.at(-1)
       const watched = places === 1 && last !== undefined ? { key: last.key } : prefix
-      from = await deletionUnder(db, watched, { from, signal: stop, clock })
+      from = await deletionInQueue(db, watched, { from, signal: stop, clock })
     }
   } finally {
     late.abort()
+  }
+}
+
+/** The caller's lease bounds this wait, so it keeps its place while its only node is cut off for a shorter time. */
+async function deletionInQueue(...given: Parameters<typeof deletionUnder>): Promise<number> {
+  for (;;) {
+    try {
+      return await deletionUnder(...given)
+    } catch (error) {
+      if (!(error instanceof LeaderLostError)) throw error
+    }
   }
 }
 

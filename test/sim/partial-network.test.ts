@@ -287,6 +287,25 @@ for (const manner of ['dropped', 'reset', 'inbound'] as const) {
   )
 }
 
+watches('a caller that waits for a lock at its only node keeps its place through a short cut', () =>
+  inLab(3, async (lab) => {
+    const fault = lab.plan('link', 'dropped')
+    const holders: string[] = []
+    lab.client(fault.majority, {}, (db) => db.lock('l', () => pause(8000)))
+    await lab.run(500)
+    for (const [name, nodes] of Object.entries({ first: fault.victims, second: fault.majority })) {
+      const work = () => holders.push(name)
+      lab.client(nodes, { followLeader: false }, (db) => db.lock('l', work, { ttlMs: 20_000 }))
+      await lab.run(500)
+    }
+    strikeMinority(lab.network, fault)
+    await lab.run(4 * ELECTION_MS)
+    lab.network.heal()
+    await lab.run(5000)
+    assert.equal(holders, ['first', 'second'])
+  }),
+)
+
 for (const how of ['killed', 'powerCut'] as const) {
   watches(`the majority is ${how}: a client that knows one node waits for its return`, () =>
     inLab(3, async (lab) => {

@@ -22,6 +22,15 @@ export function clientUrl(address: string): string {
   return url.href
 }
 
+/** The normal form of an address that a node named; null when it is none. */
+export function namedUrl(address: unknown): string | null {
+  try {
+    return typeof address === 'string' ? clientUrl(address) : null
+  } catch {
+    return null
+  }
+}
+
 /** A pattern would be tried anew at each slash: quadratic, and the address may come from a node. */
 function withoutSlashesAtEnd(path: string): string {
   let end = path.length
@@ -58,13 +67,8 @@ export class Addresses {
 
   /** Takes an address a node named. Returns its normal form, or null when the client must not use it. */
   learn(address: unknown): string | null {
-    if (!this.#learning || typeof address !== 'string') return null
-    let url: string
-    try {
-      url = clientUrl(address)
-    } catch {
-      return null
-    }
+    const url = this.#learning ? namedUrl(address) : null
+    if (url === null) return null
     if (this.#given.includes(url)) return url
     if (this.#secureOnly && !url.startsWith('wss:')) return null
     if (!this.#learned.has(url)) {

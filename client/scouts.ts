@@ -2,7 +2,7 @@
  * Extra connections to other nodes while the client's own node does not serve. They carry no calls. Every node pushes each change of leader to
  * its clients, so the client hears of an election at once, even if its own node never does.
  */
-import type { Addresses } from './addresses.ts'
+import { type Addresses, namedUrl } from './addresses.ts'
 import type { Connection } from './connection.ts'
 
 /** Dials start this far apart: a short stall costs one connection, and a silent address does not hold up the others. */
@@ -60,7 +60,7 @@ export class Scouts {
     const nowMs = performance.now()
     const free = this.#others(own).filter((url) => !this.#connections.has(url))
     // A follower that stalls may be the only broken node. One that refuses may name a leader that has refused before.
-    const leaderUrl = own.refusals === 0 ? this.#parts.addresses.learn(own.leader.leaderUrl) : null
+    const leaderUrl = own.refusals === 0 ? namedUrl(own.leader.leaderUrl) : null
     const fresh = free.filter((one) => !this.#failedMs.has(one))
     const url =
       fresh.find((one) => one === leaderUrl) ??

@@ -14,9 +14,9 @@ import type { Service } from '../service.ts'
 import type { PeerBook } from './peer-book.ts'
 
 /** In election timeouts: between two reads. */
-const PAUSE = 1 / 3
+const PAUSE = 0.25
 /** In election timeouts: how long a read may take. An election after a silent failure takes up to two; with PAUSE it stays under three. */
-const PATIENCE = 2.2
+const PATIENCE = 2.1
 const NO_QUERY = new Uint8Array(0)
 
 const OUT_OF_TOUCH: ErrorBody = {

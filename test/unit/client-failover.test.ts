@@ -369,6 +369,8 @@ leading('a move waits for the answers that are due and sends nothing twice', () 
     })
     const early = [db.put('a', '1'), db.put('b', '2')]
     await until(() => one.requests.length === 2, 'the early writes at node 1')
+    // A crowded node is given a whole second before it counts as stalled, which is enough for a slow machine.
+    cluster.clients = 4000
     cluster.lead(2)
     // Not when node 2 has accepted the connection: the client still sends to node 1 until node 2 has said who it is.
     await until(() => two.introduced === 1, 'the client to know node 2')

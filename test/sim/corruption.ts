@@ -7,6 +7,7 @@ import { majority } from '../../node/raft/quorum.ts'
 import type { PeerId } from '../../node/raft/types.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimMachine, SimProcess } from '../../node/testing/sim-machine.ts'
+import { DefinedPassenger } from './defined-passenger.ts'
 import { wrong } from './failure.ts'
 import { RegisterMachine } from './register-machine.ts'
 
@@ -49,14 +50,18 @@ export class Corruption {
   }
 
   /** For the life that begins now. */
-  makeStateMachine(index: number): RegisterMachine {
+  makeStateMachine(index: number, hasPassenger: boolean): RegisterMachine {
     const spoils = (): boolean => {
       const isSpoiled = this.#dice.chance(this.#spoiledPpm)
       if (isSpoiled) this.#spoiled.add(index)
       else this.#spoiled.delete(index)
       return isSpoiled
     }
-    const state = new RegisterMachine(undefined, { spoils })
+    const state = new RegisterMachine(
+      undefined,
+      { spoils },
+      hasPassenger ? new DefinedPassenger() : null,
+    )
     this.#states.set(index, state)
     return state
   }

@@ -1,6 +1,7 @@
 /** The state machine of the simulated worlds: the key-value machine of production, whose state and snapshots can be made wrong. */
 import { KvMachine } from '../../node/state/kv.ts'
 import type { ChangeHistory, Restorer, StateMachine } from '../../node/state/machine.ts'
+import type { DefinedPassenger } from './defined-passenger.ts'
 
 /** No record of the key-value machine begins so, and none can be read that does. */
 const SPOILED = Uint8Array.of(0x73)
@@ -14,15 +15,26 @@ export interface Spoiling {
 export class RegisterMachine implements StateMachine {
   readonly #items: KvMachine
   readonly #spoiling: Spoiling | null
+  readonly #passenger: DefinedPassenger | null
   #isCorrupt = false
 
-  constructor(items: KvMachine = new KvMachine(), spoiling: Spoiling | null = null) {
+  constructor(
+    items: KvMachine = new KvMachine(),
+    spoiling: Spoiling | null = null,
+    passenger: DefinedPassenger | null = null,
+  ) {
     this.#items = items
     this.#spoiling = spoiling
+    this.#passenger = passenger
   }
 
   apply(operation: Uint8Array): Uint8Array {
+    this.#passenger?.apply(operation)
     return this.#items.apply(operation)
+  }
+
+  useLevel(level: number): void {
+    this.#passenger?.useLevel(level)
   }
 
   skip(count: number): void {
@@ -67,12 +79,12 @@ export class RegisterMachine implements StateMachine {
   }
 
   hash(): string {
-    const hash = this.#items.hash()
+    const hash = this.#passenger?.hashWith(this.#items.hash()) ?? this.#items.hash()
     return this.#isCorrupt ? hash.replace(/^./, other) : hash
   }
 
   clone(): RegisterMachine {
-    return new RegisterMachine(this.#items.clone(), this.#spoiling)
+    return new RegisterMachine(this.#items.clone(), this.#spoiling, this.#passenger?.clone())
   }
 
   release(): void {
@@ -80,7 +92,7 @@ export class RegisterMachine implements StateMachine {
   }
 
   pieces(): Iterable<Uint8Array> {
-    const pieces = this.#items.pieces()
+    const pieces = this.#records()
     return this.#spoiling?.spoils() === true
       ? [SPOILED, ...Array.from(pieces, (piece) => piece.slice())]
       : pieces
@@ -88,10 +100,19 @@ export class RegisterMachine implements StateMachine {
 
   restorer(): Restorer {
     const items = this.#items.restorer()
+    let passenger: DefinedPassenger | null = null
     return {
-      write: (piece) => items.write(piece),
-      finish: () => new RegisterMachine(items.finish(), this.#spoiling),
+      write: (piece) => {
+        if (this.#passenger === null || passenger !== null) items.write(piece)
+        else passenger = this.#passenger.restored(piece)
+      },
+      finish: () => new RegisterMachine(items.finish(), this.#spoiling, passenger),
     }
+  }
+
+  *#records(): Iterable<Uint8Array> {
+    if (this.#passenger !== null) yield this.#passenger.record
+    yield* this.#items.pieces()
   }
 }
 

@@ -15,6 +15,7 @@ import { Clients } from './clients.ts'
 import { halvesOf } from './configurations.ts'
 import { Copies } from './copies.ts'
 import { Corruption } from './corruption.ts'
+import { hasPassenger } from './defined-passenger.ts'
 import { SimFailure, wrong } from './failure.ts'
 import { Faults, mend } from './faults.ts'
 import { Healing } from './healing.ts'
@@ -339,7 +340,8 @@ export class SimWorld {
         },
         autopilot: options.autopilot,
         segmentBytes: options.segmentBytes,
-        makeStateMachine: () => this.#corruption.makeStateMachine(index),
+        makeStateMachine: () =>
+          this.#corruption.makeStateMachine(index, hasPassenger(options.seed)),
         clockPpm: 1_000_000 - spread + dice.below(2 * spread + 1),
         turnUs: 1 + dice.below(options.turnUsMax),
       },

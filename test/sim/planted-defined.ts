@@ -1,0 +1,36 @@
+/** Planted bugs of `defineMachine` (docs/applications.md). */
+import type { PlantedBug } from './planted-bugs.ts'
+
+export const DEFINED_BUGS: readonly PlantedBug[] = [
+  {
+    name: "a defined machine replays immer's patches at every level",
+    file: 'node/state/defined-machine.ts',
+    find: 'const isTree = level >= TREE_LEVEL',
+    replace: 'const isTree = false',
+    breaks: 'docs/applications.md',
+    check: 'defined',
+  },
+  {
+    name: 'an object at two places of a defined state stays one object',
+    file: 'node/state/tree-state.ts',
+    find: '    this.#placed.add(draft)\n',
+    replace: '',
+    breaks: 'docs/applications.md',
+  },
+  {
+    name: 'the hash of a defined state keeps an element that was shifted out',
+    file: 'node/state/overlays.ts',
+    find: 'let slot = branch.start; slot < Math.min(start, keptEnd)',
+    replace: 'let slot = branch.start + 1; slot < Math.min(start, keptEnd)',
+    breaks: 'rule 13',
+    check: 'read-back',
+  },
+  {
+    name: 'a snapshot forgets the feature level',
+    file: 'node/state/applied-state.ts',
+    find: '...(this.#featureLevel > 1 && { featureLevel: this.#featureLevel }),',
+    replace: '',
+    breaks: 'docs/upgrades.md',
+    check: 'read-back',
+  },
+]

@@ -11,6 +11,7 @@ import { SimNetwork } from '../../node/testing/sim-network.ts'
 import { Timeline } from '../../node/testing/timeline.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
 import { Apps } from './apps.ts'
+import { BusyCluster } from './busy-cluster.ts'
 import { Clients } from './clients.ts'
 import { halvesOf } from './configurations.ts'
 import { Copies } from './copies.ts'
@@ -248,6 +249,20 @@ export class SimWorld {
     this.#checkRemoved()
     this.#clients.checkRefused()
     this.#checkHistory()
+    if (options.hasBusyCluster) await this.#beBusy()
+  }
+
+  #beBusy(): Promise<void> {
+    return new BusyCluster({
+      timeline: this.timeline,
+      dice: new Dice(this.options.seed ^ 0xb5c1),
+      globals: this.#globals,
+      until: (atUs, stop) => this.#until(atUs, stop),
+      hasFailed: () => this.#failure !== null,
+      failed: (error) => this.#failed(error),
+      count: (what) => this.#count(what),
+      tell: (text) => this.#say(text),
+    }).run()
   }
 
   /** Blank nodes that do not all see each other are what makes two of them offer different sets. */

@@ -3,6 +3,7 @@ import { cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ByteWriter } from '../../client/bytes.ts'
 import { decodeKvList, encodeKvQuery } from '../../client/protocol.ts'
 import { machineOf } from '../../node/machines/define-machine.ts'
 import { Deduplication } from '../../node/preview/deduplication.ts'
@@ -172,11 +173,11 @@ detection('a backup is recognised by its first piece', () => {
   }
 })
 
-const limits = suite("the preview's limits, which no fixture reaches")
+const limits = suite("the preview's limits")
 
 function commandRuns(deduplication: Deduplication, kind: number, numbers: number[]): boolean {
   const [session = 0, sequence = 0, index = 0] = numbers
-  const payload = Buffer.alloc(kind === 1 ? 26 : 27)
+  const payload = Buffer.alloc(kind === 1 ? 26 : 26 + 64 + 1)
   payload.set([1, kind])
   payload.writeUInt32BE(session, 6)
   payload.writeUInt32BE(sequence, 14)
@@ -204,6 +205,29 @@ limits('reply 4,097 of a session raises its floor', () => {
     [3, 2, 1].map((sequence) => commandRuns(all, 2, [1, sequence])),
     [true, true, false],
   )
+})
+
+limits('an idempotency key is forgotten ten minutes after the next time entry', () => {
+  const runsAgainAt = (timeMs: number): boolean => {
+    const all = new Deduplication()
+    commandRuns(all, 4, [0, 0])
+    all.advance(1)
+    all.advance(timeMs)
+    return commandRuns(all, 4, [0, 2])
+  }
+  assert.equal([600_000, 600_001].map(runsAgainAt), [false, true])
+})
+
+limits("a snapshot's session that was used since the last time entry outlives the next one", () => {
+  const all = new Deduplication()
+  for (const [id, used] of [
+    [1, 0],
+    [2, 1],
+  ] as const) {
+    all.restoreSessions(new ByteWriter().u8(1).u64(id).u64(0).u64(5).u8(used).finish())
+  }
+  all.advance(5 + 3_600_000)
+  assert.equal([commandRuns(all, 2, [1, 1]), commandRuns(all, 2, [2, 1])], [false, true])
 })
 
 directories.run()

@@ -1,6 +1,6 @@
 /**
  * Finds out whether this node still learns of new changes. A waiting watch cannot tell "nothing changes" from "this node is cut off". So while
- * watches wait and nothing is applied, the node makes linearizable reads of its own. A read succeeds only through a leader with a quorum, so
+ * watches wait, the node makes linearizable reads of its own. A read succeeds only through a leader with a quorum, so
  * one test covers followers, learners, deposed leaders and one-way cuts. Part of the runtime; it decides nothing about consensus.
  */
 
@@ -13,7 +13,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { Service } from '../service.ts'
 import type { PeerBook } from './peer-book.ts'
 
-/** In election timeouts: between two reads. */
+/** In election timeouts: between two reads, and how long an applied entry excuses a late read. */
 const PAUSE = 0.25
 /** In election timeouts: how long a read may take. An election after a silent failure takes up to two; with PAUSE it stays under three. */
 const PATIENCE = 2.1
@@ -41,9 +41,10 @@ export class LeaderContact {
   readonly #patienceTicks: number
   readonly #tickMs: number
   #appliedIndex = 0
-  /** Since the last proof of contact: an applied entry or a successful read. */
-  #quietTicks = 0
-  /** Since the first read after that proof; null: there was none. */
+  /** Since an entry was applied, and since a read has succeeded. */
+  #idleTicks = 0
+  #confirmedTicks = 0
+  /** Since the first read after that success began; null: there was none. */
   #waitedTicks: number | null = null
   /** How many of those ticks in a row this node has had links to a majority, and the peers that it has heard in them. */
   #linkedTicks = 0
@@ -52,7 +53,7 @@ export class LeaderContact {
 
   constructor(parts: LeaderContactParts, times: Pick<RaftOptions, 'electionTicks' | 'tickMs'>) {
     this.#parts = parts
-    this.#pauseTicks = Math.floor(PAUSE * times.electionTicks)
+    this.#pauseTicks = Math.max(1, Math.floor(PAUSE * times.electionTicks))
     this.#patienceTicks = Math.ceil(PATIENCE * times.electionTicks)
     this.#tickMs = times.tickMs
   }
@@ -63,11 +64,21 @@ export class LeaderContact {
     if (quorumLost !== null) {
       return { ...errorBody('no-leader', `no majority: ${quorumLost}`), quorumLost: true }
     }
-    const isOverdue = (this.#waitedTicks ?? 0) >= this.#patienceTicks
-    if (!isOverdue || raft.log.appliedIndex !== this.#appliedIndex) return null
-    const isAmongMajority =
-      this.#linkedTicks >= this.#patienceTicks && this.#isMajority((peer) => this.#heard.has(peer))
-    return raft.leader === null && isAmongMajority ? LEADER_LOST : OUT_OF_TOUCH
+    if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null
+    // A node that is only behind goes on applying entries.
+    const isApplying = this.#idleTicks < this.#pauseTicks
+    if (isApplying || raft.log.appliedIndex !== this.#appliedIndex) return null
+    return raft.leader === null && this.#isLeftOut ? LEADER_LOST : OUT_OF_TOUCH
+  }
+
+  /** A majority has been within reach for the whole wait, and the cluster can go on without this node. */
+  get #isLeftOut(): boolean {
+    const { tracker, self } = this.#parts.replica.raft
+    return (
+      this.#linkedTicks >= this.#patienceTicks &&
+      this.#isMajority((peer) => this.#heard.has(peer)) &&
+      voteResult(tracker.quorum, (peer) => peer !== self) === 'won'
+    )
   }
 
   /** A frame has come. A link that is cut silently looks whole for seconds. */
@@ -78,14 +89,12 @@ export class LeaderContact {
   tick(isWatched: boolean): void {
     const { replica, peers } = this.#parts
     const { log, leader } = replica.raft
-    if (log.appliedIndex !== this.#appliedIndex) {
-      this.#appliedIndex = log.appliedIndex
-      return this.#confirmed()
-    }
-    this.#quietTicks++
+    this.#idleTicks = log.appliedIndex === this.#appliedIndex ? this.#idleTicks + 1 : 0
+    this.#appliedIndex = log.appliedIndex
+    this.#confirmedTicks++
     if (this.#waitedTicks === null) {
       // Without a leader a read costs nothing, and a watch that moves here from another cut-off node need not wait in full again.
-      const isDue = leader === null || (isWatched && this.#quietTicks >= this.#pauseTicks)
+      const isDue = leader === null || (isWatched && this.#confirmedTicks >= this.#pauseTicks)
       if (!isDue) return
       this.#waitedTicks = 0
     } else {
@@ -109,7 +118,7 @@ export class LeaderContact {
   }
 
   #confirmed(): void {
-    this.#quietTicks = 0
+    this.#confirmedTicks = 0
     this.#waitedTicks = null
     this.#forgetPeers()
   }

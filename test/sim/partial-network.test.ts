@@ -168,23 +168,27 @@ for (const who of VICTIMS) {
   }
 }
 
-library('calls with timeouts shorter than a stall still take the client to the new leader', () =>
+library('writes that do not wait for each other reach the new leader in time, and run once', () =>
   inLab(3, async (lab) => {
-    let writtenMs = 0
+    const counts: number[] = []
+    let made = 0
+    let isWriting = true
     lab.client(lab.machines, {}, async (db) => {
-      for (;;) {
-        const written = await db.put('k', 'v', { timeoutMs: 150 }).catch(() => null)
-        if (written !== null) writtenMs = lab.timeline.nowMs
-        await pause(20)
+      for (; isWriting; await pause(20)) {
+        made++
+        db.increment('k').then(({ value }) => counts.push(value), lab.failed)
       }
     })
     await lab.run(1000)
     const fault = lab.plan('leader', 'dropped')
     strikeMinority(lab.network, fault)
     while (!fault.majority.some((node) => raftOf(node)?.role === 'leader')) await lab.run(10)
-    const electedMs = lab.timeline.nowMs
+    isWriting = false
     await lab.run(500)
-    assert.ok(writtenMs > electedMs)
+    assert.equal(
+      counts,
+      Array.from({ length: made }, (_, at) => at + 1),
+    )
   }),
 )
 
@@ -322,5 +326,17 @@ for (const how of ['killed', 'powerCut'] as const) {
     }),
   )
 }
+
+watches('the only voter cannot lead while its disk hangs: a client waits for it', () =>
+  inLab(1, async (lab) => {
+    const node = lab.machines[0] as SimMachine
+    const loop = lab.pinned(node, (db) => db.watch(''))
+    await lab.run(1000)
+    node.mood.hangUs = 6_000_000
+    lab.client([node], { timeoutMs: 20_000 }, (db) => db.put('k', 'v'))
+    await lab.run(10_000)
+    assert.equal(loop, { events: 1, error: null })
+  }),
+)
 
 watches.run()

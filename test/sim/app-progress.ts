@@ -4,13 +4,15 @@
  */
 import { type Client, connect } from '../../client/client.ts'
 import { RaftError } from '../../client/errors.ts'
+import { Dice } from '../../node/testing/dice.ts'
 import type { SimMachine } from '../../node/testing/sim-machine.ts'
 import type { SimNetwork } from '../../node/testing/sim-network.ts'
 import { App } from './app.ts'
 import { pause } from './app-context.ts'
 import { AppLinks, type LinkWorld } from './app-links.ts'
 import { SimFailure, wrong } from './failure.ts'
-import { type MinorityFault, raftOf, strikeMinority } from './minority-faults.ts'
+import { type MinorityFault, planMinorityFault, raftOf, strikeMinority } from './minority-faults.ts'
+import type { SimOptions } from './options.ts'
 
 export interface ProgressWorld extends LinkWorld {
   readonly network: SimNetwork
@@ -27,9 +29,30 @@ const CUT_ELECTIONS_MAX = 3
 const FROZEN_MS_MAX = 3000
 /** How long the majority may take until it works without interruption. It may have to fetch a snapshot. */
 const MAJORITY_MS_MAX = 60_000
-const LOOK_MS = 10
+const LOOK_MS = 50
 const CALL_PAUSE_MS = 100
 const KEY = 'progress'
+
+/** The bounds are for a disk that takes no longer than this. */
+const DISK_US = 1000
+
+/** The last phase of a world with applications, if a minority can fail there and the state has room. */
+export async function checkProgress(
+  { seed, apps, maxStateBytes }: SimOptions,
+  world: Omit<ProgressWorld, 'dice'> & {
+    readonly count: (what: string) => void
+    readonly tell: (text: () => string) => void
+  },
+): Promise<void> {
+  if (world.hasFailed() || apps === null || maxStateBytes !== null) return
+  const dice = new Dice(seed ^ 0x9209)
+  const fault = planMinorityFault(world.machines, dice)
+  if (fault === null) return
+  world.count('progress: a minority stays broken')
+  world.tell(() => `FAULT soon, and for good: ${fault.description}`)
+  for (const { mood } of world.machines) mood.writeUsMin = mood.writeUsMax = DISK_US
+  await new ProgressCheck({ ...world, dice }, fault).run()
+}
 
 export class ProgressCheck {
   readonly #world: ProgressWorld

@@ -40,6 +40,15 @@ export const APP_BUGS: readonly PlantedBug[] = [
     breaks: 'docs/keys.md, watches',
     check: 'watch',
   },
+  {
+    name: 'a node that is out of touch keeps its watches',
+    file: 'node/runtime/leader-contact.ts',
+    find: '    if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null\n',
+    replace: '    if (quorumLost === null) return null\n',
+    preset: 'apps',
+    breaks: 'docs/keys.md, watches',
+    check: 'progress',
+  },
   // --- locks and elections ----------------------------------------------------------------------------------------
   {
     name: 'the signal of a lock comes when the lease has ended',
@@ -138,5 +147,14 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: '        call.command = this.#number(call, request.operation)\n',
     preset: 'apps',
     breaks: 'thesis 6.3',
+  },
+  {
+    name: 'a client stays with a node that answers but does not serve',
+    file: 'client/stall-watch.ts',
+    find: "    if (this.#phase === 'stalled') this.#stalled()\n",
+    replace: '',
+    preset: 'apps',
+    breaks: 'docs/client.md, failover',
+    check: 'progress',
   },
 ]

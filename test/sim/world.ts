@@ -10,6 +10,7 @@ import { type MachineHooks, SimMachine, type SimProcess } from '../../node/testi
 import { SimNetwork } from '../../node/testing/sim-network.ts'
 import { Timeline } from '../../node/testing/timeline.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
+import { checkProgress } from './app-progress.ts'
 import { Apps } from './apps.ts'
 import { BusyCluster } from './busy-cluster.ts'
 import { Clients } from './clients.ts'
@@ -320,6 +321,14 @@ export class SimWorld {
     this.#clients.finish()
     this.#apps.finish()
     await this.#healing.run()
+    await checkProgress(options, {
+      ...{ timeline, machines, network: this.#network, globals: this.#globals },
+      until: (atUs) => this.#until(atUs, () => false),
+      failed: (error) => this.#failed(error),
+      hasFailed: () => this.#failure !== null,
+      count: (what) => this.#count(what),
+      tell: (text) => this.#say(text),
+    })
   }
 
   #checkHistory(): void {

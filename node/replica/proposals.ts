@@ -27,6 +27,7 @@ export class Proposals<Requester> {
   /** They are about to enter the log. */
   #gathered: Proposal<Requester>[] = []
   #gatheredBytes = 0
+  #gatheredWork = 0
   readonly #byIndex = new PassingMap<
     Index,
     { readonly term: Term; readonly proposals: readonly Proposal<Requester>[] }
@@ -41,6 +42,11 @@ export class Proposals<Requester> {
 
   get gatheredBytes(): number {
     return this.#gatheredBytes
+  }
+
+  /** The part of `extraWork` that is not in the log yet. */
+  get gatheredWork(): number {
+    return this.#gatheredWork
   }
 
   get gathered(): readonly Uint8Array[] {
@@ -64,6 +70,7 @@ export class Proposals<Requester> {
     const proposal = { bytes, command, key, extraWork, requesters: [requester] }
     this.#gathered.push(proposal)
     this.#extraWork += extraWork
+    this.#gatheredWork += extraWork
     this.#gatheredBytes += bytesInRun(bytes)
     if (key !== 0) this.#byKey.set(key, proposal)
   }
@@ -108,6 +115,7 @@ export class Proposals<Requester> {
   #forgetGathered(): void {
     this.#gathered = []
     this.#gatheredBytes = 0
+    this.#gatheredWork = 0
   }
 
   #close(proposal: Proposal<Requester>): Requester[] {

@@ -23,10 +23,12 @@ interface UnfitCommand {
 }
 
 /**
- * While the commands under way touch so many keys that they do not name, no other such command may enter the log. Each member applies them
- * in one turn of its event loop: with the last one that is admitted, it takes about 0.1 s.
+ * While the commands under way touch so many keys that they do not name, no other such command may enter the log. With the last one that is
+ * admitted, each member takes about 0.1 s to apply them.
  */
 const EXTRA_WORK_MAX = 20_000
+/** An entry is applied whole, so it ends with the command that passes this: about 10 ms. */
+const RUN_WORK_MAX = 2000
 
 interface WriteIntakeParts {
   readonly raft: Pick<Raft, 'propose' | 'proposalRefusal' | 'log' | 'term'>
@@ -72,7 +74,8 @@ export class WriteIntake {
     const proposals = this.#proposals
     if (proposals.join(bytes, command, requester)) return null
     const size = bytesInRun(bytes)
-    if (proposals.gatheredBytes + size > RUN_BYTES_MAX) this.propose()
+    const isFull = proposals.gatheredBytes + size > RUN_BYTES_MAX
+    if (isFull || proposals.gatheredWork >= RUN_WORK_MAX) this.propose()
     const refused = this.quota.refusal(command, size, proposals.gatheredBytes)
     if (refused !== null) return refused
     const reason = this.#parts.raft.proposalRefusal(proposals.gatheredBytes)

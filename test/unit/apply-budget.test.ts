@@ -52,6 +52,27 @@ budget('cheap entries of any kind are applied in one turn', () => {
   }
 })
 
+budget('transactions with lists that come in one turn make several entries', () => {
+  const { cluster, leader, follower, other, session } = start()
+  for (let at = 0; at < 1000; at++) {
+    const put = encodeKvOperation({ ...PUT, key: Uint8Array.of(...KEY, at >> 8, at) })
+    for (const { machine } of [leader, follower, other]) machine.apply(put)
+  }
+  const list = { type: 'list', prefix: KEY, after: null, limit: 1000, keysOnly: false } as const
+  const operation = encodeWideOperation({ type: 'transaction', if: [], do: [list], else: [] })
+  const { log } = leader.replica.raft
+  const before = log.lastIndex
+  for (let sequence = 1; sequence <= 100; sequence++) {
+    const numbers = { session, sessionKey: SESSION_KEY, sequence, firstOutstanding: 1 }
+    const command = encodeCommand({ kind: 'operation', ...numbers, operation })
+    leader.replica.request(100 + sequence, { type: 'command', command, timeoutMs: 1000 })
+  }
+  cluster.settle()
+  // 16 of them fill an entry.
+  assert.is(log.lastIndex - before, 7)
+  for (let id = 101; id <= 200; id++) assert.ok(leader.answer(id)?.ok)
+})
+
 budget('a turn without time applies one entry, and the state is the same in the end', () => {
   for (const [kind, operation] of Object.entries(CHEAP)) {
     const { replica, expected, count } = behind(operation)

@@ -29,7 +29,8 @@ const token = (await raft(['token', '--role', 'admin', '--data', data])).stdout.
 const open = (): Promise<Client> =>
   connect(url.replace('http', 'ws'), { token, timeoutMs: 120_000 })
 const db = await open()
-const agent = new Agent({ keepAlive: true })
+// An idle connection is closed here before the node closes it.
+const agent = new Agent({ keepAlive: true, timeout: 10_000 })
 /** Answers `overloaded` in the present case. */
 let refused = 0
 

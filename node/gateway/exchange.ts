@@ -13,6 +13,7 @@ import type { Target } from './request-target.ts'
 /** After an early answer the rest of the body is thrown away. Beyond this many bytes the connection is cut. */
 const LINGER_BYTES_MAX = 8 * 1024 * 1024
 
+const SMALL_BODY_BYTES = 64 * 1024
 const CROWDED = 'too many reads wait for their answers'
 
 export interface Reply {
@@ -149,12 +150,18 @@ export class Exchange {
     return this.#wait((resolve, reject, onAbandon) => {
       const chunks: Uint8Array[] = []
       let length = 0
+      let resuming: ReturnType<typeof setImmediate> | undefined
       const onData = (chunk: Uint8Array): void => {
         length += chunk.length
         chunks.push(chunk)
-        if (length <= bytesMax) return
-        stop()
-        reject(tooLarge(what, length, bytesMax))
+        if (length > bytesMax) {
+          stop()
+          reject(tooLarge(what, length, bytesMax))
+        } else if (length > SMALL_BODY_BYTES && !this.reader.received(chunk.length)) {
+          // Node would read up to 2 MiB of each connection in one turn.
+          request.pause()
+          resuming = setImmediate(() => request.resume())
+        }
       }
       const onEnd = (): void => {
         stop()
@@ -165,6 +172,7 @@ export class Exchange {
         reject(refuse('bad-request', 'the body ended early'))
       }
       const stop = (): void => {
+        clearImmediate(resuming)
         request.pause()
         request.off('data', onData).off('end', onEnd).off('close', onBroken).off('error', onBroken)
       }

@@ -96,6 +96,12 @@ export class ReadTurns {
     else this.#schedule()
   }
 
+  received(bytes: number): boolean {
+    this.#turnBytes += bytes
+    this.#schedule()
+    return this.#turnBytes < this.limits.turnBytesMax
+  }
+
   count(bytes: number): void {
     this.#unreadBytes += bytes
     if (bytes < 0 && this.#queue.size + this.#sliced.size > 0) this.#schedule()
@@ -230,6 +236,11 @@ export class Reader {
   /** Runs the slices, now or later, until they end or the connection does. One such job at a time. */
   askInSlices(slices: Slices): void {
     if (!this.#ended) this.#turns.askInSlices(this, slices)
+  }
+
+  /** These bytes of a large request count towards the turn too. False: the connection should not be read again in this turn. */
+  received(bytes: number): boolean {
+    return this.#turns.received(bytes)
   }
 
   /** An answer of any kind was handed to the connection. */

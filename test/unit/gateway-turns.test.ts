@@ -183,6 +183,22 @@ turns('transactions with a large body and a list', async () => {
   }
 })
 
+turns('large bodies are read over several turns, and whole', async () => {
+  const lab = await openLab({ limits: { turnBytesMax: 1 } })
+  const body = Buffer.alloc(1024 * 1024, 'pepperoni')
+  let turnCount = 0
+  let next = setImmediate(function turn() {
+    turnCount++
+    next = setImmediate(turn)
+  })
+  await http(lab, '/v1/kv/big', { method: 'PUT', headers, body }).finally(() =>
+    clearImmediate(next),
+  )
+  // A turn reads a chunk or two of 64 KiB.
+  assert.ok(turnCount >= 16, `${turnCount} turns`)
+  assert.ok((await http(lab, '/v1/kv/big', { headers })).bytes.equals(body))
+})
+
 turns('watches that replay, also through one large revision', async () => {
   const lab = await openLab()
   const keys = fill(lab, bytes('v'), 5000)

@@ -72,8 +72,10 @@ export class DefinedMachine<State> implements StateMachine {
 
   useLevel(level: number): void {
     const isTree = level >= TREE_LEVEL
-    if (isTree !== this.#isTree) this.#kept = this.#bytes
+    if (isTree === this.#isTree) return
     this.#isTree = isTree
+    // Now, and not in the next command: that one is timed (`--machine-timeout`).
+    this.#kept = this.#stateOf(decodeAsciiJson(this.#bytes))
   }
 
   apply(operation: Uint8Array): Uint8Array {

@@ -64,7 +64,8 @@ export class BusyCluster {
   constructor(world: BusyWorld) {
     const { timeline, dice, failed, count, tell } = world
     this.#world = world
-    this.#network = new SimNetwork(timeline, dice, CALM, {
+    const weather = { ...CALM, delayUsMin: 2000, delayUsMax: 5000 }
+    this.#network = new SimNetwork(timeline, dice, weather, {
       recode: null,
       sent: (from, to, frames) =>
         tell(
@@ -144,7 +145,7 @@ export class BusyCluster {
     const { timeline, dice, globals, until, hasFailed, count } = this.#world
     const processes = this.#processes
     const leader = processes.find(({ runtime }) => runtime?.isLeader) ?? dice.pick(processes)
-    const leaver = dice.pick([leader, dice.pick(processes)])
+    const leaver = dice.pick([leader, ...processes])
     const other = leaver === leader ? dice.pick(processes) : leader
     const isDisturbed = other !== leaver && dice.below(2) === 0
     let answer: string | null = null
@@ -156,7 +157,9 @@ export class BusyCluster {
         (error: Error) => (answer = error.message),
       )
       if (!isDisturbed) return
-      timeline.after(dice.magnitude(100, ANSWER_US_MAX), () => {
+      // The request gets through, and its answer is lost with the link.
+      this.#network.clog(other.index, leaver.index, dice.pick([0, 1, 1]) * ANSWER_US_MAX)
+      timeline.after(dice.below(ANSWER_US_MAX), () => {
         this.#network.reset(leaver.index, other.index)
       })
     })

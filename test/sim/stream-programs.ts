@@ -84,7 +84,10 @@ export class StreamPrograms {
   #drawBytes(): Buffer {
     const dice = this.#dice
     const start = dice.below(WINDOW_BYTES)
-    return DATA.subarray(start, start + dice.pick([0, 100, dice.below(3 * WINDOW_BYTES)]))
+    return DATA.subarray(
+      start,
+      start + Math.max(0, dice.between(-WINDOW_BYTES / 2, 3 * WINDOW_BYTES)),
+    )
   }
 
   /** Resolves with whether it read what the other end wrote. */
@@ -95,13 +98,14 @@ export class StreamPrograms {
       setTimeout(() => stream.destroy(error), dice.below(WAIT_MS_MAX))
     }
     const half = dice.below(own.length + 1)
+    const waitMsMax = dice.magnitude(1, WAIT_MS_MAX)
     stream.write(own.subarray(0, half))
     setTimeout(() => stream.end(own.subarray(half)), dice.below(WAIT_MS_MAX))
     let at = 0
     for await (const piece of stream as AsyncIterable<Buffer>) {
       if (!piece.equals(expected.subarray(at, at + piece.length))) return false
       at += piece.length
-      await pause(dice.below(WAIT_MS_MAX))
+      await pause(dice.below(waitMsMax))
     }
     return at === expected.length
   }

@@ -34,6 +34,10 @@ export const DECODERS: readonly AnyRow[] = [
 export const EXEMPT: Readonly<Record<string, string>> = {
   // Other tests of this folder.
   'node/storage/recovery.ts#recoverLog': 'whole directories: log-directory.test.ts',
+  'node/preview/directory.ts#isPreviewDirectory': 'flipped bits: preview-import.test.ts',
+  'node/preview/log.ts#isPreviewLog': 'flipped bits: preview-import.test.ts',
+  'node/preview/log.ts#readPreviewLog': 'flipped bits: preview-import.test.ts',
+  'node/preview/snapshot.ts#isPreviewSnapshot': 'flipped bits: preview-import.test.ts',
   'client/repl/shell.ts': 'a stream of chunks: line-stream.test.ts',
   'node/transport/member-streams.ts': 'frames in any order: member-streams.test.ts',
   'node/functions/record.ts#isFunctionName': 'compares a text with a pattern',

@@ -1,5 +1,5 @@
 /** Data that the real preview wrote (test/fixtures/preview) is imported as the preview listed it; damage and other versions are told apart. */
-import { cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,6 +18,8 @@ import { dumpLog } from '../../node/storage/dump.ts'
 import { readIdentity } from '../../node/storage/identity.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { storageIn } from '../../node/storage/open-storage.ts'
+import { StorageError } from '../../node/storage/storage.ts'
+import { Dice } from '../../node/testing/dice.ts'
 import {
   filesIn,
   listAll,
@@ -111,6 +113,29 @@ directories('any other damage of the log is refused', async () => {
     assert.is((await refusal(imported(path))).code, 'corrupt-log', `${damage}`)
   }
 })
+
+directories(
+  'a flipped bit anywhere before the last batch is refused, or does no harm',
+  async () => {
+    const dice = new Dice(1)
+    const path = previewDirectory('follower')
+    const last = recordsIn(path).at(-1)
+    const files = ['wal', 'snapshots'].flatMap((folder) => pathsIn(join(path, folder)))
+    const outcomes = new Set<string>()
+    for (let round = 0; round < 60; round++) {
+      const file = dice.pick(files)
+      const at = dice.magnitude(1, file === last?.file ? last.offset : statSync(file).size) - 1
+      flip(file, at)
+      isPreviewDirectory(nodeDisk, path)
+      isPreviewSnapshot(nodeDisk, file)
+      const lines = await listed(path).catch((error) => error)
+      if (lines instanceof StorageError) outcomes.add(lines.code)
+      else assert.equal(lines, listedByPreview('follower'))
+      flip(file, at)
+    }
+    assert.ok(outcomes.has('corrupt-log'))
+  },
+)
 
 directories('an older snapshot or the log stands in for a damaged snapshot', async () => {
   for (const name of ['follower', 'seeded']) {

@@ -1,6 +1,6 @@
 /**
  * Hides the host from a function of `defineMachine`. While it runs, the default locale is en-US and the time zone is UTC, and a command
- * that asks for the time or a random number is refused. Functions are synchronous, so no other code sees the replaced globals.
+ * that asks for a random number is refused. Functions are synchronous, so no other code sees the replaced globals.
  *
  * This catches mistakes and is no sandbox. What it does decides results, so any change of it needs a new feature level.
  */
@@ -77,17 +77,14 @@ function forDrafts(): Replacement[] {
   ]
 }
 
+/** The clock stays: the logger of a correct command reads it. */
 function refused(): Replacement[] {
-  const { Temporal } = globalThis as { readonly Temporal?: { readonly Now: object } }
-  const now = Temporal?.Now ?? {}
+  const refuse = (): never => {
+    throw new Error('a command must get random numbers as an argument: members would differ')
+  }
   return [
-    ...refusing(Date, ['now'], 'the time'),
-    ...refusing(performance, ['now'], 'the time'),
-    ...refusing(process, ['uptime'], 'the time'),
-    ...refusing(process.hrtime, ['bigint'], 'the time'),
-    ...refusing(now, Object.getOwnPropertyNames(now), 'the time'),
-    ...refusing(Math, ['random'], 'random numbers'),
-    ...refusing(crypto, ['randomUUID', 'getRandomValues'], 'random numbers'),
+    ...replacing(Math, { random: refuse }),
+    ...replacing(crypto, { randomUUID: refuse, getRandomValues: refuse }),
   ]
 }
 
@@ -95,13 +92,6 @@ function refused(): Replacement[] {
 function replacing(owner: object, values: Readonly<Owner>): Replacement[] {
   if (Object.isFrozen(owner)) return []
   return Object.entries(values).map(([name, value]) => ({ owner: owner as Owner, name, value }))
-}
-
-function refusing(owner: object, names: readonly string[], what: string): Replacement[] {
-  const refuse = (): never => {
-    throw new Error(`a command must get ${what} as an argument: members would differ`)
-  }
-  return replacing(owner, Object.fromEntries(names.map((name) => [name, refuse])))
 }
 
 function localized(

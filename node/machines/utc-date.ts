@@ -10,6 +10,13 @@ const ISO_TIME = /^(\d\d):(\d\d)(?::(\d\d)(?:\.(\d+))?)?(?:Z|([+-])(\d\d):?(\d\d
 /** What `toUTCString` and `toString` write. */
 const PRINTED =
   /^\w{3},? (?:(?<day>\d\d) )?(?<month>\w{3})(?: (?<laterDay>\d\d))? (?<year>\d{4}) (?<time>\S{8}) GMT(?<offset>[+-]\d{4})?(?: \(.*\))?$/
+/** `2030/1/31`, `1/31/2030`, `January 31, 2030` and `31 Jan 2030`, each with an optional time. All runtimes read these alike. */
+const WRITTEN = [
+  /^(?<year>\d{4})\/(?<month>\d\d?)\/(?<day>\d\d?)/,
+  /^(?<month>\d\d?)\/(?<day>\d\d?)\/(?<year>\d{4})/,
+  /^(?<month>[A-Z][a-z]{2})[a-z]* (?<day>\d\d?),? (?<year>\d{4})/,
+  /^(?<day>\d\d?) (?<month>[A-Z][a-z]{2})[a-z]* (?<year>\d{4})/,
+]
 
 /** For Date.prototype. */
 export const UTC_METHODS: Readonly<Record<string, unknown>> = {
@@ -42,7 +49,7 @@ function printing(join: (day: string, time: string) => string): (this: Date) => 
   }
 }
 
-/** For the global `Date`. It asks `Date.now` for the present, which may refuse. */
+/** For the global `Date`. */
 export const UtcDate: DateConstructor = new Proxy(RealDate, {
   apply: () => new UtcDate().toString(),
   construct: (_, args, newTarget) => Reflect.construct(RealDate, [timeOf(args)], newTarget),
@@ -57,14 +64,16 @@ function timeOf(args: readonly unknown[]): unknown {
   return isText ? parseDate(value) : (value ?? given)
 }
 
-/** For `Date.parse`. A time without an offset is UTC. Runtimes guess differently at other formats, so these are refused. */
+/** For `Date.parse`. A time without an offset is UTC. Runtimes guess differently at formats other than those above, so they are refused. */
 export function parseDate(given: unknown): number {
   const text = `${given}`
   if (!/\d/.test(text)) return Number.NaN
   const [, year, month = '1', day = '1', time = '00:00'] = ISO_DAY.exec(asIso(text)) ?? []
   const clock = ISO_TIME.exec(time)
   if (year === undefined || clock === null) {
-    throw new Error('a state machine reads dates only in ISO 8601, such as 2030-01-31T12:00:00Z')
+    throw new Error(
+      'runtimes read this date differently: write it in ISO 8601, such as 2030-01-31T12:00:00Z',
+    )
   }
   const [, hours, minutes, seconds = 0, fraction = '', sign, zoneHours = 0, zoneMinutes = 0] = clock
   const ms = Number(fraction.padEnd(3, '0').slice(0, 3))
@@ -83,9 +92,19 @@ export function parseDate(given: unknown): number {
 
 function asIso(text: string): string {
   const { year, month, day, laterDay, time, offset = '' } = PRINTED.exec(text)?.groups ?? {}
-  if (month === undefined) return text
-  const number = `${MONTHS.indexOf(month) / 3 + 1}`.padStart(2, '0')
-  return `${year}-${number}-${day ?? laterDay}T${time}${offset}`
+  if (month !== undefined)
+    return `${isoDay({ year, month, day: day ?? laterDay })}T${time}${offset}`
+  for (const form of WRITTEN) {
+    const found = form.exec(text)
+    if (found?.groups !== undefined) return isoDay(found.groups) + text.slice(found[0].length)
+  }
+  return text
+}
+
+/** `month`: its number, or its name in three letters. */
+function isoDay({ year, month = '', day = '' }: Record<string, string | undefined>): string {
+  const number = /\d/.test(month) ? month : `${MONTHS.indexOf(month) / 3 + 1}`
+  return `${year}-${number.padStart(2, '0')}-${day.padStart(2, '0')}`
 }
 
 function isWithin(digits: unknown, min: number, max: number): boolean {

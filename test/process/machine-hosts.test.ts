@@ -22,7 +22,6 @@ const HOSTS = [
 
 const MS = Date.UTC(2030, 0, 31, 20, 45)
 const PRINTED = 'Thu Jan 31 2030 20:45:00 GMT+0000 (Coordinated Universal Time)'
-const NO_TIME = 'refused: a command must get the time as an argument: members would differ'
 const NO_CHANCE = 'refused: a command must get random numbers as an argument: members would differ'
 const SEEN = {
   seat: 'refused: state.seats.A1 would be a named property of an array, which JSON cannot hold',
@@ -30,7 +29,9 @@ const SEEN = {
   setHours: Date.UTC(2030, 0, 31),
   parts: MS,
   parse: [MS, MS, Date.UTC(2030, 2, 2)],
-  guess: 'refused: a state machine reads dates only in ISO 8601, such as 2030-01-31T12:00:00Z',
+  written: [MS, MS],
+  guess:
+    'refused: runtimes read this date differently: write it in ISO 8601, such as 2030-01-31T12:00:00Z',
   print: PRINTED,
   localDate: '1/31/2030, 8:45:00 PM',
   format: '8:45 PM',
@@ -39,9 +40,6 @@ const SEEN = {
   collate: ['a', 'ä', 'B', 'z'],
   number: ['1,234.5', '1,234.5', '1,234'],
   upper: 'I',
-  now: NO_TIME,
-  today: NO_TIME,
-  elapsed: NO_TIME,
   random: NO_CHANCE,
   uuid: NO_CHANCE,
   builtIn: 'function Object() { [native code] }1',
@@ -74,7 +72,7 @@ test('every member has the same results and the same hash', async () => {
       const { runtime } = HOSTS[at] ?? {}
       assert.equal(await db.ask('seen'), SEEN, runtime)
       assert.is(await db.ask('probe', ['localDate']), SEEN.localDate, runtime)
-      assert.ok(Number(await db.ask('probe', ['now'])) > 0, 'a query may read the clock')
+      assert.type(await db.ask('probe', ['random']), 'number', 'a query may draw one')
       for (const [name, reason] of Object.entries(FAILURES)) {
         assert.is(await db.call(name).catch(({ message }: Error) => message), reason)
         // The hash covers the reply while the session keeps it.

@@ -25,6 +25,7 @@ function readings(seed: number): unknown[] {
     ...[4, 7, 10, 16, 19, 23, 24].map((length) => iso.slice(0, length)),
     `2030-${month}-${day}T${hours}:00${dice.pick(['', 'Z', '-03:30', '+0100', ':00.12345', ':60'])}`,
     ...[iso.replace('T', ' '), `${date}`, date.toUTCString(), 'soon', ''],
+    ...['2030/1/31', '01/02/2030 10:20', 'March 5, 2030 10:20:30', '5 Mar 2030', 'Sept 9 2030'],
   ]
   return [
     ...texts.map((text) => `${text}: ${Date.parse(text)} ${+new Date(text)}`),
@@ -46,17 +47,22 @@ fixed('Date behaves in any time zone as it does in UTC', () => {
   for (const [at, expected] of inUtc.entries()) assert.equal(found[at], expected)
 })
 
-fixed('a command gets no time and no random numbers; a query does', () => {
-  for (const read of [() => Date.now(), () => new Date(), () => Date(), () => Math.random()]) {
+fixed('a command gets no random numbers; a query does', () => {
+  for (const read of [() => Math.random(), () => crypto.randomUUID()]) {
     assert.throws(() => withFixedGlobals<unknown>('command', read), /as an argument/)
     assert.ok(withFixedGlobals<unknown>('query', read))
   }
 })
 
+fixed('a command that logs with a timestamp runs, as it did in 0.1.0', () => {
+  const before = Date.now()
+  assert.ok(withFixedGlobals('command', () => Date.parse(new Date().toISOString())) >= before)
+})
+
 fixed('the globals come back, also after an exception', () => {
   const globals = () => [Date, Date.now, Date.prototype.getHours, Intl, Math.random, Object.keys]
   const before = globals()
-  assert.throws(() => withFixedGlobals('command', () => Date.now()))
+  assert.throws(() => withFixedGlobals('command', () => Math.random()))
   for (const [at, value] of globals().entries()) assert.is(value, before[at])
 })
 

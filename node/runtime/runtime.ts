@@ -286,7 +286,6 @@ export class Runtime implements Service, TransportEvents {
     this.#loader?.tick()
     this.#admission.tick()
     this.#alarms.tick(this.#parts, this.#replica)
-    if (this.#replica !== null) raiseFeatureLevel(this.#replica, this.#peers)
     this.#quorum.tick(this.#replica)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
@@ -548,6 +547,8 @@ export class Runtime implements Service, TransportEvents {
     this.#founding.drain()
     const replica = this.#replica
     if (replica === null) return
+    // In front of the writes of this turn: the first ones after an upgrade get the corrected behaviour too.
+    raiseFeatureLevel(replica, this.#peers)
     const { appliedIndex, commitIndex } = replica.raft.log
     if (appliedIndex < commitIndex) this.#drainUrgent(replica)
     const { meter } = this.#parts

@@ -4,7 +4,7 @@
  * old data before the new directory is whole, and never give out an index, a revision or the id of a session that the old cluster may have given out.
  */
 
-import { featureLevelOf } from '../members/feature-level.ts'
+import { FEATURE_LEVEL, featureLevelOf } from '../members/feature-level.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,
@@ -114,6 +114,8 @@ export async function writeCluster(parts: NewClusterParts, old: OldState): Promi
     ...kept,
     clusterId,
     foundingSet: [self.nodeKey],
+    // This node is the only member, so no write of the new cluster need run at a lower level.
+    featureLevel: FEATURE_LEVEL,
     reason,
     configuration: {
       voters: [memberId],

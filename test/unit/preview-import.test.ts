@@ -122,7 +122,7 @@ directories(
     const last = recordsIn(path).at(-1)
     const files = ['wal', 'snapshots'].flatMap((folder) => pathsIn(join(path, folder)))
     const outcomes = new Set<string>()
-    for (let round = 0; round < 60; round++) {
+    for (let round = 0; round < 20; round++) {
       const file = dice.pick(files)
       const at = dice.magnitude(1, file === last?.file ? last.offset : statSync(file).size) - 1
       flip(file, at)

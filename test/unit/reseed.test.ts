@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeCommand, encodeKvOperation, encodeKvQuery } from '../../client/protocol.ts'
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { INDEX_GAP, loadSnapshot, readState, writeCluster } from '../../node/snapshots/reseed.ts'
@@ -113,7 +114,8 @@ reseed('the new cluster has one voter under a new id, and starts far above', asy
   )
   assert.equal(again.last, made.start)
   assert.is(again.applied.hash(), old.applied.hash())
-  assert.equal(again.record, made.record)
+  assert.equal(again.record, { ...made.record, format: FEATURE_LEVEL })
+  assert.is(again.record.featureLevel, FEATURE_LEVEL, 'the only member supports it')
   assert.is(again.applied.index, made.start.index)
 })
 

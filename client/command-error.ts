@@ -9,7 +9,7 @@ export const EXIT = {
   usage: 2,
   /** Not found, or a comparison failed. */
   absent: 3,
-  /** No leader, timeout, or overload. */
+  /** No leader, timeout, or no node that takes the connection. */
   unavailable: 4,
   unauthorised: 5,
 } as const
@@ -47,7 +47,6 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   timeout: EXIT.unavailable,
   unreachable: EXIT.unavailable,
   closing: EXIT.unavailable,
-  overloaded: EXIT.unavailable,
   unauthorised: EXIT.unauthorised,
   'forbidden-origin': EXIT.unauthorised,
 }
@@ -88,7 +87,7 @@ export function failureOf(error: unknown) {
   const usual = NAMES_A_COMMAND.test(message) ? null : (HINT_OF_CODE[code] ?? null)
   return {
     code,
-    exitCode: EXIT_OF_CODE[code] ?? EXIT.error,
+    exitCode: known.isUnavailable === true ? EXIT.unavailable : (EXIT_OF_CODE[code] ?? EXIT.error),
     message,
     hint: typeof known.hint === 'string' ? known.hint : usual,
     retriable: known.retriable === true,

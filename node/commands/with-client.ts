@@ -26,7 +26,12 @@ const TIMEOUT_MS_DEFAULT = 10_000
 
 /** Loads the client library only here: commands that need no connection start without it. */
 export async function openClient(target: ClientTarget): Promise<Client> {
-  const { connect } = await import('../../client/node.ts')
+  const library = await import('../../client/node.ts')
+  // A full node is as unavailable as one that does not answer. Any other overload is a plain error.
+  const connect: typeof library.connect = (...given) =>
+    library.connect(...given).catch((error) => {
+      throw error?.code === 'overloaded' ? Object.assign(error, { isUnavailable: true }) : error
+    })
   const { urls, token, tls, proof, role, timeoutMs, followLeader, operator } = target
   const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator }
   if (token !== null) return connect(urls, { ...options, token })

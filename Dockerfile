@@ -7,6 +7,7 @@ COPY tsconfig.base.json tsconfig.build.json ./
 COPY client client
 COPY discovery discovery
 COPY node node
+COPY protocol protocol
 COPY scripts scripts
 COPY web web
 RUN npm run build

@@ -2,9 +2,10 @@
  * The privileged verbs with their types: changes of members, leader and replicated settings. Each needs the admin
  * token, goes to the connected node, which asks the leader, and is never sent twice by itself.
  */
-import type { CallOptions } from './call.ts'
+
+import type { ChangeResult } from '../protocol/status.ts'
 import type { Client } from './client.ts'
-import type { ChangeResult } from './status.ts'
+import type { CallOptions } from './connection/call.ts'
 
 /** A memberId, a member's name, or a unique prefix of its node key. */
 export type MemberReference = number | string

@@ -7,26 +7,32 @@
  * leave in one frame, and are applied in the order in which they were made unless a failure makes one be sent again.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
-import { Addresses } from './addresses.ts'
-import { encodeBriefly } from './bytes.ts'
-import type { CallOptions, CallResult } from './call.ts'
-import { encodeCall, readResult } from './calls.ts'
-import type { WebSocketConstructor } from './connection.ts'
-import { Dispatcher } from './dispatcher.ts'
-import { PutManyError, RaftError } from './errors.ts'
-import { decodeJson, encodeJson } from './json.ts'
-import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
+
+import { encodeBriefly } from '../protocol/bytes.ts'
+import { encodeCall, readResult } from '../protocol/calls.ts'
+import { PutManyError, RaftError } from '../protocol/errors.ts'
+import { decodeJson, encodeJson } from '../protocol/json.ts'
 import {
-  type Elected,
-  elect,
-  elected,
-  type Held,
-  type LockOptions,
-  type Office,
-  withPlace,
-} from './locks.ts'
-import { type OnceOptions, once } from './once.ts'
-import { ProcessLeases } from './process-leases.ts'
+  type BytesLike,
+  bytesOf,
+  copyOf,
+  type KeyStep,
+  LIST_LIMIT_DEFAULT,
+  type ListRange,
+  type PutAttributes,
+  type RangeLike,
+  resultsFrom,
+  type Step,
+  type StepResults,
+  type TransactionOutcome,
+  type TransactionParts,
+  textOf,
+  toList,
+  toOperation,
+  toRange,
+  toTransaction,
+  writtenBy,
+} from '../protocol/kv/transaction.ts'
 import {
   type Condition,
   type Consistency,
@@ -54,49 +60,28 @@ import {
   type WideOperation,
   writeKvOperation,
   writeKvQuery,
-} from './protocol.ts'
-import { type ScheduleOptions, schedule, type Tick, type Ticks } from './schedule.ts'
-import type { LeaderInfo, NodeStatus } from './status.ts'
+} from '../protocol/protocol.ts'
+import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
+import { Addresses } from './connection/addresses.ts'
+import type { CallOptions, CallResult } from './connection/call.ts'
+import type { WebSocketConstructor } from './connection/connection.ts'
+import { Dispatcher } from './connection/dispatcher.ts'
 import {
-  type BytesLike,
-  bytesOf,
-  copyOf,
-  type KeyStep,
-  LIST_LIMIT_DEFAULT,
-  type ListRange,
-  type PutAttributes,
-  type RangeLike,
-  resultsFrom,
-  type Step,
-  type StepResults,
-  type TransactionOutcome,
-  type TransactionParts,
-  textOf,
-  toList,
-  toOperation,
-  toRange,
-  toTransaction,
-  writtenBy,
-} from './transaction.ts'
+  type Elected,
+  elect,
+  elected,
+  type Held,
+  type LockOptions,
+  type Office,
+  withPlace,
+} from './coordination/locks.ts'
+import { type OnceOptions, once } from './coordination/once.ts'
+import { ProcessLeases } from './coordination/process-leases.ts'
+import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
+import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
-export * from './admin.ts'
-export type { CallOptions, CallResult } from './call.ts'
-export type { WebSocketConstructor } from './connection.ts'
-export { PutManyError, RaftError, type RaftErrorCode } from './errors.ts'
-export type { Listing, Page, TextItem } from './listing.ts'
-export type { Elected, Held, LockOptions, Office } from './locks.ts'
-export type { OnceOptions } from './once.ts'
-export type { Consistency, KvItem, KvList, LeaseInfo, LeaseList } from './protocol.ts'
-export type { ScheduleOptions, Tick, Ticks } from './schedule.ts'
-export type {
-  Alarm,
-  ChangeResult,
-  LeaderInfo,
-  MemberStatus,
-  NodeStatus,
-  StateHash,
-} from './status.ts'
+export { PutManyError, RaftError, type RaftErrorCode } from '../protocol/errors.ts'
 export type {
   BytesLike,
   Compare,
@@ -107,7 +92,23 @@ export type {
   StepResults,
   TransactionOutcome,
   TransactionParts,
-} from './transaction.ts'
+} from '../protocol/kv/transaction.ts'
+export type { Consistency, KvItem, KvList, LeaseInfo, LeaseList } from '../protocol/protocol.ts'
+export type {
+  Alarm,
+  ChangeResult,
+  LeaderInfo,
+  MemberStatus,
+  NodeStatus,
+  StateHash,
+} from '../protocol/status.ts'
+export * from './admin.ts'
+export type { CallOptions, CallResult } from './connection/call.ts'
+export type { WebSocketConstructor } from './connection/connection.ts'
+export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts'
+export type { OnceOptions } from './coordination/once.ts'
+export type { ScheduleOptions, Tick, Ticks } from './coordination/schedule.ts'
+export type { Listing, Page, TextItem } from './listing.ts'
 export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
 
 /** How long a call may take, retries included, unless it says otherwise. */

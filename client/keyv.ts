@@ -1,6 +1,6 @@
 /** A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv writes into each value when it expires, and checks that. */
 import type { Client } from './client.ts'
-import { SharedLeases } from './shared-leases.ts'
+import { SharedLeases } from './coordination/shared-leases.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with. Default `keyv/`. */

@@ -4,18 +4,18 @@
  */
 import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
+import type { ClientRole } from '../protocol/secure/client-hello.ts'
+import { openTls, type TlsTrust } from '../protocol/secure/node-tls.ts'
 import {
   type Client,
   type ConnectOptions as CommonOptions,
   connect as connectWith,
   type Ticks,
 } from './client.ts'
-import { openTls, type TlsTrust } from './node-tls.ts'
-import type { ClientRole } from './secure/client-hello.ts'
 
+export { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
+export type { TlsTrust } from '../protocol/secure/node-tls.ts'
 export * from './client.ts'
-export type { TlsTrust } from './node-tls.ts'
-export { CLIENT_ROLES, type ClientRole } from './secure/client-hello.ts'
 
 export interface ConnectOptions extends CommonOptions {
   /** Which certificates count for wss:// addresses; by default those that the system's authorities vouch for. */
@@ -39,8 +39,8 @@ export async function connect(
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? webSocketWith(tls) })
   }
   // With native code, which clients without a topic do not load.
-  const { linkCapabilityOf, parseTopic, rootKeyOf } = await import('./secure/topic.ts')
-  const { topicWebSocket } = await import('./secure/topic-web-socket.ts')
+  const { linkCapabilityOf, parseTopic, rootKeyOf } = await import('../protocol/secure/topic.ts')
+  const { topicWebSocket } = await import('./connection/topic-web-socket.ts')
   const capability =
     typeof topic === 'string' ? linkCapabilityOf(await rootKeyOf(parseTopic(topic), null)) : topic
   const { token: _, ...others } = options

@@ -1,8 +1,9 @@
 /** A driver for the package unstorage: `createStorage({ driver: unstorageDriver(db) })`. */
+
+import { RaftError } from '../protocol/errors.ts'
+import { textOf } from '../protocol/kv/transaction.ts'
 import type { Client } from './client.ts'
-import { RaftError } from './errors.ts'
-import { SharedLeases } from './shared-leases.ts'
-import { textOf } from './transaction.ts'
+import { SharedLeases } from './coordination/shared-leases.ts'
 
 export interface UnstorageDriverOptions {
   /** What all keys begin with. Default `unstorage/`. */

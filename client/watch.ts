@@ -3,10 +3,9 @@
  * connections, changes of leader and restarts. The loop asks for the next changes only when it has taken the last ones, so a slow one
  * holds up nothing, and fills no memory.
  */
-import { compareBytes } from './bytes.ts'
-import type { CallOptions, CallResult } from './call.ts'
-import type { Dispatcher } from './dispatcher.ts'
-import { LeaderLostError, RaftError } from './errors.ts'
+import { compareBytes } from '../protocol/bytes.ts'
+import { LeaderLostError, RaftError } from '../protocol/errors.ts'
+import { type BytesLike, bytesOf, copyOf } from '../protocol/kv/transaction.ts'
 import {
   type Changes,
   cursorAt,
@@ -19,8 +18,9 @@ import {
   type KvList,
   type KvQuery,
   type WatchCursor,
-} from './protocol.ts'
-import { type BytesLike, bytesOf, copyOf } from './transaction.ts'
+} from '../protocol/protocol.ts'
+import type { CallOptions, CallResult } from './connection/call.ts'
+import type { Dispatcher } from './connection/dispatcher.ts'
 
 /** All keys that begin with this, or one key. */
 export type WatchTarget = BytesLike | { readonly key: BytesLike }

@@ -4,7 +4,7 @@
  * accepted; a node that knows the discovery key is still a stranger.
  */
 import b4a from 'b4a'
-import { decodeJsonObject } from '../client/json.ts'
+import { decodeJsonObject } from '../protocol/json.ts'
 import { isHintUrl, isHostIPv4, isPort, urlOf } from './addresses.ts'
 import type { HyperDhtNode, KeyPair, Swarm, SwarmClass, SwarmStream } from './hyperdht-types.ts'
 

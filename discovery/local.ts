@@ -6,7 +6,7 @@ import { constants } from 'node:fs'
 import { lstat, mkdir, open, readdir, rename, unlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import b4a from 'b4a'
-import { decodeJsonObject } from '../client/json.ts'
+import { decodeJsonObject } from '../protocol/json.ts'
 import {
   type Endpoint,
   isHintUrl,

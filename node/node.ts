@@ -3,7 +3,7 @@
  * here; local-node.ts builds the node.
  */
 
-import { UsageError } from '../client/command-error.ts'
+import { UsageError } from '../protocol/command-error.ts'
 import { type LocalNode, startNode } from './local-node.ts'
 import { machineOf } from './machines/define-machine.ts'
 import {

@@ -2,8 +2,8 @@
  * What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, the
  * gateway's tests stand in for it.
  */
-import type { Command, ErrorBody, WatchCursor } from '../client/protocol.ts'
-import type { LeaderInfo, NodeStatus } from '../client/status.ts'
+import type { Command, ErrorBody, WatchCursor } from '../protocol/protocol.ts'
+import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import type { Index, Term } from './raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
 import type { WatchRead } from './replica/watch-history.ts'
@@ -16,11 +16,11 @@ export type {
   MemberStatus,
   NodeStatus,
   SnapshotStatus,
-} from '../client/status.ts'
+} from '../protocol/status.ts'
 export type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
 export type { WatchRead } from './replica/watch-history.ts'
 
-/** Encoded Commands (client/protocol.ts) that came from one client in one turn. */
+/** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
 export interface CommandRun {
   /** They never change: the service may keep them. They fill at least half of their buffer. */
   readonly commands: readonly Uint8Array[]
@@ -59,7 +59,7 @@ export interface Service {
   lagMs(): number | null
   /** Of the last change of keys that this node has applied. */
   revision(): number
-  /** How often log time has moved in what this node has applied: a keyed command is accepted with it (client/protocol.ts). */
+  /** How often log time has moved in what this node has applied: a keyed command is accepted with it (protocol/protocol.ts). */
   timeMoves(): number
   /**
    * The whole state at one index, not older than the call. Answers once, usually within seconds; returns a function that cancels. The

@@ -27,6 +27,8 @@ const SOURCES = [
   'node',
   'discovery',
   'client',
+  'protocol',
+  'cli',
   'web',
   'scripts',
   'tsconfig.build.json',

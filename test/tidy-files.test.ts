@@ -25,7 +25,9 @@ function linesMatching(paths: readonly string[], pattern: RegExp): string[] {
 const tidy = suite('files')
 
 tidy('names are kebab-case, and nothing is called utils', () => {
-  const inCode = files.filter((path) => /^(node|discovery|client|web|test|bench|docs)\//.test(path))
+  const inCode = files.filter((path) =>
+    /^(protocol|client|discovery|node|cli|web|test|bench|docs)\//.test(path),
+  )
   // Hosts of repositories show a page of this name beside the files of its folder.
   const named = inCode.filter((path) => path !== 'docs/README.md')
   const parts = named.flatMap((path) => path.split('/').map((part) => ({ path, part })))
@@ -50,7 +52,7 @@ tidy('no path of one machine', () => {
 
 tidy('every source file says what it is', () => {
   const silent = typescript
-    .filter((path) => /^(node|discovery|client|web)\//.test(path))
+    .filter((path) => /^(protocol|client|discovery|node|cli|web)\//.test(path))
     .filter((path) => !/^(#!.*\n)?\s*(\/\*\*|\/\/)/.test(read(path)))
   assert.equal(silent, [])
 })

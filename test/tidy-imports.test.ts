@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { matches, readTable, refusal, rowOf } from './tidy/import-table.ts'
 import { codeOnly, importsOf, projectFiles, read } from './tidy/source.ts'
 
-const CODE = /^(node|discovery|client)\/.*\.ts$/
+const CODE = /^(protocol|client|discovery|node|cli)\/.*\.ts$/
 const IMPURE =
   /\b(Date|Math\.random|Promise|async|await|console|setTimeout|setInterval|setImmediate|queueMicrotask|process|performance|globalThis|crypto)\b/
 

@@ -14,7 +14,7 @@ const named = [...new Set([...prose.matchAll(/`([^`\n]+)`/g)].map(([, name = '']
 
 const files = projectFiles()
 const sources = files
-  .filter((path) => /^(node|client|discovery)\/.*\.ts$/.test(path))
+  .filter((path) => /^(protocol|client|discovery|node|cli)\/.*\.ts$/.test(path))
   .map((path) => ({ code: codeOnly(read(path)), text: withoutComments(read(path)) }))
 
 const architecture = suite('ARCHITECTURE.md')
@@ -86,9 +86,9 @@ links('every link leads to a file, and to a heading in it', () => {
 
 links('every source file and folder that a page names with its path exists', () => {
   const named = pages.flatMap((page) =>
-    [...read(page).matchAll(/`((?:node|client|discovery|test|bench)\/[\w./-]*)`/g)].map(
-      ([, path = '']) => ({ page, path }),
-    ),
+    [
+      ...read(page).matchAll(/`((?:protocol|client|discovery|node|cli|test|bench)\/[\w./-]*)`/g),
+    ].map(([, path = '']) => ({ page, path })),
   )
   assert.ok(named.length > 100, `${named.length} paths`)
   const missing = named.filter(

@@ -2,7 +2,7 @@
  * A cluster as a ring: nodes with role, term and votes, the links between them, and messages on
  * their way. It draws its props and knows no cluster. A screen reader gets the facts as a list.
  */
-import type { NodeStatus } from '../client/status.ts'
+import type { NodeStatus } from '../protocol/status.ts'
 import './ring.css'
 
 export interface RingNode {

@@ -1,6 +1,6 @@
 /** The commands for a state machine that was made with `defineMachine`: `call` changes its state, `ask` reads it. Both print JSON. */
-import { CommandError, EXIT } from '../command-error.ts'
-import { RaftError } from '../errors.ts'
+import { CommandError, EXIT } from '../../protocol/command-error.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import { jsonLine } from './keys.ts'
 import type { ShellClient, View } from './types.ts'
 

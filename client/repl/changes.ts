@@ -1,4 +1,6 @@
 /** Commands that change the cluster: its members, its leader, and the settings that all nodes share. */
+
+import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
 import {
   addMember,
   type ChangeOptions,
@@ -10,7 +12,6 @@ import {
   transferLeadership,
 } from '../admin.ts'
 import type { ChangeResult } from '../client.ts'
-import { CommandError, EXIT, UsageError } from '../command-error.ts'
 import { jsonLine } from './keys.ts'
 import { printLeader } from './status.ts'
 import type { Action, ShellClient, View } from './types.ts'

@@ -1,8 +1,8 @@
 /** The commands of the shell: how each line is read. What a command does stands in the other files of this folder. */
 import pc from 'picocolors'
+import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
 import type { Expected } from '../client.ts'
-import { EXIT, UsageError } from '../command-error.ts'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../protocol.ts'
 import { callFunction } from './calls.ts'
 import {
   changeMembers,

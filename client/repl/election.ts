@@ -1,6 +1,7 @@
 /** The command elect, of the command line and the shell: shows the elected process, or has this process elected. */
+
+import { CommandError, EXIT } from '../../protocol/command-error.ts'
 import type { Elected, LockOptions } from '../client.ts'
-import { CommandError, EXIT } from '../command-error.ts'
 import { jsonLine, success } from './keys.ts'
 import type { ShellClient, View } from './types.ts'
 import { harmless } from './words.ts'

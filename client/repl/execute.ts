@@ -1,6 +1,6 @@
 /** Runs one line of the shell and shows its result or its failure. Never throws. */
 import pc from 'picocolors'
-import { EXIT, failureOf, failureText } from '../command-error.ts'
+import { EXIT, failureOf, failureText } from '../../protocol/command-error.ts'
 import { findCommand } from './commands.ts'
 import { jsonLine } from './keys.ts'
 import type { DotCommand, ShellClient, View } from './types.ts'

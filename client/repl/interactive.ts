@@ -1,7 +1,7 @@
 /** The shell on a terminal: a prompt that shows the leader, history, and completion. Ctrl-C cancels a command, or else leaves the shell. */
 import { createInterface, type Interface } from 'node:readline'
 import pc from 'picocolors'
-import { EXIT } from '../command-error.ts'
+import { EXIT } from '../../protocol/command-error.ts'
 import { complete } from './completion.ts'
 import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'

@@ -1,9 +1,9 @@
 /** The commands for keys, of the command line and the shell. Each prints its result and returns the exit code. */
 import pc from 'picocolors'
+import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
+import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import type { KvOperation } from '../../protocol/protocol.ts'
 import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../client.ts'
-import { CommandError, EXIT, UsageError } from '../command-error.ts'
-import { bytesJson, itemJson } from '../kv-json.ts'
-import type { KvOperation } from '../protocol.ts'
 import type { Action, View } from './types.ts'
 import { shown, wordFor } from './words.ts'
 

@@ -1,8 +1,9 @@
 /** The command lease, of the command line and the shell. */
+
+import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
+import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import type { LeaseInfo } from '../client.ts'
-import { EXIT, UsageError } from '../command-error.ts'
-import { parseDurationMs } from '../duration.ts'
-import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../protocol.ts'
 import { jsonLine, success } from './keys.ts'
 import type { ShellClient, View } from './types.ts'
 import { wholeNumber } from './words.ts'

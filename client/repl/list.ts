@@ -1,8 +1,8 @@
 /** `list` of the command line and the shell. */
 import pc from 'picocolors'
+import { EXIT } from '../../protocol/command-error.ts'
+import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
 import type { Consistency, KvItem } from '../client.ts'
-import { EXIT } from '../command-error.ts'
-import { bytesJson, itemJson } from '../kv-json.ts'
 import { jsonLine, linesOf } from './keys.ts'
 import type { Action, ShellClient, View } from './types.ts'
 import { shown, wordFor } from './words.ts'

@@ -1,6 +1,5 @@
 /** The screens of `status` and `top`. Every text from a node passes `harmless` before colour. */
 import colors from 'picocolors'
-import type { NodeStatus } from '../client.ts'
 import {
   awaitsAdmission,
   diagnose,
@@ -8,7 +7,8 @@ import {
   type Finding,
   type Step,
   sizeText,
-} from '../diagnosis.ts'
+} from '../../protocol/diagnosis/diagnosis.ts'
+import type { NodeStatus } from '../client.ts'
 import { alignedLines } from './tables.ts'
 import type { View } from './types.ts'
 import { harmless } from './words.ts'

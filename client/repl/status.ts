@@ -1,7 +1,8 @@
 /** status, members and leader: what the connected node knows of its cluster. */
+
+import { CommandError, EXIT } from '../../protocol/command-error.ts'
+import { admitCommand, awaitsAdmission, diagnose } from '../../protocol/diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../client.ts'
-import { CommandError, EXIT } from '../command-error.ts'
-import { admitCommand, awaitsAdmission, diagnose } from '../diagnosis.ts'
 import { jsonLine } from './keys.ts'
 import { leaderName, statusScreen } from './status-screen.ts'
 import { tableText } from './tables.ts'

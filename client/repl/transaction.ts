@@ -1,8 +1,8 @@
 /** The command txn: changes several keys together or not at all. */
-import { MalformedError } from '../bytes.ts'
-import { EXIT, UsageError } from '../command-error.ts'
-import { decodeJson } from '../json.ts'
-import { outcomeJson, parseTransaction } from '../kv-json.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { decodeJson } from '../../protocol/json.ts'
+import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
 import { jsonLine, linesOf } from './keys.ts'
 import type { ShellClient, View } from './types.ts'
 

@@ -1,6 +1,7 @@
 /** What the shell is given, and what every command prints through. Types only. */
+
+import type { KvOperation } from '../../protocol/protocol.ts'
 import type { Client } from '../client.ts'
-import type { KvOperation } from '../protocol.ts'
 
 /** What commands need of a client (client/client.ts). */
 export type ShellClient = Pick<

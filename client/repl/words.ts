@@ -3,7 +3,7 @@
  * "...", with \" \\ \n \r \t \xNN \u{N} in it. The last argument of PUT and CAS is the rest of the line, exactly as it stands.
  */
 
-import { UsageError } from '../command-error.ts'
+import { UsageError } from '../../protocol/command-error.ts'
 
 export interface Word {
   readonly bytes: Uint8Array

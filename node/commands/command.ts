@@ -2,10 +2,11 @@
  * What the commands share: the options that cli.ts read for them, and how results and failures are printed. It must never print a
  * topic, a token or a stack trace by itself.
  */
-import { EXIT, failureOf, failureText } from '../../client/command-error.ts'
-import { harmless } from '../../client/repl/words.ts'
 
-export { CommandError, EXIT, failureOf, UsageError } from '../../client/command-error.ts'
+import { harmless } from '../../client/repl/words.ts'
+import { EXIT, failureOf, failureText } from '../../protocol/command-error.ts'
+
+export { CommandError, EXIT, failureOf, UsageError } from '../../protocol/command-error.ts'
 export { dataFlag } from '../options/data-flag.ts'
 
 export type ExitCode = number

@@ -1,12 +1,12 @@
 /** The arguments of the commands for keys, transactions, leases and state machines of one's own. What they do and print stands in client/repl/. */
 import type { Expected } from '../../client/client.ts'
-import { KV_OPERATIONS, type KvOperation } from '../../client/protocol.ts'
 import { type CallArguments, callFunction } from '../../client/repl/calls.ts'
 import * as keys from '../../client/repl/keys.ts'
 import { leaseCommand } from '../../client/repl/leases.ts'
 import { list as listKeys } from '../../client/repl/list.ts'
 import { txn as runTransaction } from '../../client/repl/transaction.ts'
 import { wholeNumber } from '../../client/repl/words.ts'
+import { KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from './command.ts'
 import { givenValue } from './given-value.ts'
 import { withClient } from './with-client.ts'

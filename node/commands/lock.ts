@@ -1,7 +1,7 @@
 /** `raft-p2p lock` and `raft-p2p elect`: hold a lock or an office for as long as another command runs. */
 import type { Held, LockOptions } from '../../client/client.ts'
-import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../client/protocol.ts'
 import { showElected, standForElection, watchElected } from '../../client/repl/election.ts'
+import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, switchFlag, UsageError } from './command.ts'
 import { runHeldCommand } from './held-command.ts'
 import { onEndingSignal } from './signals.ts'

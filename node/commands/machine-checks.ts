@@ -7,6 +7,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
 import {
   durationText,
   FREE_BYTES_MIN,
@@ -15,8 +16,7 @@ import {
   shellWord,
   sizeText,
   step,
-} from '../../client/diagnosis.ts'
-import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
+} from '../../protocol/diagnosis/diagnosis.ts'
 import { freeBytesAt } from '../storage/node-disk.ts'
 
 export interface Check {

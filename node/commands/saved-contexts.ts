@@ -3,7 +3,7 @@
  * the user can read, because it holds topics and tokens.
  */
 import { dirname, join } from 'node:path'
-import { decodeJson } from '../../client/json.ts'
+import { decodeJson } from '../../protocol/json.ts'
 import { type Checked, listOf, objectOf, optional, orNull, text } from '../raft/shapes.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../storage/directory.ts'
 import { nodeDisk } from '../storage/node-disk.ts'

@@ -2,7 +2,7 @@
  * All commands of `raft-p2p`: their arguments, flags and help. `--help` is made from this table, and is the reference for the command
  * line. The code of a command is loaded only when it runs, so that `--help` is quick.
  */
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../client/protocol.ts'
+import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
 import { type FlagSpec, JOIN_FLAGS } from '../options/config.ts'
 import { CHEAT_SHEETS } from './cheat-sheets.ts'
 import type { Run } from './command.ts'

@@ -1,8 +1,8 @@
 /** A connection to the cluster that the command line means, for the time of one command, and where the command prints. */
 import type { Client } from '../../client/client.ts'
-import { parseDurationMs } from '../../client/duration.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { View } from '../../client/repl/types.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
 import type { NodeDirectory } from '../storage/directory.ts'
 import { CommandError, type Invocation, textFlag, UsageError } from './command.ts'
 import { confirmOnTerminal, isAsked } from './confirm.ts'

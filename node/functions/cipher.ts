@@ -3,7 +3,7 @@
  * all see only these bytes. The key comes from the admin token.
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
-import { decodeJson, encodeJson } from '../../client/json.ts'
+import { decodeJson, encodeJson } from '../../protocol/json.ts'
 
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12

@@ -3,7 +3,7 @@
  * but only an administrator can make the signature, so only an administrator can run code on the machines.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { decodeJsonObject } from '../../client/json.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
 import { decrypt, encrypt } from './cipher.ts'
 
 export type Variables = Readonly<Record<string, string>>

@@ -5,8 +5,8 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import { TOKEN_SUBPROTOCOL_PREFIX } from '../../client/protocol.ts'
-import { CLIENT_ROLES, type ClientRole } from '../../client/secure/client-hello.ts'
+import { TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
+import { CLIENT_ROLES, type ClientRole } from '../../protocol/secure/client-hello.ts'
 import type { TokenEpochs, Tokens } from '../options/client-tokens.ts'
 import { Refusal, refuse } from './problem.ts'
 import type { IsSameUser } from './same-user.ts'

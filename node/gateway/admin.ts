@@ -2,8 +2,8 @@
  * Changes of the cluster itself, over HTTP: members, leader, settings. This file checks the shape of a request and passes it on by name.
  * The leader decides whether the change may be made now.
  */
-import { decodeJsonObject } from '../../client/json.ts'
-import { CLIENT_ROLES } from '../../client/secure/client-hello.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
+import { CLIENT_ROLES } from '../../protocol/secure/client-hello.ts'
 import { flag, integer, isInteger, isObject, oneOf, text } from '../raft/shapes.ts'
 import type { Service } from '../service.ts'
 import type { Exchange } from './exchange.ts'

@@ -1,7 +1,7 @@
 /**
  * The whole state as one checksummed file, over HTTP and for clients that speak no HTTP. It leaves as fast as the client reads it.
  */
-import type { ErrorBody } from '../../client/protocol.ts'
+import type { ErrorBody } from '../../protocol/protocol.ts'
 import type { Backup, Service } from '../service.ts'
 import type { Exchange } from './exchange.ts'
 import { errorBody, Refusal } from './problem.ts'

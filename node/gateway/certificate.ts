@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
-import { fingerprintsIn } from '../../client/node-tls.ts'
+import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
 import type { Log } from '../options/log.ts'
 
 const LOOK_MS = 5000

@@ -1,9 +1,9 @@
 /**
- * The clients' WebSockets: frames of client/protocol.ts in, answers out, all answers of a turn in one frame. A client may
+ * The clients' WebSockets: frames of protocol/protocol.ts in, answers out, all answers of a turn in one frame. A client may
  * be hostile: what it can make the node keep is bounded by the limits, and a malformed frame ends it.
  */
-import { ByteWriter, MalformedError } from '../../client/bytes.ts'
-import { decodeJson, encodeJson } from '../../client/json.ts'
+import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { decodeJson, encodeJson } from '../../protocol/json.ts'
 import {
   type Answer,
   type Command,
@@ -13,8 +13,8 @@ import {
   type Request,
   readRequests,
   writeAnswer,
-} from '../../client/protocol.ts'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+} from '../../protocol/protocol.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import type { TokenEpochs } from '../options/client-tokens.ts'
 import type { LeaderInfo, Service, ServiceAnswer } from '../service.ts'
 import { permits, TOKEN_EXPIRED, withoutAdmin } from './access.ts'
@@ -39,7 +39,7 @@ const CROWDED = errorBody('overloaded', 'too many reads wait for clients that ta
 /** Encoded once: under overload there are many. */
 const OVER_SHARE = encodeJson(errorBody('overloaded', 'this client has its share of a busy node'))
 
-/** The connection of a client: a WebSocket, or the same inside a link (client/secure/web-socket-over-channel.ts). */
+/** The connection of a client: a WebSocket, or the same inside a link (protocol/secure/web-socket-over-channel.ts). */
 export interface ClientSocket {
   readonly bufferedAmount: number
   on(event: 'message', listener: (frame: Buffer, isBinary: boolean) => void): unknown

@@ -1,6 +1,6 @@
 /** ETags are revisions: `"17"`. Conditional requests become conditions of the state machine, checked where the write is applied. */
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Condition } from '../../client/protocol.ts'
+import type { Condition } from '../../protocol/protocol.ts'
 import { refuse } from './problem.ts'
 
 export function etagOf(revision: number): string {

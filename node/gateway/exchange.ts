@@ -3,7 +3,7 @@
  * `interrupt` when the node closes. Knows nothing of keys or of Raft.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import type { ErrorBody } from '../../client/protocol.ts'
+import type { ErrorBody } from '../../protocol/protocol.ts'
 import type { Ask, Effect, ServiceAnswer, Traces } from '../service.ts'
 import type { Caller } from './access.ts'
 import { errorBody, problemOf, Refusal, refuse, tooLarge } from './problem.ts'

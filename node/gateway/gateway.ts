@@ -13,7 +13,7 @@ import { createServer as createHttpsServer, type Server as HttpsServer } from 'n
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
-import type { WebSocketConstructor } from '../../client/connection.ts'
+import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import {
   CLIENT_PATH,
   decodeLeaseResult,
@@ -21,10 +21,10 @@ import {
   OPERATOR_SUBPROTOCOL,
   PEER_PATH,
   SUBPROTOCOL,
-} from '../../client/protocol.ts'
-import type { Channel } from '../../client/secure/channel.ts'
-import type { ClientHello } from '../../client/secure/client-hello.ts'
-import { WebSocketOverChannel } from '../../client/secure/web-socket-over-channel.ts'
+} from '../../protocol/protocol.ts'
+import type { Channel } from '../../protocol/secure/channel.ts'
+import type { ClientHello } from '../../protocol/secure/client-hello.ts'
+import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
 import type { TokenEpochs } from '../options/client-tokens.ts'
 import type { Service, Traces } from '../service.ts'
 import {

@@ -8,7 +8,7 @@ import {
   type ErrorBody,
   encodeCommand,
   NO_SESSION_KEY,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import type { Service } from '../service.ts'
 import type { Exchange } from './exchange.ts'
 import { errorBody, Refusal, refuse } from './problem.ts'

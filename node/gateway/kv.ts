@@ -1,4 +1,4 @@
-/** The keys over HTTP: one handler an endpoint. Each turns a request into bytes of client/protocol.ts and an answer back. */
+/** The keys over HTTP: one handler an endpoint. Each turns a request into bytes of protocol/protocol.ts and an answer back. */
 import {
   type Attributes,
   type Consistency,
@@ -11,7 +11,7 @@ import {
   type KvOperation,
   type KvQuery,
   type KvResult,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import type { Service, ServiceAnswer } from '../service.ts'
 import { etagOf, readStatus, writeCondition } from './conditions.ts'
 import type { Exchange } from './exchange.ts'

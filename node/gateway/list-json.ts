@@ -1,8 +1,8 @@
 /** The JSON of lists in pieces that each take about a millisecond. Joined, they are the text that JSON.stringify makes of the whole. */
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
-import { bytesJson, itemJson } from '../../client/kv-json.ts'
-import { decodeKvList, decodeLeaseList, type KvItem } from '../../client/protocol.ts'
+import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import { decodeKvList, decodeLeaseList, type KvItem } from '../../protocol/protocol.ts'
 
 const PIECE_ITEMS = 256
 /** A piece ends once it has this many characters, and takes no more bytes of a value. */

@@ -3,7 +3,7 @@
  * theirs do over a network, so that neither client nor gateway can tell the difference.
  */
 import { EventEmitter } from 'node:events'
-import type { WebSocketConstructor } from '../../client/connection.ts'
+import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import type { ClientSocket } from './clients.ts'
 
 const CLOSE_NORMAL = 1000

@@ -10,8 +10,8 @@ import {
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
   RELATIONS,
-} from '../../client/protocol.ts'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+} from '../../protocol/protocol.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../service.ts'
 import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
 import { IDEMPOTENCY_KEY_CHARS_MAX } from './idempotent-writes.ts'

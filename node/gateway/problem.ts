@@ -1,8 +1,8 @@
 /** Errors as the outside sees them: one status for each code, and `application/problem+json` (RFC 9457). */
 import type { OutgoingHttpHeaders } from 'node:http'
-import { type ErrorBody, type ErrorCode, errorBody, errorBodyIn } from '../../client/protocol.ts'
+import { type ErrorBody, type ErrorCode, errorBody, errorBodyIn } from '../../protocol/protocol.ts'
 
-export { errorBody } from '../../client/protocol.ts'
+export { errorBody } from '../../protocol/protocol.ts'
 
 interface Meaning {
   readonly status: number

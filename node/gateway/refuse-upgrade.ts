@@ -6,7 +6,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
-import { SUBPROTOCOL } from '../../client/protocol.ts'
+import { SUBPROTOCOL } from '../../protocol/protocol.ts'
 import { problemOf, type Refusal } from './problem.ts'
 
 const CLOSE_TRY_LATER = 1013

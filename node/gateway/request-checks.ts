@@ -3,7 +3,7 @@
  * The state machine must never be the first to see that a command is malformed or too large.
  */
 import { createHash } from 'node:crypto'
-import { equalBytes, MalformedError } from '../../client/bytes.ts'
+import { equalBytes, MalformedError } from '../../protocol/bytes.ts'
 import {
   type Command,
   decodeCommand,
@@ -18,7 +18,7 @@ import {
   operationOf,
   type Transaction,
   type WideOperation,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import type { GatewayLimits } from './limits.ts'
 import { Refusal, refuse, tooLarge } from './problem.ts'
 

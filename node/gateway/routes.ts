@@ -1,8 +1,8 @@
 /** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/http.md). */
 import type { IncomingMessage } from 'node:http'
 import findMyWay from 'find-my-way'
-import { KV_OPERATION_TYPES, KV_OPERATIONS } from '../../client/protocol.ts'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+import { KV_OPERATION_TYPES, KV_OPERATIONS } from '../../protocol/protocol.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import type { Service } from '../service.ts'
 import { type Access, permits } from './access.ts'
 import { ADMIN_VERBS, type AdminVerb, pathOfVerb, runVerb, showConfig } from './admin.ts'

@@ -4,7 +4,7 @@
  * callers that opened the most (node/state/sessions.ts).
  */
 import { createHash } from 'node:crypto'
-import { COMMAND_HEADER_BYTES, decodeCommand, encodeCommand } from '../../client/protocol.ts'
+import { COMMAND_HEADER_BYTES, decodeCommand, encodeCommand } from '../../protocol/protocol.ts'
 import type { Service, ServiceAnswer } from '../service.ts'
 import { errorBody } from './problem.ts'
 

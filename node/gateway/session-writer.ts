@@ -8,8 +8,13 @@ import {
   decodeSessionId,
   type ErrorBody,
   encodeCommand,
-} from '../../client/protocol.ts'
-import { newSessionKey, openingCommand, Session, type SessionLimits } from '../../client/session.ts'
+} from '../../protocol/protocol.ts'
+import {
+  newSessionKey,
+  openingCommand,
+  Session,
+  type SessionLimits,
+} from '../../protocol/session.ts'
 import type { Index } from '../raft/types.ts'
 import type { Service, ServiceAnswer } from '../service.ts'
 import { errorBody } from './problem.ts'

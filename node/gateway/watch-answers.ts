@@ -2,7 +2,7 @@
  * Answers watches of WebSocket and HTTP clients: reads the changes behind a cursor when there is room for them, and waits when there are
  * none. Between two answers a watch costs nothing but its cursor.
  */
-import { cursorAt, type ErrorBody, type WatchCursor } from '../../client/protocol.ts'
+import { cursorAt, type ErrorBody, type WatchCursor } from '../../protocol/protocol.ts'
 import type { Service, WatchRead } from '../service.ts'
 import { errorBody } from './problem.ts'
 import type { Reader } from './read-turns.ts'

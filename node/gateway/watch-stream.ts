@@ -1,12 +1,12 @@
 /** `GET /v1/watch`: the changes of keys as server-sent events (docs/http.md). */
-import { itemJson } from '../../client/kv-json.ts'
+import { itemJson } from '../../protocol/kv/kv-json.ts'
 import {
   type Changes,
   decodeChanges,
   type ErrorBody,
   type WatchCursor,
   type WatchPlace,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import type { Exchange, StreamSource } from './exchange.ts'
 import type { KvParts } from './kv.ts'
 import { Refusal, refuse } from './problem.ts'

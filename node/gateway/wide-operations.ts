@@ -1,6 +1,7 @@
 /** Transactions, range deletes and leases over HTTP (docs/http.md). */
-import { decodeJsonObject } from '../../client/json.ts'
-import { outcomeJson, parseTransaction } from '../../client/kv-json.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
+import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
+import { resultsFrom, toTransaction } from '../../protocol/kv/transaction.ts'
 import {
   decodeLeaseResult,
   decodeRangeDeleteResult,
@@ -11,8 +12,7 @@ import {
   type ResultRefusal,
   rangeOf,
   type WideOperation,
-} from '../../client/protocol.ts'
-import { resultsFrom, toTransaction } from '../../client/transaction.ts'
+} from '../../protocol/protocol.ts'
 import type { Effect } from '../service.ts'
 import type { Exchange } from './exchange.ts'
 import { answerList, type KvParts, limitOf, numberOf, writeEncoded } from './kv.ts'

@@ -3,8 +3,8 @@
  * what a command does. A crash or a timeout may happen on one member alone, so it never skips a
  * command: the node stops.
  */
-import { MalformedError } from '../../client/bytes.ts'
-import { decodeJsonObject } from '../../client/json.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
 import { encodeAsciiJson } from '../raft/ascii-json.ts'
 import { callIn } from '../state/defined-machine.ts'
 import { hashItem, lanesOfHex, MultisetHash } from '../state/hash.ts'

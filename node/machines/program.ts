@@ -2,7 +2,7 @@
  * The program of `--machine-exec`, and its protocol (docs/any-language.md). The node can rebuild
  * the program's state at any time from a `Journal`, so a process may end at any time.
  */
-import { decodeJsonObject } from '../../client/json.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
 import type { Log } from '../options/log.ts'
 import { encodeAsciiJson } from '../raft/ascii-json.ts'
 import { versionedName } from '../state/defined-machine.ts'
@@ -23,7 +23,7 @@ export interface Journal {
 }
 
 interface Answer {
-  /** For the client (client/calls.ts). */
+  /** For the client (protocol/calls.ts). */
   readonly result: Uint8Array
   /** The command failed after it may have changed the state. */
   readonly undo: boolean

@@ -2,8 +2,8 @@
  * An operator's request for a change of members, and the leader's answer, as they travel between nodes: ASCII JSON, because they are
  * rare and every later version must read them. Pure; only this file checks the shapes.
  */
-import { type ErrorBody, errorBody } from '../../client/protocol.ts'
-import type { ChangeResult } from '../../client/status.ts'
+import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { settingsOf } from '../raft/configuration.ts'
 import {

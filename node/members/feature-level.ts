@@ -4,7 +4,7 @@
  * because logs and disks then hold what older builds cannot read. Pure.
  *
  * Level 1 is everything that the first version knows. Three tables name what a later level brings:
- * client/operation-table.ts, COMMANDS in client/protocol.ts, and LEVELS below.
+ * protocol/kv/operation-table.ts, COMMANDS in protocol/protocol.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'
 import type { RaftMessage } from '../raft/messages.ts'

@@ -1,5 +1,5 @@
 /** Turns the meter's totals into the rates and durations of the last seconds, for the status. */
-import type { Durations, Load } from '../../client/status.ts'
+import type { Durations, Load } from '../../protocol/status.ts'
 import { BOUNDS_MS, type Histogram } from './histogram.ts'
 import type { Meter } from './meter.ts'
 

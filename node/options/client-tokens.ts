@@ -1,6 +1,6 @@
 /** The tokens of clients: derived from the topic and, after the first renewal, from the secret of the cluster too. */
-import type { ClientRole } from '../../client/secure/client-hello.ts'
-import { clientKeyOf, provesKey } from '../../client/secure/client-key.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
+import { clientKeyOf, provesKey } from '../../protocol/secure/client-key.ts'
 import type { ClientAccess, Epoch } from '../members/member-secret.ts'
 import type { DerivedTopic } from './topic.ts'
 

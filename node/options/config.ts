@@ -4,13 +4,13 @@
  * It reads no file, no clock and no environment by itself, and must never print an unmasked topic.
  */
 
-import { UsageError } from '../../client/command-error.ts'
-import { parseDurationMs } from '../../client/duration.ts'
 import type { Endpoint } from '../../discovery/addresses.ts'
+import { UsageError } from '../../protocol/command-error.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
 import { URL_CHARS_MAX } from '../raft/configuration.ts'
 import { LIMITS } from './limits.ts'
 
-export { UsageError } from '../../client/command-error.ts'
+export { UsageError } from '../../protocol/command-error.ts'
 export { LIMITS } from './limits.ts'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'

@@ -6,7 +6,7 @@
 
 import { createHmac } from 'node:crypto'
 import b4a from 'b4a'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import {
   deriveKey,
   linkCapabilityOf,
@@ -14,7 +14,7 @@ import {
   rootKeyOf,
   type StretchCache,
   TOPIC_PREFIX,
-} from '../../client/secure/topic.ts'
+} from '../../protocol/secure/topic.ts'
 
 export {
   type ParsedTopic,
@@ -22,7 +22,7 @@ export {
   randomTopic,
   type StretchCache,
   TopicError,
-} from '../../client/secure/topic.ts'
+} from '../../protocol/secure/topic.ts'
 
 /** The epoch of a new cluster's tokens. */
 export const TOKEN_EPOCH_FIRST = 0

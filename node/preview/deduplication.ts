@@ -2,7 +2,7 @@
  * Which commands of the preview's log ran: a retried write stands in the log twice, and must be applied once. These are the preview's
  * rules for sessions and idempotency keys, with its limits, and without the replies. They must never follow changes of node/state/. Pure.
  */
-import { ByteReader, MalformedError } from '../../client/bytes.ts'
+import { ByteReader, MalformedError } from '../../protocol/bytes.ts'
 import { toHex } from '../raft/hex.ts'
 
 const SESSIONS_MAX = 16_384

@@ -3,8 +3,8 @@
  * from which reseed.ts makes a new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys only decide
  * which entries of the log apply. It must never skip what it cannot read.
  */
-import { MalformedError } from '../../client/bytes.ts'
-import { UsageError } from '../../client/command-error.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { UsageError } from '../../protocol/command-error.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Entry } from '../raft/types.ts'
 import type { OldState } from '../snapshots/reseed.ts'

@@ -2,13 +2,13 @@
  * Feeds what the preview's state machine was given, snapshot records and operations, to a state machine of this version. The preview did
  * not record which machine a cluster ran: data is of the key-value store when all of it can be read as such. Pure.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
   type Condition,
   encodeKvOperation,
   type KvOperation,
   writeItem,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import { HISTORY_BYTES_MAX } from '../state/history.ts'
 import { KvMachine } from '../state/kv.ts'
 import { Leases } from '../state/leases.ts'

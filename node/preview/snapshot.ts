@@ -2,7 +2,7 @@
  * Snapshots and backups of the preview. The file format and its version number are today's; the pieces in it are not. They are told apart
  * by the fields of the first piece: every release writes `movedMs` and `maxStateBytes` there.
  */
-import { MalformedError } from '../../client/bytes.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
 import { decodeAsciiJson } from '../raft/ascii-json.ts'
 import { type Checked, integer, objectOf } from '../raft/shapes.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'

@@ -1,6 +1,6 @@
 /** Sends the result to the client or peer that made the request. Pure. */
-import { MalformedError } from '../../client/bytes.ts'
-import { type ErrorCode, errorBody, UNCHANGED } from '../../client/protocol.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { type ErrorCode, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import type { ForwardReply } from '../frames.ts'
 import { type ChangeAnswer, encodeChangeAnswer } from '../members/change-request.ts'
 import { encodeAsciiJson } from '../raft/ascii-json.ts'

@@ -8,7 +8,7 @@
  * there is only an alarm.
  */
 
-import type { StateHash } from '../../client/status.ts'
+import type { StateHash } from '../../protocol/status.ts'
 import { mark } from '../raft/marks.ts'
 import { type Quorum, voteResult } from '../raft/quorum.ts'
 import {

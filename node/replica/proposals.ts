@@ -5,8 +5,8 @@
  * A request that is repeated before its entry is applied joins its first copy instead of entering the log twice. Otherwise a slow
  * cluster would get more work for being slow.
  */
-import { equalBytes } from '../../client/bytes.ts'
-import type { Command } from '../../client/protocol.ts'
+import { equalBytes } from '../../protocol/bytes.ts'
+import type { Command } from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import type { EntryId, Index, Term } from '../raft/types.ts'
 import { bytesInRun } from '../state/command-run.ts'

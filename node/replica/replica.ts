@@ -3,8 +3,8 @@
  * effects out. It must never know its driver, the time, or how frames travel.
  */
 
-import type { Command } from '../../client/protocol.ts'
-import type { StateHash } from '../../client/status.ts'
+import type { Command } from '../../protocol/protocol.ts'
+import type { StateHash } from '../../protocol/status.ts'
 import type { ForwardReply, PeerFrame } from '../frames.ts'
 import { decodeChangeAnswer } from '../members/change-request.ts'
 import { nextDueMs } from '../members/member-secret.ts'

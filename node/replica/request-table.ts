@@ -3,11 +3,11 @@
  * more than once (to a new leader, after a lost link): a write is safe to repeat because its session recognizes it, a read
  * because it changes nothing.
  */
-import type { Command, Consistency, ErrorBody } from '../../client/protocol.ts'
+import type { Command, Consistency, ErrorBody } from '../../protocol/protocol.ts'
 import type { Index } from '../raft/types.ts'
 
 export type ServiceRequest =
-  /** An encoded Command (client/protocol.ts). The bytes are kept: hand over a copy that never changes. */
+  /** An encoded Command (protocol/protocol.ts). The bytes are kept: hand over a copy that never changes. */
   | {
       readonly type: 'command'
       readonly command: Uint8Array

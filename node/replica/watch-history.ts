@@ -1,10 +1,10 @@
 /**
- * Watches of this node's clients. A watch is a cursor into the replicated history of changes (client/watch-protocol.ts), never a queue:
+ * Watches of this node's clients. A watch is a cursor into the replicated history of changes (protocol/watch-protocol.ts), never a queue:
  * what a client has not asked for takes no memory here. This file finds the changes behind a cursor, and wakes the watches that wait for a
  * change. Pure.
  */
-import { ByteWriter, startsWith } from '../../client/bytes.ts'
-import { encodeChanges, type WatchCursor, type WatchPlace } from '../../client/protocol.ts'
+import { ByteWriter, startsWith } from '../../protocol/bytes.ts'
+import { encodeChanges, type WatchCursor, type WatchPlace } from '../../protocol/protocol.ts'
 import type { Change } from '../state/history.ts'
 import { packBytes } from '../state/kept-reply.ts'
 import type { ChangeHistory } from '../state/machine.ts'

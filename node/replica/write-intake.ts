@@ -3,7 +3,7 @@
  * which requests wait for them. A refused write is not in the log. Pure.
  */
 
-import type { Command } from '../../client/protocol.ts'
+import type { Command } from '../../protocol/protocol.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'

@@ -3,7 +3,7 @@
  * promises. It must never let a message that shows a record leave before that record is durable.
  */
 
-import { decodeJson } from '../../client/json.ts'
+import { decodeJson } from '../../protocol/json.ts'
 import { Founding, type FoundingDrain, type FoundingOptions } from '../founding/founding.ts'
 import {
   type FoundingMessage,

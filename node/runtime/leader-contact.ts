@@ -4,7 +4,7 @@
  * one test covers followers, learners, deposed leaders and one-way cuts. Part of the runtime; it decides nothing about consensus.
  */
 
-import { type ErrorBody, errorBody, type WatchRefusal } from '../../client/protocol.ts'
+import { type ErrorBody, errorBody, type WatchRefusal } from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import { voteResult } from '../raft/quorum.ts'
 import type { RaftOptions } from '../raft/raft.ts'

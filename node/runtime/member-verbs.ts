@@ -2,9 +2,9 @@
  * The administrative verbs of Service.admin that change members and settings. Each becomes an ordinary request, which is forwarded to the
  * leader. Part of the runtime.
  */
-import { decodeJson } from '../../client/json.ts'
-import { type ErrorBody, errorBody, UNCHANGED } from '../../client/protocol.ts'
-import type { ChangeResult } from '../../client/status.ts'
+import { decodeJson } from '../../protocol/json.ts'
+import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
 import {
   type ChangeRequest,
   encodeChangeRequest,

@@ -4,7 +4,7 @@
  *
  * Example: n2 forwards its `leave` to n1, which appends the change and dies. n3 commits it and tells n2, and the request succeeds.
  */
-import type { ErrorBody } from '../../client/protocol.ts'
+import type { ErrorBody } from '../../protocol/protocol.ts'
 import type { ChangeRequest } from '../members/change-request.ts'
 import { pick, reportOf } from '../members/membership.ts'
 import type { ConfigurationAt } from '../raft/log.ts'

@@ -6,7 +6,7 @@
  * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
  */
 
-import { compacted, type ErrorBody, errorBody, type WatchCursor } from '../../client/protocol.ts'
+import { compacted, type ErrorBody, errorBody, type WatchCursor } from '../../protocol/protocol.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
 import { AUTOPILOT_ALARMS } from '../members/autopilot.ts'
 import {

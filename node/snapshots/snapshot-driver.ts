@@ -3,7 +3,7 @@
  * state at a start. Callbacks, no promises, no clock: the simulator drives it too. It must never remove a file or entries before their
  * replacement is durable and was read back (rule 54).
  */
-import { type ErrorBody, errorBody } from '../../client/protocol.ts'
+import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { LIMITS } from '../options/limits.ts'
 import { mark } from '../raft/marks.ts'

@@ -3,7 +3,7 @@
  * it. A snapshot holds only committed entries, so a change of leader does not stop the transfer. It must never report a state that was
  * not verified.
  */
-import { MalformedError } from '../../client/bytes.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
 import type { PeerFrame } from '../frames.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { mark } from '../raft/marks.ts'

@@ -2,9 +2,14 @@
  * Everything that applying the log has made: the machine's state, the sessions, the idempotency keys, log time, and the hashes noted
  * on the way. Index and state change in one step. Pure.
  */
-import { ByteWriter, MalformedError, orNull } from '../../client/bytes.ts'
-import { type Command, decodeCommand, levelOfCommand, operationOf } from '../../client/protocol.ts'
-import type { StateHash } from '../../client/status.ts'
+import { ByteWriter, MalformedError, orNull } from '../../protocol/bytes.ts'
+import {
+  type Command,
+  decodeCommand,
+  levelOfCommand,
+  operationOf,
+} from '../../protocol/protocol.ts'
+import type { StateHash } from '../../protocol/status.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { mark } from '../raft/marks.ts'

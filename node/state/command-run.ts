@@ -2,7 +2,7 @@
  * The payload of a `command` entry: all commands that the leader took in one turn of its event loop, in their order, each `u32 length,
  * command`. Pure.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { PAYLOAD_BYTES_MAX } from '../raft/entry-codec.ts'
 import { mark } from '../raft/marks.ts'
 

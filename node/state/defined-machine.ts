@@ -5,7 +5,7 @@
  * All members run the same commands on the same state, and must get the same result. So a command is given everything that differs between
  * machines, such as the time, as an argument. What JSON cannot hold is refused: it would be another value after a restart.
  */
-import { MalformedError } from '../../client/bytes.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { DEPTH_MAX, type JsonState } from './json-state.ts'
 import type { Restorer, StateMachine } from './machine.ts'
@@ -34,7 +34,7 @@ export function versionedName(of: { readonly name?: string; readonly version?: u
   return version === null ? name : `${name}@${version}`
 }
 
-/** Null when the bytes are no call of a function (client/calls.ts). */
+/** Null when the bytes are no call of a function (protocol/calls.ts). */
 export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | null {
   const parts = isShallow(bytes) ? decodeAsciiJson(bytes) : undefined
   const [name, ...args] = Array.isArray(parts) ? parts : []
@@ -133,7 +133,7 @@ export class DefinedMachine<State> implements StateMachine {
     return this.#kept instanceof Uint8Array ? this.#kept : this.#kept.encode()
   }
 
-  /** Runs the function that the bytes name (client/calls.ts). */
+  /** Runs the function that the bytes name (protocol/calls.ts). */
   #call(kind: 'command' | 'query', call: Uint8Array, functions: Functions<State>): Uint8Array {
     const { name, args = [] } = callIn(call) ?? {}
     const known = name !== undefined && Object.hasOwn(functions, name) ? functions[name] : undefined

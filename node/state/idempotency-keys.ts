@@ -6,8 +6,8 @@
  * Keys lie in parts. Each part has the log time after which no key was added to it, and expires as a whole. A part that a clone
  * shares never changes again: the next key begins a new part.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
-import { decodeOutcome, encodeOutcome, KEYED_HEADER_BYTES } from '../../client/protocol.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { decodeOutcome, encodeOutcome, KEYED_HEADER_BYTES } from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import { hashItem, type Lanes, MultisetHash } from './hash.ts'
 import { packBytes, unpackBytes } from './kept-reply.ts'

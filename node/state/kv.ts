@@ -1,6 +1,6 @@
 /**
  * The built-in key-value machine: an ordered map of bytes to items, with leases that delete keys, and the history of changes for watches.
- * Operations, queries and answers are those of client/kv-operations.ts. Pure: it must never read a clock, random numbers or the outside.
+ * Operations, queries and answers are those of protocol/kv/kv-operations.ts. Pure: it must never read a clock, random numbers or the outside.
  *
  * Each operation that changes something has the next revision, without gaps. All changes of a transaction share one.
  */
@@ -13,7 +13,7 @@ import {
   MalformedError,
   orNull,
   startsWith,
-} from '../../client/bytes.ts'
+} from '../../protocol/bytes.ts'
 import {
   APPENDED_BYTES_MAX,
   type Attributes,
@@ -57,7 +57,7 @@ import {
   type TransactionStep,
   type WideOperation,
   wholeNumberOf,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import { hashItem, hashViewed, MultisetHash, viewOf } from './hash.ts'
 import { type Change, History } from './history.ts'
 import { LEASE_BYTES, Leases, leasedKeyBytes } from './leases.ts'

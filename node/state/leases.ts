@@ -5,8 +5,8 @@
  * A lease never ends before its time to live is over, by true time. Log time never runs ahead of true time (log-clock.ts), and the leader
  * puts the present log time in front of each command that grants a lease or keeps it alive.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
-import type { LeaseInfo, LeaseList } from '../../client/protocol.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import type { LeaseInfo, LeaseList } from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import { hashItem, type Lanes, MultisetHash } from './hash.ts'
 import { packBytes, unpackBytes } from './kept-reply.ts'

@@ -4,7 +4,7 @@
  * counts each tick at its shortest length, so that log time never runs ahead of any clock (rule 49). After a stall or a change of leader
  * log time is behind, and sessions and leases live longer. Pure.
  */
-import { ByteReader, ByteWriter, orNull } from '../../client/bytes.ts'
+import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
 import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, EntryId } from '../raft/types.ts'

@@ -3,7 +3,7 @@
  * Deno hand over its exports object, Bun its default export. Pure.
  */
 import sortedBtree from 'sorted-btree'
-import { compareBytes } from '../../client/bytes.ts'
+import { compareBytes } from '../../protocol/bytes.ts'
 
 type Exports = typeof sortedBtree
 type BTreeClass = Exports['default']

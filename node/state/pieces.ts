@@ -6,7 +6,7 @@
  *   u8 1, u32 length of one large record, its first bytes
  *   u8 2, more bytes of it
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 
 /**
  * Small enough to be written between two requests without a delay, large enough to cost little each. With the byte that names the

@@ -9,7 +9,7 @@
  * Invariant: sessions stand in the order of `lastUsedMs`, those used since the last move
  * of log time behind all others. So the first one tells when something is due.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
   type Command,
   decodeOutcome,
@@ -17,7 +17,7 @@ import {
   encodeSessionId,
   type Outcome,
   SESSION_KEY_BYTES,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import { hashItem, hashRecord, type Lanes, MultisetHash } from './hash.ts'
 import { bytesOfReply, type KeptReply } from './kept-reply.ts'
@@ -51,7 +51,7 @@ export const SESSION_BYTES = 512
 interface Session {
   /** Chosen at random by the client that opened the session. A command with another key does not belong to the session. */
   readonly key: Uint8Array
-  /** The caller that opened it, as numbers (client/protocol.ts, Command). */
+  /** The caller that opened it, as numbers (protocol/protocol.ts, Command). */
   readonly address: number
   readonly connection: number
   /** Sequences below it do not run any more. */

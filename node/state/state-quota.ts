@@ -9,7 +9,7 @@ import {
   KEY_BYTES_MAX,
   operationOf,
   VALUE_BYTES_MAX,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { AppliedState } from './applied-state.ts'

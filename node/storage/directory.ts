@@ -4,7 +4,7 @@
  */
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { decodeJson } from '../../client/json.ts'
+import { decodeJson } from '../../protocol/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../raft/shapes.ts'
 import type { HostDisk } from './disk.ts'
 import {

@@ -4,7 +4,7 @@
  * could forget its pledge (F3), or its boot counter could fall (rule 39).
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { decodeJsonObject } from '../../client/json.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
 import { blankRecord, type FoundingRecord, parseFoundingRecord } from '../founding/record.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import { isFeatureLevel, isMember, MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto'
 import { join, resolve } from 'node:path'
-import { decodeJson } from '../../client/json.ts'
+import { decodeJson } from '../../protocol/json.ts'
 import { type Checked, hex, objectOf, text } from '../raft/shapes.ts'
 import {
   APPLICATION_FOLDER,

@@ -2,7 +2,7 @@
  * A whole cluster in one process and in virtual time, for testing an application's own state machine against crashes, power cuts and
  * partitions: the production node, over simulated links, disks and clocks. One seed, one story; nothing here waits for real time.
  */
-import { encodeCall, readResult } from '../../client/calls.ts'
+import { encodeCall, readResult } from '../../protocol/calls.ts'
 import {
   type Consistency,
   decodeOutcome,
@@ -10,8 +10,8 @@ import {
   type ErrorBody,
   encodeCommand,
   SESSION_KEY_BYTES,
-} from '../../client/protocol.ts'
-import type { ChangeResult } from '../../client/status.ts'
+} from '../../protocol/protocol.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
 import { type ChangeRequest, encodeChangeRequest } from '../members/change-request.ts'
 import type { RuntimeParts } from '../runtime/runtime.ts'
 import type { NodeStatus, ServiceAnswer, ServiceRequest } from '../service.ts'
@@ -181,7 +181,7 @@ export class SimulatedCluster {
   }
 
   /**
-   * Sends an encoded Command (client/protocol.ts), as a client with sessions or keys of its own would, and returns the encoded Outcome.
+   * Sends an encoded Command (protocol/protocol.ts), as a client with sessions or keys of its own would, and returns the encoded Outcome.
    * Throws SimulatedRequestError.
    */
   command(node: number, command: Uint8Array, timeoutMs = REQUEST_MS): Uint8Array {

@@ -7,7 +7,7 @@
  * every length before it slices and returns a MalformedFrame for anything else: a peer is hostile until its bytes were read.
  */
 
-import type { Channel } from '../../client/secure/channel.ts'
+import type { Channel } from '../../protocol/secure/channel.ts'
 import { PEER_FRAMES, type PeerFrame } from '../frames.ts'
 import {
   Body,

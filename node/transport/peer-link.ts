@@ -3,14 +3,14 @@
  * proved that it knows the topic, it must never report a frame, or send more than its key.
  */
 
-import type { Channel } from '../../client/secure/channel.ts'
+import type { Channel } from '../../protocol/secure/channel.ts'
 import {
   CLIENT_WELCOME,
   type ClientHello,
   decodeClientHello,
   isClientHello,
-} from '../../client/secure/client-hello.ts'
-import { TopicProof } from '../../client/secure/topic-proof.ts'
+} from '../../protocol/secure/client-hello.ts'
+import { TopicProof } from '../../protocol/secure/topic-proof.ts'
 import type { Clock } from './clock.ts'
 import {
   decodeBatch,

@@ -3,8 +3,8 @@
  * answer. The network (WebSockets, or queues in memory for tests) brings channels and a clock.
  */
 
-import type { Channel } from '../../client/secure/channel.ts'
 import { isOnlyHere, namesHere } from '../../discovery/hint-rules.ts'
+import type { Channel } from '../../protocol/secure/channel.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import type { Clock } from './clock.ts'

@@ -1,7 +1,6 @@
 /** Valid values of the product's own types, for the tables of decoders and for the sequences. */
 
 import fc from 'fast-check'
-import { ERROR_CODES } from '../../client/protocol.ts'
 import {
   blankRecord,
   type Founder,
@@ -27,6 +26,7 @@ import {
 } from '../../node/raft/types.ts'
 import type { ControlFrame, WireFrame } from '../../node/transport/codec.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
+import { ERROR_CODES } from '../../protocol/protocol.ts'
 import { codePoint, printable } from '../support/code-point.ts'
 
 export const u32 = fc.oneof(fc.nat(20), fc.nat(0xffff_ffff))

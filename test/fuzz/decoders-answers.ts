@@ -1,11 +1,11 @@
 /** What a node says to a client, as the client reads it: frames on a link, and the JSON in them. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { Connection, type Introduction } from '../../client/connection.ts'
-import { readErrorBody } from '../../client/errors.ts'
-import { decodeJsonObject } from '../../client/json.ts'
-import { type Answer, ERROR_CODES, writeAnswer } from '../../client/protocol.ts'
-import type { LeaderInfo } from '../../client/status.ts'
+import { Connection, type Introduction } from '../../client/connection/connection.ts'
+import { readErrorBody } from '../../protocol/errors.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
+import { type Answer, ERROR_CODES, writeAnswer } from '../../protocol/protocol.ts'
+import type { LeaderInfo } from '../../protocol/status.ts'
 import { frameOf } from '../support/client-messages.ts'
 import { clusterId, u64, url } from './arbitraries.ts'
 import { anyJson, damagedTree, jsonText, treeDamages } from './mutations.ts'
@@ -153,7 +153,7 @@ function heardIsSound({ introduction, leaders }: Heard): void {
 const TOLD = (['json', 'error', 'leader'] as const).map((type) =>
   row<Uint8Array, unknown>({
     name: `${type} that a link hears`,
-    covers: ['client/connection.ts'],
+    covers: ['client/connection/connection.ts'],
     kind: 'bytes',
     inner: 'json',
     values: { json: statusJson, error: errorJson, leader: leaderInfo.map(json) }[type],
@@ -169,7 +169,7 @@ export const ANSWER_DECODERS: readonly AnyRow[] = [
   ...TOLD,
   row<Uint8Array, ReturnType<typeof readErrorBody>>({
     name: 'error body',
-    covers: ['client/errors.ts#readErrorBody'],
+    covers: ['protocol/errors.ts#readErrorBody'],
     kind: 'bytes',
     inner: 'json',
     values: errorJson.map(readErrorBody),
@@ -179,7 +179,7 @@ export const ANSWER_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Record<string, unknown>>({
     name: 'JSON object',
-    covers: ['client/json.ts#decodeJsonObject', 'client/json.ts#decodeJson'],
+    covers: ['protocol/json.ts#decodeJsonObject', 'protocol/json.ts#decodeJson'],
     kind: 'bytes',
     inner: 'json',
     values: fc.dictionary(fc.string(), fc.jsonValue(), { noNullPrototype: true }),
@@ -190,7 +190,7 @@ export const ANSWER_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, unknown>({
     name: 'what a link hears',
-    covers: ['client/connection.ts'],
+    covers: ['client/connection/connection.ts'],
     kind: 'bytes',
     values: fc.array(said, { minLength: 1, maxLength: 4 }),
     encode: (all) => frameOf(all as Answer[], writeAnswer),

@@ -1,12 +1,14 @@
 /** The decoders of `client/`: the wire format, its reader, addresses, and the lines of the shell. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { Addresses, clientUrl } from '../../client/addresses.ts'
-import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../client/bytes.ts'
-import { readResult } from '../../client/calls.ts'
-import { UsageError } from '../../client/command-error.ts'
-import { RaftError } from '../../client/errors.ts'
-import { encodeJson } from '../../client/json.ts'
+import { Addresses, clientUrl } from '../../client/connection/addresses.ts'
+import { findCommand } from '../../client/repl/commands.ts'
+import { LineReader, textOf, unquote, wordFor } from '../../client/repl/words.ts'
+import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../protocol/bytes.ts'
+import { readResult } from '../../protocol/calls.ts'
+import { UsageError } from '../../protocol/command-error.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { encodeJson } from '../../protocol/json.ts'
 import {
   type Answer,
   type Command,
@@ -23,9 +25,7 @@ import {
   SEQUENCE_MAX,
   writeAnswer,
   writeRequest,
-} from '../../client/protocol.ts'
-import { findCommand } from '../../client/repl/commands.ts'
-import { LineReader, textOf, unquote, wordFor } from '../../client/repl/words.ts'
+} from '../../protocol/protocol.ts'
 import { answer, frameOf, request } from '../support/client-messages.ts'
 import { codePoint } from '../support/code-point.ts'
 import { changes, encodeEvents, KV_CODECS } from '../support/kv-codecs.ts'
@@ -34,7 +34,7 @@ import { bytes, u32, u64, url } from './arbitraries.ts'
 import { type AnyRow, orNull, row, throwing } from './rows.ts'
 
 const ENCODER = new TextEncoder()
-const PROTOCOL = 'client/protocol.ts'
+const PROTOCOL = 'protocol/protocol.ts'
 
 const some = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
@@ -82,7 +82,7 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
 const WIRE: readonly AnyRow[] = [
   row<Uint8Array, Request[]>({
     name: 'requests',
-    covers: [`${PROTOCOL}#readRequests`, 'client/watch-protocol.ts#readWatchCursor'],
+    covers: [`${PROTOCOL}#readRequests`, 'protocol/watch-protocol.ts#readWatchCursor'],
     kind: 'bytes',
     values: fc.array(request, { maxLength: 6 }),
     encode: (all) => frameOf(all, writeRequest),
@@ -130,7 +130,7 @@ const WIRE: readonly AnyRow[] = [
   }),
   row<Uint8Array, unknown>({
     name: 'the result of a function of a defined machine',
-    covers: ['client/calls.ts#readResult'],
+    covers: ['protocol/calls.ts#readResult'],
     kind: 'bytes',
     inner: 'json',
     values: fc.jsonValue(),
@@ -140,7 +140,7 @@ const WIRE: readonly AnyRow[] = [
   }),
   row({
     name: 'changes',
-    covers: ['client/watch-protocol.ts#decodeChanges'],
+    covers: ['protocol/watch-protocol.ts#decodeChanges'],
     kind: 'bytes',
     values: changes,
     encode: encodeEvents,
@@ -150,7 +150,7 @@ const WIRE: readonly AnyRow[] = [
   ...KV_CODECS.map(({ name, values, encode, decode }) =>
     row<Uint8Array, never>({
       name,
-      covers: [`client/kv-operations.ts#${name}`],
+      covers: [`protocol/kv/kv-operations.ts#${name}`],
       kind: 'bytes',
       values,
       encode,
@@ -204,7 +204,7 @@ function readFields(input: Uint8Array): Field[] {
 const READER: readonly AnyRow[] = [
   row<Uint8Array, Field[]>({
     name: 'byte reader',
-    covers: ['client/bytes.ts#ByteReader'],
+    covers: ['protocol/bytes.ts#ByteReader'],
     kind: 'bytes',
     values: fc.array(field, { maxLength: 8 }),
     encode: writeFields,
@@ -242,7 +242,7 @@ const lineText = fc
 const TEXT: readonly AnyRow[] = [
   row<string, string>({
     name: 'client address',
-    covers: ['client/addresses.ts#clientUrl'],
+    covers: ['client/connection/addresses.ts#clientUrl'],
     kind: 'text',
     values: url.map(clientUrl),
     encode: (text) => text,
@@ -251,7 +251,7 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<unknown, string>({
     name: 'address told by a node',
-    covers: ['client/addresses.ts#Addresses'],
+    covers: ['client/connection/addresses.ts#Addresses'],
     kind: 'json',
     values: url.map(clientUrl).filter((text) => text.startsWith('wss:')),
     encode: (text) => text,

@@ -4,23 +4,6 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import type { WebSocket } from 'ws'
-import { ByteWriter, MalformedError } from '../../client/bytes.ts'
-import { parseTransaction } from '../../client/kv-json.ts'
-import {
-  type Answer,
-  type Condition,
-  encodeCommand,
-  encodeKvOperation,
-  encodeKvQuery,
-  encodeWideOperation,
-  type KvOperation,
-  type KvQuery,
-  RESULTS,
-  readAnswers,
-  SEQUENCE_MAX,
-  writeRequest,
-} from '../../client/protocol.ts'
-import { toTransaction } from '../../client/transaction.ts'
 import { type Caller, createClaims } from '../../node/gateway/access.ts'
 import { Clients } from '../../node/gateway/clients.ts'
 import { etagOf, readStatus, writeCondition } from '../../node/gateway/conditions.ts'
@@ -37,6 +20,23 @@ import {
 } from '../../node/gateway/request-target.ts'
 import { readCommand } from '../../node/state/applied-state.ts'
 import { KvMachine } from '../../node/state/kv.ts'
+import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { parseTransaction } from '../../protocol/kv/kv-json.ts'
+import { toTransaction } from '../../protocol/kv/transaction.ts'
+import {
+  type Answer,
+  type Condition,
+  encodeCommand,
+  encodeKvOperation,
+  encodeKvQuery,
+  encodeWideOperation,
+  type KvOperation,
+  type KvQuery,
+  RESULTS,
+  readAnswers,
+  SEQUENCE_MAX,
+  writeRequest,
+} from '../../protocol/protocol.ts'
 import { kvOperation, kvQuery } from '../support/kv-codecs.ts'
 import { LocalService } from '../support/local-service.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
@@ -320,7 +320,7 @@ const heldLease = fc.record({ lease: count, others: fc.array(count, { maxLength:
 const CLIENTS: readonly AnyRow[] = [
   row<unknown, unknown>({
     name: 'transaction as JSON',
-    covers: ['client/kv-json.ts#parseTransaction'],
+    covers: ['protocol/kv/kv-json.ts#parseTransaction'],
     kind: 'json',
     values: transactionJson,
     encode: (json) => json,

@@ -1,20 +1,20 @@
 /** The decoders of what the two ends of a new link say before frames travel: the topic proof, hellos, and the addresses in them. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { parsePeerUrl } from '../../node/options/config.ts'
+import { decodeHello, encodeHello } from '../../node/transport/hello.ts'
+import type { Hello } from '../../node/transport/transport.ts'
 import {
   type ClientHello,
   decodeClientHello,
   encodeClientHello,
   isClientWelcome,
-} from '../../client/secure/client-hello.ts'
+} from '../../protocol/secure/client-hello.ts'
 import {
   decodeProofMessage,
   encodeProofMessage,
   type ProofMessage,
-} from '../../client/secure/topic-proof.ts'
-import { parsePeerUrl } from '../../node/options/config.ts'
-import { decodeHello, encodeHello } from '../../node/transport/hello.ts'
-import type { Hello } from '../../node/transport/transport.ts'
+} from '../../protocol/secure/topic-proof.ts'
 import { clusterId, hex, printableName, storageId, u64, url, urls } from './arbitraries.ts'
 import { type AnyRow, orNull, row } from './rows.ts'
 
@@ -60,7 +60,7 @@ export const LINK_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, ProofMessage>({
     name: 'message of the topic proof',
-    covers: ['client/secure/topic-proof.ts#decodeProofMessage'],
+    covers: ['protocol/secure/topic-proof.ts#decodeProofMessage'],
     kind: 'bytes',
     values: fc.oneof(
       ...(
@@ -83,9 +83,9 @@ export const LINK_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, ClientHello>({
     name: 'hello of a client',
     covers: [
-      'client/secure/client-hello.ts#decodeClientHello',
-      'client/secure/client-hello.ts#isClientHello',
-      'client/secure/client-hello.ts#isClientWelcome',
+      'protocol/secure/client-hello.ts#decodeClientHello',
+      'protocol/secure/client-hello.ts#isClientHello',
+      'protocol/secure/client-hello.ts#isClientWelcome',
     ],
     kind: 'bytes',
     values: fc.record(

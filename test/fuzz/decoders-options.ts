@@ -3,8 +3,6 @@
 import { writeFileSync } from 'node:fs'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { parseDurationMs } from '../../client/duration.ts'
-import { type ParsedTopic, parseTopic, randomTopic, TopicError } from '../../client/secure/topic.ts'
 import type { Endpoint } from '../../discovery/addresses.ts'
 import { CommandError } from '../../node/commands/command.ts'
 import { readTopicFile } from '../../node/commands/find-cluster.ts'
@@ -19,6 +17,13 @@ import {
   resolveOptions,
   UsageError,
 } from '../../node/options/config.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
+import {
+  type ParsedTopic,
+  parseTopic,
+  randomTopic,
+  TopicError,
+} from '../../protocol/secure/topic.ts'
 import { codePoint } from '../support/code-point.ts'
 import { temporaryDirectory } from '../support/storage.ts'
 import { clusterId, nodeKey, url } from './arbitraries.ts'
@@ -42,7 +47,7 @@ const quantity = fc
 const VALUES: readonly AnyRow[] = [
   row<string, number>({
     name: 'duration',
-    covers: ['client/duration.ts#parseDurationMs'],
+    covers: ['protocol/duration.ts#parseDurationMs'],
     kind: 'text',
     values: fc.oneof(fc.nat(), fc.maxSafeNat()),
     encode: (ms) => `${ms}ms`,
@@ -257,7 +262,7 @@ const generated = fc
 const TOPICS: readonly AnyRow[] = [
   row<string, ParsedTopic>({
     name: 'topic',
-    covers: ['client/secure/topic.ts#parseTopic'],
+    covers: ['protocol/secure/topic.ts#parseTopic'],
     kind: 'text',
     values: fc
       .record({

@@ -1,8 +1,6 @@
 /** The decoders of a snapshot's state: the whole of it, the machine's part, and the sessions' part. */
 
 import fc from 'fast-check'
-import { ByteReader, ByteWriter, MalformedError } from '../../client/bytes.ts'
-import { encodeCommand, encodeKvQuery } from '../../client/protocol.ts'
 import { defineMachine } from '../../node/machines/define-machine.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun, readRun } from '../../node/state/command-run.ts'
@@ -11,6 +9,8 @@ import { KvMachine } from '../../node/state/kv.ts'
 import { decodeLogTime, encodeLogTime } from '../../node/state/log-clock.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { Sessions } from '../../node/state/sessions.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { encodeCommand, encodeKvQuery } from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import { command } from './decoders-client.ts'
 import { type AnyRow, always, orNull, row, throwing } from './rows.ts'

@@ -50,7 +50,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/dashboard.ts': 'the address of its own page',
   'node/metrics/find-traces.ts#findTraces': 'looks up a global of its own process',
   // They look something up, or ask the system; nothing is decoded.
-  'client/findings/finding.ts#finding': 'fills in the usual fields of a finding',
+  'protocol/diagnosis/finding.ts#finding': 'fills in the usual fields of a finding',
   'discovery/addresses.ts#isLoopback': 'compares one text with a pattern',
   'discovery/internet-hosts.ts': "this node's own addresses, which its options have read",
   'discovery/addresses.ts#isWildcard': 'compares one text with three others',
@@ -58,7 +58,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/access.ts#isLoopbackAddress': 'compares one text with a pattern',
   'node/gateway/access.ts#isLoopbackHost': 'compares one text with a pattern',
   'node/gateway/access.ts#isExpired': 'compares a number with two others',
-  'client/operation-table.ts#isStepType': 'looks up a type that was read before',
+  'protocol/kv/operation-table.ts#isStepType': 'looks up a type that was read before',
   'node/gateway/session-openings.ts': 'reads a number from a UUID that it has made itself',
   'node/gateway/session-openings.ts#isOpening':
     'compares one byte of a command that was read before',
@@ -84,11 +84,11 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/commands/default-topic.ts#readOrMakeTopic': 'reads through readTopicFile, which has a row',
   'client/repl/calls.ts': 'an argument that is no JSON is a text',
   // They read what this very program wrote, or write text for people.
-  'client/secure/web-socket-over-channel.ts':
+  'protocol/secure/web-socket-over-channel.ts':
     'the reason of a close, in any bytes: topic-clients.test.ts',
-  'client/once.ts': 'reads the result that another caller of `once` has written',
-  'client/schedule.ts': 'reads the tick that another process has written, as text',
-  'client/transaction.ts':
+  'client/coordination/once.ts': 'reads the result that another caller of `once` has written',
+  'client/coordination/schedule.ts': 'reads the tick that another process has written, as text',
+  'protocol/kv/transaction.ts':
     'shows values as text; bytes that are no text become replacement characters',
   'discovery/dht.ts': "takes this node's own addresses apart, after URL.canParse",
   'node/state/applied-state.ts': 'adds up two hashes of its own',

@@ -1,8 +1,8 @@
 /** Inputs that broke a law once, as the smallest that showed it: the laws hold for them now. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter } from '../../client/bytes.ts'
-import { writeAnswer } from '../../client/protocol.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import { writeAnswer } from '../../protocol/protocol.ts'
 import { DECODERS } from './decoders.ts'
 import { examine } from './laws.ts'
 

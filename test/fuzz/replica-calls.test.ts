@@ -7,12 +7,6 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  ERROR_CODES,
-  encodeCommand,
-  encodeKvOperation,
-  encodeKvQuery,
-} from '../../client/protocol.ts'
 import type { PeerFrame } from '../../node/frames.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
@@ -24,6 +18,12 @@ import type { Pending, ServiceRequest } from '../../node/replica/request-table.t
 import { encodeRun } from '../../node/state/command-run.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { decodeBatch, encodeBatch } from '../../node/transport/codec.ts'
+import {
+  ERROR_CODES,
+  encodeCommand,
+  encodeKvOperation,
+  encodeKvQuery,
+} from '../../protocol/protocol.ts'
 import { configurationOf, type DiskImage, writeTo } from '../support/raft-cluster.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import { requestFrame } from './arbitraries.ts'

@@ -6,6 +6,12 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { RaftLog } from '../../node/raft/log.ts'
+import type { Entry } from '../../node/raft/types.ts'
+import { AppliedState } from '../../node/state/applied-state.ts'
+import { encodeRun } from '../../node/state/command-run.ts'
+import { KvMachine } from '../../node/state/kv.ts'
+import { Sessions } from '../../node/state/sessions.ts'
 import {
   type Command,
   decodeKvResult,
@@ -16,13 +22,7 @@ import {
   encodeKvQuery,
   type KvOperation,
   type Outcome,
-} from '../../client/protocol.ts'
-import { RaftLog } from '../../node/raft/log.ts'
-import type { Entry } from '../../node/raft/types.ts'
-import { AppliedState } from '../../node/state/applied-state.ts'
-import { encodeRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+} from '../../protocol/protocol.ts'
 import { kvOperations } from '../support/kv-codecs.ts'
 import { OTHER_KEY, SESSION_KEY } from '../support/session-key.ts'
 import { holds } from './runs.ts'

@@ -2,7 +2,7 @@
  * What stands behind a node of a trace: a consensus core alone, or a whole replica (core, sessions, key-value machine, waiting
  * requests). Both are the production code, driven through their public faces only.
  */
-import { decodeKvGot } from '../../client/protocol.ts'
+
 import type { PeerFrame } from '../../node/frames.ts'
 import { Raft, type RaftOptions } from '../../node/raft/raft.ts'
 import type { Save } from '../../node/raft/ready.ts'
@@ -11,6 +11,7 @@ import type { PeerId } from '../../node/raft/types.ts'
 import { Replica, type ReplicaOptions } from '../../node/replica/replica.ts'
 import type { ServiceRequest } from '../../node/replica/request-table.ts'
 import { KvMachine } from '../../node/state/kv.ts'
+import { decodeKvGot } from '../../protocol/protocol.ts'
 import { textOf } from '../support/raft-cluster.ts'
 import { TICK_MS } from '../support/raft-replicas.ts'
 import { eventText, outcomeText, type Words } from './format.ts'

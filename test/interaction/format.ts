@@ -8,15 +8,6 @@
  * that the log was filled with has no text. `last=3/7` and `prev=3/7` name an entry in the same way.
  */
 
-import {
-  type Command,
-  decodeCommand,
-  decodeKvOperation,
-  decodeKvResult,
-  decodeOutcome,
-  decodeSessionId,
-  KEYED_HEADER_BYTES,
-} from '../../client/protocol.ts'
 import type { ForwardReply, PeerFrame } from '../../node/frames.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { AppendResponse, PreVoteResponse, RaftMessage } from '../../node/raft/messages.ts'
@@ -32,6 +23,15 @@ import {
 } from '../../node/raft/types.ts'
 import { readRun } from '../../node/state/command-run.ts'
 import { decodeLogTime } from '../../node/state/log-clock.ts'
+import {
+  type Command,
+  decodeCommand,
+  decodeKvOperation,
+  decodeKvResult,
+  decodeOutcome,
+  decodeSessionId,
+  KEYED_HEADER_BYTES,
+} from '../../protocol/protocol.ts'
 import { textOf } from '../support/raft-cluster.ts'
 
 /** What the forms need to know of the world they speak of. */
@@ -218,7 +218,7 @@ function forwardIdText(id: number): string {
 
 // --- requests of clients --------------------------------------------------------------------------------------------
 
-/** The commands of clients in one entry (client/protocol.ts). */
+/** The commands of clients in one entry (protocol/protocol.ts). */
 export function clientCommandsText(payload: Uint8Array): string {
   return readRun(payload).map(clientCommandText).join(' + ')
 }

@@ -2,12 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { decodeKvResult, decodeOutcome } from '../../client/protocol.ts'
 import { Random } from '../../node/raft/random.ts'
 import { Replica } from '../../node/replica/replica.ts'
 import type { ServiceAnswer } from '../../node/replica/request-table.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
 import { KvMachine } from '../../node/state/kv.ts'
+import { decodeKvResult, decodeOutcome } from '../../protocol/protocol.ts'
 import { Cluster } from '../support/raft-cluster.ts'
 import {
   type FrameFlight,

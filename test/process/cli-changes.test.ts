@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { errorBody } from '../../client/protocol.ts'
+import { errorBody } from '../../protocol/protocol.ts'
 import { closeLabs, type Lab, openLab, TOKENS } from '../support/gateway-lab.ts'
 import { CLI, cleanUp, Running, raft, temporaryDirectory } from './harness.ts'
 import { onTerminal } from './terminal.ts'

@@ -6,7 +6,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../client/protocol.ts'
+import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
 import { freeUdpPort } from '../support/discovery-orders.ts'
 import {
   CLI,

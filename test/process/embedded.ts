@@ -1,6 +1,6 @@
 /** Programs that embed a node, each a process of its own, whose event loop can be kept busy. */
 import { pathToFileURL } from 'node:url'
-import { randomTopic } from '../../client/secure/topic.ts'
+import { randomTopic } from '../../protocol/secure/topic.ts'
 import { eventually, Running, statusOf, temporaryDirectory } from './harness.ts'
 
 export interface Embedded {

@@ -8,8 +8,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import WebSocket from 'ws'
-import { ByteWriter } from '../../client/bytes.ts'
-import { encodeKvQuery, SUBPROTOCOL, writeRequest } from '../../client/protocol.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import { encodeKvQuery, SUBPROTOCOL, writeRequest } from '../../protocol/protocol.ts'
 import {
   agreed,
   cleanUp,

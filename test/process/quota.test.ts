@@ -4,7 +4,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import WebSocket from 'ws'
-import { ByteWriter } from '../../client/bytes.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
 import {
   decodeOutcome,
   decodeSessionId,
@@ -13,7 +13,7 @@ import {
   readAnswers,
   SUBPROTOCOL,
   writeRequest,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import {
   cleanUp,

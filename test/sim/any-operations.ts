@@ -1,9 +1,9 @@
 /**
- * Operations of every type and with every step that client/operation-table.ts has, for the clients of a world. They stay on keys of
+ * Operations of every type and with every step that protocol/kv/operation-table.ts has, for the clients of a world. They stay on keys of
  * their own and name no lease that exists, so only the model judges them.
  */
 import fc from 'fast-check'
-import type { Condition } from '../../client/protocol.ts'
+import type { Condition } from '../../protocol/protocol.ts'
 import { encodedOperations } from '../support/kv-codecs.ts'
 
 const ENCODER = new TextEncoder()

@@ -1,5 +1,5 @@
 /** Applications that count. Each increment runs once, however often the library has to send it, and a read sees all that have an answer. */
-import { RaftError } from '../../client/errors.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import type { AppContext } from './app-context.ts'
 import { wrong } from './failure.ts'
 

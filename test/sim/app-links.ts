@@ -2,7 +2,7 @@
  * Connections of applications to the gateways of simulated nodes: the WebSocket that the client library is given on one side, the one that
  * the gateway is given on the other. Frames come in order or not at all.
  */
-import type { WebSocketConstructor } from '../../client/connection.ts'
+import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import { type ClientSocket, Clients } from '../../node/gateway/clients.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../../node/gateway/limits.ts'
 import { ReadTurns } from '../../node/gateway/read-turns.ts'
@@ -137,7 +137,7 @@ class Wire {
   }
 }
 
-/** What client/connection.ts expects of a WebSocket. */
+/** What client/connection/connection.ts expects of a WebSocket. */
 class AppSocket {
   binaryType = ''
   readonly bufferedAmount = 0

@@ -3,8 +3,8 @@
  * aborted, as code does that is at work already. Their writes carry the proof.
  */
 import type { Client, Held } from '../../client/client.ts'
-import { RaftError } from '../../client/errors.ts'
 import type { Timeline } from '../../node/testing/timeline.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import { type KvModel, wordOf } from '../support/kv-model.ts'
 import type { App } from './app.ts'
 import { type AppContext, pause } from './app-context.ts'

@@ -3,10 +3,10 @@
  * without a pause, and must find the working majority within the bounds of docs/testing.md.
  */
 import { type Client, connect } from '../../client/client.ts'
-import { RaftError } from '../../client/errors.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import type { SimMachine } from '../../node/testing/sim-machine.ts'
 import type { SimNetwork } from '../../node/testing/sim-network.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import { App } from './app.ts'
 import { pause } from './app-context.ts'
 import { AppLinks, type LinkWorld } from './app-links.ts'

@@ -3,8 +3,8 @@
  * connections and nodes in the meantime, or clearly that some are forgotten.
  */
 import type { WatchEvent, WatchOptions } from '../../client/client.ts'
-import { RaftError } from '../../client/errors.ts'
-import type { KvEvent, KvItem } from '../../client/protocol.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import type { KvEvent, KvItem } from '../../protocol/protocol.ts'
 import { type KvModel, wordOf } from '../support/kv-model.ts'
 import type { App } from './app.ts'
 import type { AppContext } from './app-context.ts'

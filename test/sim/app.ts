@@ -16,7 +16,7 @@ const EPOCH_MS = Date.UTC(2026, 0, 1)
 const PPM = 1_000_000
 /** A timer of Node waits for one millisecond at least. */
 const TIMER_MS_MIN = 1
-/** Until code that was frozen has run everything that was due, and until a lease has looked at the clock behind a sleep (client/kept-lease.ts). */
+/** Until code that was frozen has run everything that was due, and until a lease has looked at the clock behind a sleep (client/coordination/kept-lease.ts). */
 const THAW_US = 100_000
 const WAKE_US = 1_200_000
 

@@ -3,10 +3,10 @@
  * lock, elect, watch, and run functions once and at ticks, while they are frozen, cut off and killed, as the nodes are.
  */
 import { connect } from '../../client/client.ts'
-import { RaftError } from '../../client/errors.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimMachine, SimProcess } from '../../node/testing/sim-machine.ts'
 import type { Timeline } from '../../node/testing/timeline.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import type { KvModel } from '../support/kv-model.ts'
 import { App } from './app.ts'
 import { type AppContext, pause } from './app-context.ts'

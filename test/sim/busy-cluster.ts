@@ -2,18 +2,19 @@
  * A second cluster at the end of some worlds, whose nodes are embedded in busy programs: each turn of their event loops takes 20 ms. It has
  * the limits of production and a calm network, so that a stated load must be served within a stated time.
  */
+
+import type { ServiceRequest } from '../../node/service.ts'
+import { KvMachine } from '../../node/state/kv.ts'
+import type { Dice } from '../../node/testing/dice.ts'
+import { type MachineHooks, SimMachine, type SimProcess } from '../../node/testing/sim-machine.ts'
+import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'
 import {
   decodeOutcome,
   decodeSessionId,
   encodeCommand,
   encodeKvOperation,
   encodeWideOperation,
-} from '../../client/protocol.ts'
-import type { ServiceRequest } from '../../node/service.ts'
-import { KvMachine } from '../../node/state/kv.ts'
-import type { Dice } from '../../node/testing/dice.ts'
-import { type MachineHooks, SimMachine, type SimProcess } from '../../node/testing/sim-machine.ts'
-import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'
+} from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import type { AppHost } from './app.ts'
 import { SimFailure, wrong } from './failure.ts'

@@ -3,7 +3,12 @@
  * client library does: a write is numbered and encoded once, and sent again, the very same bytes, to another node when its fate is
  * unknown. What they saw becomes the history; what they were told is compared with the model at once.
  */
-import { MalformedError } from '../../client/bytes.ts'
+
+import type { ServiceAnswer, ServiceRequest } from '../../node/service.ts'
+import type { Dice } from '../../node/testing/dice.ts'
+import type { SimProcess } from '../../node/testing/sim-machine.ts'
+import type { Timeline } from '../../node/testing/timeline.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
 import {
   decodeKvGot,
   decodeKvResult,
@@ -12,11 +17,7 @@ import {
   encodeCommand,
   encodeKvQuery,
   SESSION_KEY_BYTES,
-} from '../../client/protocol.ts'
-import type { ServiceAnswer, ServiceRequest } from '../../node/service.ts'
-import type { Dice } from '../../node/testing/dice.ts'
-import type { SimProcess } from '../../node/testing/sim-machine.ts'
-import type { Timeline } from '../../node/testing/timeline.ts'
+} from '../../protocol/protocol.ts'
 import { wrong } from './failure.ts'
 import type { Operation } from './history.ts'
 import type { ModelLives } from './model.ts'

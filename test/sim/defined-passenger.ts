@@ -2,11 +2,12 @@
  * A machine of `defineMachine` that rides in the state machine of a world. Each operation is also the seed of a random command for it, so
  * it goes through the same restarts, snapshots and comparisons of hashes. A plain deep copy checks each result and state.
  */
-import { encodeCall } from '../../client/calls.ts'
+
 import { defineMachine } from '../../node/machines/define-machine.ts'
 import { hashBytes, lanesOfHex, MultisetHash } from '../../node/state/hash.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { Dice } from '../../node/testing/dice.ts'
+import { encodeCall } from '../../protocol/calls.ts'
 import { PlainCopy, RANDOM_COMMANDS, resultText } from '../support/random-commands.ts'
 import { wrong } from './failure.ts'
 

@@ -2,9 +2,10 @@
  * What every machine has promised to keep: the log as its disk confirmed it, batch by batch. It watches the production log from
  * outside, and knows after each restart what must have come back.
  */
-import { equalBytes } from '../../client/bytes.ts'
+
 import type { Entry, EntryId, HardState, Index, PeerId, Term } from '../../node/raft/types.ts'
 import type { LogStorage, Save, StorageError } from '../../node/storage/storage.ts'
+import { equalBytes } from '../../protocol/bytes.ts'
 import { wrong } from './failure.ts'
 
 const NONE: EntryId = { term: 0, index: 0 }

@@ -3,7 +3,12 @@
  * uses itself. What the gateway would refuse is left out by the code of the gateway.
  */
 import { createHash } from 'node:crypto'
-import { ByteWriter, MalformedError } from '../../client/bytes.ts'
+import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
+import { KEY_VALUE_CHECKS } from '../../node/gateway/request-checks.ts'
+import type { ServiceRequest } from '../../node/service.ts'
+import { REPLIES_MAX } from '../../node/state/sessions.ts'
+import type { Dice } from '../../node/testing/dice.ts'
+import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
   type Command,
   type Condition,
@@ -18,12 +23,7 @@ import {
   readRequests,
   SESSION_KEY_BYTES,
   writeRequest,
-} from '../../client/protocol.ts'
-import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
-import { KEY_VALUE_CHECKS } from '../../node/gateway/request-checks.ts'
-import type { ServiceRequest } from '../../node/service.ts'
-import { REPLIES_MAX } from '../../node/state/sessions.ts'
-import type { Dice } from '../../node/testing/dice.ts'
+} from '../../protocol/protocol.ts'
 
 const HIGHEST = Number.MAX_SAFE_INTEGER
 const EXTREMES = [

@@ -2,9 +2,10 @@
  * What the committed log means, told a second time and as simply as possible: every reply ever given, and all versions
  * of every key. Nothing of the production machine or its sessions is used, only the codec of commands.
  */
-import { equalBytes } from '../../client/bytes.ts'
-import { decodeCommand, encodeOutcome, type KvEvent } from '../../client/protocol.ts'
+
 import type { Entry, Index } from '../../node/raft/types.ts'
+import { equalBytes } from '../../protocol/bytes.ts'
+import { decodeCommand, encodeOutcome, type KvEvent } from '../../protocol/protocol.ts'
 import { KvModel, wordOf } from '../support/kv-model.ts'
 import { wrong } from './failure.ts'
 

@@ -5,7 +5,7 @@ import {
   encodeKvOperation,
   type KvOperation,
   NO_SESSION_KEY,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 
 const ENCODER = new TextEncoder()
 

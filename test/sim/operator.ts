@@ -3,13 +3,13 @@
  * whatever node is at hand, as `raft-p2p members` does. What a change has led to is compared with what is committed.
  */
 
-import type { ChangeResult } from '../../client/status.ts'
 import { type ChangeRequest, encodeChangeRequest } from '../../node/members/change-request.ts'
 import { type Configuration, peerIdOf } from '../../node/raft/types.ts'
 import type { ServiceAnswer } from '../../node/service.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimMachine, SimProcess } from '../../node/testing/sim-machine.ts'
 import type { Timeline } from '../../node/testing/timeline.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
 import type { Half } from './configurations.ts'
 import { wrong } from './failure.ts'
 import type { OperatorOptions } from './options.ts'

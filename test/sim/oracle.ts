@@ -3,13 +3,14 @@
  * completeness, state machine safety, a committed prefix that never changes and lies on a majority of disks (in a joint configuration
  * of both halves), leaders with the votes of such a majority, equal state hashes, one cluster. It is asked after each turn of each process, and does work only for what has changed there since.
  */
-import { encodeKvEvent, type KvEvent } from '../../client/protocol.ts'
+
 import { checkDeeply } from '../../node/raft/checks.ts'
 import type { RaftLog } from '../../node/raft/log.ts'
 import type { Raft } from '../../node/raft/raft.ts'
 import type { Entry, Index, PeerId, Term } from '../../node/raft/types.ts'
 import type { ChangeHistory } from '../../node/state/machine.ts'
 import type { SimProcess } from '../../node/testing/sim-machine.ts'
+import { encodeKvEvent, type KvEvent } from '../../protocol/protocol.ts'
 import { Configurations, halvesOf, isQuorum, type KnownConfiguration } from './configurations.ts'
 import type { DurableLog } from './durability.ts'
 import { wrong } from './failure.ts'
@@ -348,7 +349,7 @@ function isSame(a: Entry, b: Entry): boolean {
   return a.kind === b.kind && (a.payload === b.payload || equalBytes(a.payload, b.payload))
 }
 
-/** Values may be long, and Node compares them faster than the loop in client/bytes.ts. */
+/** Values may be long, and Node compares them faster than the loop in protocol/bytes.ts. */
 function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return Buffer.compare(a, b) === 0
 }

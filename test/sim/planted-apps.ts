@@ -31,7 +31,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a watch that goes on at another node begins with the present',
-    file: 'client/dispatcher.ts',
+    file: 'client/connection/dispatcher.ts',
     find: '        const { cursor } = request\n',
     replace:
       '        const isMoved = call.askedAt !== connection.url\n' +
@@ -52,7 +52,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   // --- locks and elections ----------------------------------------------------------------------------------------
   {
     name: 'the signal of a lock comes when the lease has ended',
-    file: 'client/kept-lease.ts',
+    file: 'client/coordination/kept-lease.ts',
     find: 'const SAFE_SHARE = 0.9\n',
     replace: 'const SAFE_SHARE = 1.3\n',
     preset: 'apps',
@@ -61,7 +61,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a holder does not notice that its machine slept',
-    file: 'client/kept-lease.ts',
+    file: 'client/coordination/kept-lease.ts',
     find: 'return () => Math.max(performance.now() - startMs, Date.now() - startDateMs)\n',
     replace: 'return () => Math.max(performance.now() - startMs, 0 * startDateMs)\n',
     preset: 'apps',
@@ -69,7 +69,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a caller that lost its lease in the queue still gets the lock',
-    file: 'client/locks.ts',
+    file: 'client/coordination/locks.ts',
     find: '      if (!lease.isAlive()) return null\n',
     replace: '',
     preset: 'apps',
@@ -77,7 +77,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a lock lets the second caller in beside the first',
-    file: 'client/locks.ts',
+    file: 'client/coordination/locks.ts',
     find: '      if (earlier.length < places) ',
     replace: '      if (earlier.length <= places) ',
     preset: 'apps',
@@ -86,7 +86,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'the proof of a lock holds when the lock is lost',
-    file: 'client/locks.ts',
+    file: 'client/coordination/locks.ts',
     find: "proof: [key, 'createRevision', '=', token]",
     replace: "proof: [key, 'createRevision', '<', token + 1]",
     preset: 'apps',
@@ -95,7 +95,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'the newest candidate is shown as elected',
-    file: 'client/locks.ts',
+    file: 'client/coordination/locks.ts',
     find: '    const [first] = all\n',
     replace: '    const first = all.at(-1)\n',
     preset: 'apps',
@@ -105,7 +105,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   // --- once and schedules -----------------------------------------------------------------------------------------
   {
     name: 'two callers that come at the same moment both run the function',
-    file: 'client/once.ts',
+    file: 'client/coordination/once.ts',
     find: "          [run, 'revision', '=', before],\n          [runner, 'absent'],\n",
     replace: '',
     preset: 'apps',
@@ -114,7 +114,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a function that did not finish runs again, though it may not',
-    file: 'client/once.ts',
+    file: 'client/coordination/once.ts',
     find: '    if (run !== undefined && !retry) throw unfinished(key, run)\n',
     replace: '',
     preset: 'apps',
@@ -123,7 +123,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'two processes take the same tick',
-    file: 'client/schedule.ts',
+    file: 'client/coordination/schedule.ts',
     find: '  if (item !== null && value === stamp + own) {\n',
     replace: '  if (item !== null && value.startsWith(stamp)) {\n',
     preset: 'apps',
@@ -132,7 +132,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a clock that is behind takes an old tick',
-    file: 'client/schedule.ts',
+    file: 'client/coordination/schedule.ts',
     find: "    if: [[key, 'value', '<', stamp]],\n",
     replace: "    if: [[key, 'value', '!=', stamp + own]],\n",
     preset: 'apps',
@@ -142,7 +142,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   // --- the client library -----------------------------------------------------------------------------------------
   {
     name: 'a write that is sent again gets another number',
-    file: 'client/dispatcher.ts',
+    file: 'client/connection/dispatcher.ts',
     find: '        call.command ??= this.#number(call, request.operation)\n',
     replace: '        call.command = this.#number(call, request.operation)\n',
     preset: 'apps',
@@ -150,7 +150,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a client stays with a node that answers but does not serve',
-    file: 'client/stall-watch.ts',
+    file: 'client/connection/stall-watch.ts',
     find: "    if (this.#phase === 'stalled') this.#stalled()\n",
     replace: '',
     preset: 'apps',

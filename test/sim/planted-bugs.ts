@@ -495,7 +495,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a client may use the highest sequence, and no snapshot can be made any more',
-    file: 'client/protocol.ts',
+    file: 'protocol/protocol.ts',
     find: '  if (sequence > SEQUENCE_MAX) throw',
     replace: '  if (sequence > SEQUENCE_MAX + 1) throw',
     breaks: 'rule 53',

@@ -2,6 +2,8 @@
  * What the clients of a world do beyond one key: transactions over pairs of keys, counters and leases. Every answer is compared with the
  * model by clients.ts. Here stands what a client can judge by itself, and what the judge of histories learns of each key.
  */
+
+import type { Dice } from '../../node/testing/dice.ts'
 import {
   type Comparison,
   decodeKvGot,
@@ -13,8 +15,7 @@ import {
   type KvOperation,
   rangeOf,
   type TransactionStep,
-} from '../../client/protocol.ts'
-import type { Dice } from '../../node/testing/dice.ts'
+} from '../../protocol/protocol.ts'
 import { ANY_OPERATIONS } from './any-operations.ts'
 import { wrong } from './failure.ts'
 import type { Operation } from './history.ts'

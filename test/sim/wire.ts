@@ -1,7 +1,8 @@
 /** What a world says in the bytes of production. */
-import { encodeCommand, encodeKvQuery, NO_SESSION_KEY } from '../../client/protocol.ts'
+
 import { decodeBatch, encodeBatch } from '../../node/transport/codec.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
+import { encodeCommand, encodeKvQuery, NO_SESSION_KEY } from '../../protocol/protocol.ts'
 
 /** Through the bytes that would travel. */
 export function recode(

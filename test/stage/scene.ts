@@ -2,9 +2,9 @@
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { diagnose, type Finding } from '../../client/diagnosis.ts'
-import { randomTopic } from '../../client/secure/topic.ts'
-import type { NodeStatus } from '../../client/status.ts'
+import { diagnose, type Finding } from '../../protocol/diagnosis/diagnosis.ts'
+import { randomTopic } from '../../protocol/secure/topic.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import {
   cleanUp,
   eventually,

@@ -1,7 +1,7 @@
 /** Any request and any answer of the client protocol, and a frame of them. */
 import fc from 'fast-check'
-import { ByteWriter } from '../../client/bytes.ts'
-import type { Answer, Request } from '../../client/protocol.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import type { Answer, Request } from '../../protocol/protocol.ts'
 import { bytes, u32, u64 } from '../fuzz/arbitraries.ts'
 
 export const request: fc.Arbitrary<Request> = fc.oneof(

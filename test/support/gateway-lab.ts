@@ -6,9 +6,9 @@ import {
 } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
-import { ByteWriter } from '../../client/bytes.ts'
-import { type Answer, type Request, readAnswers, writeRequest } from '../../client/protocol.ts'
 import { Gateway, type GatewayOptions } from '../../node/gateway/gateway.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import { type Answer, type Request, readAnswers, writeRequest } from '../../protocol/protocol.ts'
 import { LocalService } from './local-service.ts'
 import { patience, throwIfLate } from './patience.ts'
 

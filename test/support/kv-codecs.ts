@@ -1,6 +1,6 @@
 /** Random operations, queries and answers of the key-value machine, of every kind, and their codecs: for the tables of the tests. */
 import fc from 'fast-check'
-import { ByteWriter } from '../../client/bytes.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
 import {
   COMPARE_TARGETS,
   type Comparison,
@@ -40,14 +40,14 @@ import {
   type ResultRefusal,
   type TransactionStep,
   type WideOperation,
-} from '../../client/kv-operations.ts'
+} from '../../protocol/kv/kv-operations.ts'
 import {
   isStepType,
   type OperationTypeWith,
   type QueryType,
   type StepType,
-} from '../../client/operation-table.ts'
-import { type Changes, encodeChanges } from '../../client/watch-protocol.ts'
+} from '../../protocol/kv/operation-table.ts'
+import { type Changes, encodeChanges } from '../../protocol/watch-protocol.ts'
 
 export interface OperationParts {
   readonly key: fc.Arbitrary<Uint8Array>
@@ -244,7 +244,7 @@ const kvEvent = fc.record({
   previous: fc.option(kvItem),
 })
 
-/** Every codec of client/kv-operations.ts, by the name of its decoder. */
+/** Every codec of protocol/kv/kv-operations.ts, by the name of its decoder. */
 export const KV_CODECS: readonly Codec<never>[] = [
   codec(decodeKvOperation, encodeKvOperation, kvOperation),
   codec(decodeWideOperation, encodeWideOperation, wideOperations({ key: bytes, value: bytes })),

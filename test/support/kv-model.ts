@@ -25,7 +25,7 @@ import {
   type ResultRefusal,
   type Transaction,
   type TransactionStep,
-} from '../../client/kv-operations.ts'
+} from '../../protocol/kv/kv-operations.ts'
 
 const NOTHING = new Uint8Array(0)
 

@@ -2,13 +2,7 @@
  * A Service without a cluster: the real machine and the real sessions, every command committed at once. What a gateway can
  * meet (no leader, slow answers) is set by hand.
  */
-import {
-  compacted,
-  decodeCommand,
-  type ErrorBody,
-  errorBody,
-  type WatchCursor,
-} from '../../client/protocol.ts'
+
 import { Watches } from '../../node/replica/watch-history.ts'
 import type {
   Backup,
@@ -23,6 +17,13 @@ import type {
 import { IdempotencyKeys } from '../../node/state/idempotency-keys.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { Sessions } from '../../node/state/sessions.ts'
+import {
+  compacted,
+  decodeCommand,
+  type ErrorBody,
+  errorBody,
+  type WatchCursor,
+} from '../../protocol/protocol.ts'
 
 export class LocalService implements Service {
   readonly machine = new KvMachine()

@@ -4,7 +4,6 @@
  * lets time pass, in an order that depends on nothing but the calls. `runFreely` does both by the wall clock.
  */
 import { createHash } from 'node:crypto'
-import type { Channel, ChannelEvents } from '../../client/secure/channel.ts'
 import type { Clock } from '../../node/transport/clock.ts'
 import type { DialTarget } from '../../node/transport/dialer.ts'
 import {
@@ -13,6 +12,7 @@ import {
   type TransportOptions,
 } from '../../node/transport/peer-transport.ts'
 import type { Transport } from '../../node/transport/transport.ts'
+import type { Channel, ChannelEvents } from '../../protocol/secure/channel.ts'
 
 /** What a sender may have under way on one connection before it has to wait. */
 const WINDOW_BYTES = 256 * 1024

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { brotliDecompressSync } from 'node:zlib'
-import type { KvItem } from '../../client/protocol.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
 import { temporaryDirectory } from './storage.ts'
 
 export const PREVIEW_FIXTURES = fileURLToPath(new URL('../fixtures/preview/', import.meta.url))

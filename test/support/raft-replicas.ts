@@ -3,15 +3,6 @@
  * moves by hand. It never reads a clock.
  */
 
-import {
-  decodeKvGot,
-  decodeKvResult,
-  decodeOutcome,
-  decodeSessionId,
-  encodeCommand,
-  encodeKvOperation,
-  encodeKvQuery,
-} from '../../client/protocol.ts'
 import type { PeerFrame } from '../../node/frames.ts'
 import type { AutopilotAlarm } from '../../node/members/autopilot.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -22,6 +13,15 @@ import { Replica, type ReplicaOptions } from '../../node/replica/replica.ts'
 import type { ReplicaEvent } from '../../node/replica/replica-effects.ts'
 import type { ServiceAnswer, ServiceRequest } from '../../node/replica/request-table.ts'
 import { KvMachine } from '../../node/state/kv.ts'
+import {
+  decodeKvGot,
+  decodeKvResult,
+  decodeOutcome,
+  decodeSessionId,
+  encodeCommand,
+  encodeKvOperation,
+  encodeKvQuery,
+} from '../../protocol/protocol.ts'
 import { configurationOf, type DiskImage, bytesOf as textBytes, writeTo } from './raft-cluster.ts'
 import { SESSION_KEY } from './session-key.ts'
 

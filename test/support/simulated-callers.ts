@@ -2,10 +2,19 @@
  * Callers of locks, `once` and `schedule` in simulated time: the model of the key-value machine, and processes that use it, each with a clock
  * and a client of its own. A process can be frozen, as by SIGSTOP, and cut off from the cluster.
  */
-import { encodeBriefly } from '../../client/bytes.ts'
+
 import type { CallOptions, Client, ListOptions, PutOptions } from '../../client/client.ts'
-import { RaftError } from '../../client/errors.ts'
-import type { Clock, LeaseClient } from '../../client/kept-lease.ts'
+import type { Clock, LeaseClient } from '../../client/coordination/kept-lease.ts'
+import type { WatchEvent, WatchOptions, WatchTarget } from '../../client/watch.ts'
+import { encodeBriefly } from '../../protocol/bytes.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import {
+  bytesOf,
+  resultsFrom,
+  toList,
+  toPut,
+  toTransaction,
+} from '../../protocol/kv/transaction.ts'
 import {
   decodeKvList,
   decodeKvResult,
@@ -15,9 +24,7 @@ import {
   errorOfRefusal,
   type LeaseOperation,
   writeKvOperation,
-} from '../../client/protocol.ts'
-import { bytesOf, resultsFrom, toList, toPut, toTransaction } from '../../client/transaction.ts'
-import type { WatchEvent, WatchOptions, WatchTarget } from '../../client/watch.ts'
+} from '../../protocol/protocol.ts'
 import { KvModel, wordOf } from './kv-model.ts'
 
 const CALL_MS = 10_000

@@ -5,8 +5,10 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { type WebSocket, WebSocketServer } from 'ws'
-import { ByteWriter } from '../../client/bytes.ts'
-import { RaftError } from '../../client/errors.ts'
+import { KvMachine } from '../../node/state/kv.ts'
+import { Sessions } from '../../node/state/sessions.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import {
   type Answer,
   decodeCommand,
@@ -17,9 +19,7 @@ import {
   SUBPROTOCOL,
   UNCHANGED,
   writeAnswer,
-} from '../../client/protocol.ts'
-import { KvMachine } from '../../node/state/kv.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+} from '../../protocol/protocol.ts'
 import { patience, throwIfLate } from './patience.ts'
 
 /**

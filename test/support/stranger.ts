@@ -1,11 +1,11 @@
 /** Somebody at a node's peer path who says what a test wants. */
 import { WebSocket } from 'ws'
-import { NoiseChannel } from '../../client/secure/noise-channel.ts'
-import { TopicProof } from '../../client/secure/topic-proof.ts'
-import { WebSocketByteStream } from '../../client/secure/web-socket-byte-stream.ts'
 import { decodeBatch, encodeBatch, type WireFrame } from '../../node/transport/codec.ts'
 import { encodeHello } from '../../node/transport/hello.ts'
 import type { Hello } from '../../node/transport/transport.ts'
+import { NoiseChannel } from '../../protocol/secure/noise-channel.ts'
+import { TopicProof } from '../../protocol/secure/topic-proof.ts'
+import { WebSocketByteStream } from '../../protocol/secure/web-socket-byte-stream.ts'
 import { CAPABILITY, eventually, newPair, type TestPeer } from './transport-lab.ts'
 
 /** What the end of a test closes. */

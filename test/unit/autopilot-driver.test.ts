@@ -1,9 +1,9 @@
 /** The autopilot at work in whole replicas: what it sees, what becomes of it, and when it must hold still. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeKvOperation } from '../../client/protocol.ts'
 import type { Member } from '../../node/raft/types.ts'
 import type { AutopilotDefaults } from '../../node/replica/autopilot-driver.ts'
+import { encodeKvOperation } from '../../protocol/protocol.ts'
 import { configurationOf } from '../support/raft-cluster.ts'
 import { openSession, ReplicaCluster, type ReplicaNode } from '../support/raft-replicas.ts'
 

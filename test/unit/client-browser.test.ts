@@ -1,12 +1,12 @@
-/** What a page bundles: client/client.ts reaches only its own folder, compiles without Node, and stays small. */
+/** What a page bundles: client/client.ts reaches only its own folder and protocol/, compiles without Node, and stays small. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Addresses, clientUrl } from '../../client/addresses.ts'
 import type { LeaderInfo } from '../../client/client.ts'
+import { Addresses, clientUrl } from '../../client/connection/addresses.ts'
 import type { LeaderInfo as ServiceLeaderInfo } from '../../node/service.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
@@ -33,17 +33,20 @@ function importsOf(entry: string, pattern = ANY_IMPORT): Map<string, string[]> {
 
 const browser = suite('client in a browser')
 
-browser('the import graph of the browser entry stays inside client/, without packages', () => {
-  const graph = importsOf('client/client.ts')
-  assert.ok(graph.size >= 8, 'the graph was read')
-  for (const [file, specifiers] of graph) {
-    const name = relative(ROOT, file)
-    assert.match(name, /^client\/[a-z-]+\.ts$/)
-    assert.is.not(name, 'client/node.ts')
-    for (const specifier of specifiers)
-      assert.match(specifier, /^\.\/[a-z-]+\.ts$/, `${name} imports ${specifier}`)
-  }
-})
+browser(
+  'the import graph of the browser entry stays inside client/ and protocol/, without packages',
+  () => {
+    const graph = importsOf('client/client.ts')
+    assert.ok(graph.size >= 8, 'the graph was read')
+    for (const [file, specifiers] of graph) {
+      const name = relative(ROOT, file)
+      assert.match(name, /^(client|protocol)\//)
+      assert.is.not(name, 'client/node.ts')
+      for (const specifier of specifiers)
+        assert.match(specifier, /^\./, `${name} imports ${specifier}`)
+    }
+  },
+)
 
 browser('the node entry adds ws, and loads no other package before a topic is given', () => {
   const outside = [...importsOf('client/node.ts', STATIC_IMPORT).values()]

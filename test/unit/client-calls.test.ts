@@ -8,7 +8,7 @@ import {
   PutManyError,
   RaftError,
 } from '../../client/node.ts'
-import { encodeWideOperation } from '../../client/protocol.ts'
+import { encodeWideOperation } from '../../protocol/protocol.ts'
 import { patience } from '../support/patience.ts'
 import { failure, plain, StandInCluster, until, within } from '../support/stand-in-cluster.ts'
 

@@ -3,9 +3,9 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { equalBytes } from '../../client/bytes.ts'
 import { type Client, type ConnectOptions, connect } from '../../client/node.ts'
-import { decodeCommand, type Request } from '../../client/protocol.ts'
+import { equalBytes } from '../../protocol/bytes.ts'
+import { decodeCommand, type Request } from '../../protocol/protocol.ts'
 import { patience } from '../support/patience.ts'
 import {
   failure,

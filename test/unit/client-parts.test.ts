@@ -1,10 +1,10 @@
 /** The small parts under a call: its deadline, and its number in the session. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Call } from '../../client/call.ts'
-import { Deadlines } from '../../client/deadlines.ts'
-import { SendWindow, WINDOW_MAX } from '../../client/flow-control.ts'
-import { Session } from '../../client/session.ts'
+import { Call } from '../../client/connection/call.ts'
+import { Deadlines } from '../../client/connection/deadlines.ts'
+import { SendWindow, WINDOW_MAX } from '../../client/connection/flow-control.ts'
+import { Session } from '../../protocol/session.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import { until } from '../support/stand-in-cluster.ts'
 

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect, type TlsTrust } from '../../client/node.ts'
-import { fingerprintsIn, openTls } from '../../client/node-tls.ts'
+import { fingerprintsIn, openTls } from '../../protocol/secure/node-tls.ts'
 import {
   AUTHORITY,
   CERTIFICATE,

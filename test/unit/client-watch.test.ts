@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect, type WatchEvent, type WatchOptions } from '../../client/node.ts'
-import { errorBody } from '../../client/protocol.ts'
+import { errorBody } from '../../protocol/protocol.ts'
 import {
   bytes,
   closeLabs,

@@ -1,11 +1,11 @@
 /** A snapshot is written while every block of the original changes. The states are large enough for the resizable buffer of clones.ts. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeKvOperation } from '../../client/protocol.ts'
 import { Random } from '../../node/raft/random.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { Clones } from '../../node/state/clones.ts'
 import { KvMachine } from '../../node/state/kv.ts'
+import { encodeKvOperation } from '../../protocol/protocol.ts'
 import { follower } from '../support/snapshot-node.ts'
 
 const MIB = 1024 * 1024

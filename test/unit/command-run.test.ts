@@ -1,18 +1,18 @@
 /** All writes of a turn in one entry: each has its own answer, revision and session, whatever becomes of the others. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { ReplicaOptions } from '../../node/replica/replica.ts'
+import type { ServiceAnswer } from '../../node/replica/request-table.ts'
+import { AppliedState } from '../../node/state/applied-state.ts'
+import { encodeRun, RUN_BYTES_MAX, readRun } from '../../node/state/command-run.ts'
+import { KvMachine } from '../../node/state/kv.ts'
 import {
   decodeKvResult,
   decodeOutcome,
   encodeCommand,
   encodeKvOperation,
   encodeWideOperation,
-} from '../../client/protocol.ts'
-import type { ReplicaOptions } from '../../node/replica/replica.ts'
-import type { ServiceAnswer } from '../../node/replica/request-table.ts'
-import { AppliedState } from '../../node/state/applied-state.ts'
-import { encodeRun, RUN_BYTES_MAX, readRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+} from '../../protocol/protocol.ts'
 import {
   type FrameFlight,
   get,

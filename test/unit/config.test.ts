@@ -5,7 +5,6 @@ import { fileURLToPath } from 'node:url'
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseDurationMs } from '../../client/duration.ts'
 import {
   envNameOf,
   gatherOptions,
@@ -22,6 +21,7 @@ import {
   tickMsFor,
   UsageError,
 } from '../../node/options/config.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
 
 interface Case {
   flags?: Record<string, unknown>

@@ -11,8 +11,12 @@ import {
   generatorOf,
   multiply,
   withLengths,
-} from '../../client/secure/cpace.ts'
-import { encodeProofMessage, type ProofStep, TopicProof } from '../../client/secure/topic-proof.ts'
+} from '../../protocol/secure/cpace.ts'
+import {
+  encodeProofMessage,
+  type ProofStep,
+  TopicProof,
+} from '../../protocol/secure/topic-proof.ts'
 
 const cpace = suite('CPace')
 const bytes = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'))

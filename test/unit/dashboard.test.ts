@@ -2,10 +2,10 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { NodeStatus } from '../../client/status.ts'
-import { bytesOf } from '../../client/transaction.ts'
 import { Exposition } from '../../node/metrics/exposition.ts'
 import { Histogram } from '../../node/metrics/histogram.ts'
+import { bytesOf } from '../../protocol/kv/transaction.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import { Rates } from '../../web/dashboard/rates.ts'
 import { bestInformed } from '../../web/dashboard/statuses.ts'
 import {

@@ -5,14 +5,14 @@
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeCall, readResult } from '../../client/calls.ts'
-import { decodeOutcome, encodeCommand, SESSION_KEY_BYTES } from '../../client/protocol.ts'
 import { defineMachine } from '../../node/machines/define-machine.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../../node/raft/ascii-json.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
 import type { MachineDefinition } from '../../node/state/defined-machine.ts'
+import { encodeCall, readResult } from '../../protocol/calls.ts'
+import { decodeOutcome, encodeCommand, SESSION_KEY_BYTES } from '../../protocol/protocol.ts'
 
 type Env = 'development' | 'production'
 type Written = Record<Env, { readonly steps: string[]; readonly snapshot: string[] }> & {

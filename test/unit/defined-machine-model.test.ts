@@ -2,11 +2,11 @@
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeCall } from '../../client/calls.ts'
 import { defineMachine } from '../../node/machines/define-machine.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { SimulatedCluster } from '../../node/testing/testing.ts'
+import { encodeCall } from '../../protocol/calls.ts'
 import { PlainCopy, RANDOM_COMMANDS, resultText } from '../support/random-commands.ts'
 
 const SEEDS = Number(process.env.MACHINE_SEEDS ?? 30)

@@ -1,10 +1,10 @@
 /** State machines from plain functions: equal on all members, whatever the functions do and clients send. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeCall, readResult } from '../../client/calls.ts'
 import { defineMachine } from '../../node/machines/define-machine.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { SimulatedCluster } from '../../node/testing/testing.ts'
+import { encodeCall, readResult } from '../../protocol/calls.ts'
 
 interface State {
   counts: Record<string, number>

@@ -1,13 +1,13 @@
 /** The diagnosis as a table: what n2 knows of a cluster that n1 leads, and what it must say. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { diagnose } from '../../client/diagnosis.ts'
 import { printLeader, showMembers } from '../../client/repl/status.ts'
 import { statusScreen, topScreen } from '../../client/repl/status-screen.ts'
 import type { ShellClient, View } from '../../client/repl/types.ts'
-import type { DialFailure, MemberReport, MemberStatus, NodeStatus } from '../../client/status.ts'
 import { clusterChecks } from '../../node/commands/doctor.ts'
 import { checkRuntime } from '../../node/commands/machine-checks.ts'
+import { diagnose } from '../../protocol/diagnosis/diagnosis.ts'
+import type { DialFailure, MemberReport, MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { LocalService } from '../support/local-service.ts'
 
 type Member = Partial<MemberStatus & MemberReport>

@@ -2,14 +2,14 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter } from '../../client/bytes.ts'
-import { decodeCommand, encodeCommand, encodeKvOperation } from '../../client/protocol.ts'
 import { checkCommand } from '../../node/gateway/request-checks.ts'
 import { writeU64 } from '../../node/raft/entry-codec.ts'
 import { AppliedState, readCommand } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { REPLIES_MAX } from '../../node/state/sessions.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import { decodeCommand, encodeCommand, encodeKvOperation } from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 
 const HIGHEST = Number.MAX_SAFE_INTEGER

@@ -1,7 +1,7 @@
 /** `GET /v1/snapshot`: who may have it, all of it in parts, and nothing left open. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { errorBody } from '../../client/protocol.ts'
+import { errorBody } from '../../protocol/protocol.ts'
 import { closeLabs, eventually, http, openLab, TOKENS } from '../support/gateway-lab.ts'
 
 const backup = suite('backup over HTTP')

@@ -14,7 +14,7 @@ import {
   encodeKvQuery,
   errorBody,
   NO_SESSION_KEY,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import {
   bytes,
   closeLabs,

@@ -4,9 +4,9 @@ import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PEER_PATH } from '../../client/protocol.ts'
 import { Connections, originOf } from '../../node/gateway/connections.ts'
 import { connectionPlaces, descriptorLimit } from '../../node/gateway/descriptors.ts'
+import { PEER_PATH } from '../../protocol/protocol.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../support/certificate.ts'
 import {
   closeLabs,

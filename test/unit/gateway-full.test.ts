@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, type ConnectOptions, connect, type RaftError } from '../../client/node.ts'
-import { OPERATOR_SUBPROTOCOL, SUBPROTOCOL } from '../../client/protocol.ts'
+import { OPERATOR_SUBPROTOCOL, SUBPROTOCOL } from '../../protocol/protocol.ts'
 import {
   closeLabs,
   eventually,

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeKvQuery } from '../../client/protocol.ts'
 import { READ_LIMITS } from '../../node/gateway/read-turns.ts'
+import { encodeKvQuery } from '../../protocol/protocol.ts'
 import {
   bytes,
   closeLabs,

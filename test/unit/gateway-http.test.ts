@@ -1,8 +1,8 @@
 /** The keys over HTTP, as docs/http.md promises them. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { APPENDED_BYTES_MAX, errorBody } from '../../client/protocol.ts'
 import { Gateway } from '../../node/gateway/gateway.ts'
+import { APPENDED_BYTES_MAX, errorBody } from '../../protocol/protocol.ts'
 import { closeLabs, eventually, http, openLab, TOKENS, Wire } from '../support/gateway-lab.ts'
 
 const kv = suite('keys over HTTP')

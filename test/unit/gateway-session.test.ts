@@ -1,14 +1,14 @@
 /** The gateway's own session: writes without one are exactly once, and every doubt is told. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SessionWriter, type WriteAnswer } from '../../node/gateway/session-writer.ts'
+import { Sessions } from '../../node/state/sessions.ts'
 import {
   type Command,
   decodeCommand,
   decodeKvResult,
   encodeKvOperation,
-} from '../../client/protocol.ts'
-import { SessionWriter, type WriteAnswer } from '../../node/gateway/session-writer.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+} from '../../protocol/protocol.ts'
 import { bytes, eventually } from '../support/gateway-lab.ts'
 import { LocalService } from '../support/local-service.ts'
 

@@ -5,14 +5,14 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { keyListPieces } from '../../node/gateway/list-json.ts'
 import {
   encodeKvList,
   encodeKvOperation,
   encodeKvQuery,
   encodeWideOperation,
   rangeOf,
-} from '../../client/protocol.ts'
-import { keyListPieces } from '../../node/gateway/list-json.ts'
+} from '../../protocol/protocol.ts'
 import {
   bytes,
   closeLabs,

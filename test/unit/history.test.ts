@@ -1,10 +1,15 @@
 /** The history of changes: what it still holds, whole revisions only, clones, and damage in a snapshot. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter, MalformedError } from '../../client/bytes.ts'
-import { decodeKvEvent, type KvEvent, type KvItem, writeItem } from '../../client/kv-operations.ts'
 import { hashBytes } from '../../node/state/hash.ts'
 import { History } from '../../node/state/history.ts'
+import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import {
+  decodeKvEvent,
+  type KvEvent,
+  type KvItem,
+  writeItem,
+} from '../../protocol/kv/kv-operations.ts'
 
 function utf8(text: string): Uint8Array {
   return new TextEncoder().encode(text)

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ERROR_CODES, KV_OPERATION_TYPES, KV_OPERATIONS } from '../../client/protocol.ts'
 import { problemOf, refuse } from '../../node/gateway/problem.ts'
+import { ERROR_CODES, KV_OPERATION_TYPES, KV_OPERATIONS } from '../../protocol/protocol.ts'
 import { closeLabs, http, openLab, TOKENS } from '../support/gateway-lab.ts'
 
 const page = readFileSync(new URL('../../docs/http.md', import.meta.url), 'utf8')

@@ -3,6 +3,12 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { AppliedState } from '../../node/state/applied-state.ts'
+import { encodeRun } from '../../node/state/command-run.ts'
+import { IdempotencyKeys, KEYS_MAX } from '../../node/state/idempotency-keys.ts'
+import { KvMachine } from '../../node/state/kv.ts'
+import { encodeLogTime } from '../../node/state/log-clock.ts'
+import { SimulatedCluster, SimulatedRequestError } from '../../node/testing/testing.ts'
 import {
   decodeKvGot,
   decodeKvResult,
@@ -10,13 +16,7 @@ import {
   encodeCommand,
   encodeKvOperation,
   encodeKvQuery,
-} from '../../client/protocol.ts'
-import { AppliedState } from '../../node/state/applied-state.ts'
-import { encodeRun } from '../../node/state/command-run.ts'
-import { IdempotencyKeys, KEYS_MAX } from '../../node/state/idempotency-keys.ts'
-import { KvMachine } from '../../node/state/kv.ts'
-import { encodeLogTime } from '../../node/state/log-clock.ts'
-import { SimulatedCluster, SimulatedRequestError } from '../../node/testing/testing.ts'
+} from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 
 const TTL_MS = 1000

@@ -2,6 +2,8 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ITEM_OVERHEAD_BYTES, KvMachine } from '../../node/state/kv.ts'
+import { LEASE_BYTES, leasedKeyBytes } from '../../node/state/leases.ts'
 import {
   type Condition,
   decodeKvEvent,
@@ -10,9 +12,7 @@ import {
   encodeKvQuery,
   encodeWideOperation,
   type ItemQuery,
-} from '../../client/protocol.ts'
-import { ITEM_OVERHEAD_BYTES, KvMachine } from '../../node/state/kv.ts'
-import { LEASE_BYTES, leasedKeyBytes } from '../../node/state/leases.ts'
+} from '../../protocol/protocol.ts'
 import { kvOperations, wideOperations } from '../support/kv-codecs.ts'
 import { KvModel } from '../support/kv-model.ts'
 

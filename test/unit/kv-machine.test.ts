@@ -1,6 +1,8 @@
 /** The key-value machine: tables of single operations, lists, malformed input and the size of the state. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { hashItem, lanesOfHex, MultisetHash } from '../../node/state/hash.ts'
+import { ITEM_OVERHEAD_BYTES, KvMachine, LIST_BYTES_MAX } from '../../node/state/kv.ts'
 import {
   APPENDED_BYTES_MAX,
   type Condition,
@@ -13,9 +15,7 @@ import {
   KV_OPERATIONS,
   type KvOperation,
   type KvResult,
-} from '../../client/protocol.ts'
-import { hashItem, lanesOfHex, MultisetHash } from '../../node/state/hash.ts'
-import { ITEM_OVERHEAD_BYTES, KvMachine, LIST_BYTES_MAX } from '../../node/state/kv.ts'
+} from '../../protocol/protocol.ts'
 
 const NONE: Condition = { type: 'none' }
 

@@ -1,6 +1,7 @@
 /** What the key-value machine does beyond one key: numbers of items, counters, transactions, range deletes, leases, and the history of it all. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { KvMachine } from '../../node/state/kv.ts'
 import {
   type Comparison,
   DELETED_KEYS_MAX,
@@ -23,8 +24,7 @@ import {
   rangeOf,
   type TransactionStep,
   type WideOperation,
-} from '../../client/kv-operations.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+} from '../../protocol/kv/kv-operations.ts'
 
 const condition = { type: 'none' } as const
 

@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { COMMAND_HEADER_BYTES, encodeCommand } from '../../client/protocol.ts'
 import type { PeerFrame } from '../../node/frames.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
+import { COMMAND_HEADER_BYTES, encodeCommand } from '../../protocol/protocol.ts'
 import {
   errorOf,
   openSession,

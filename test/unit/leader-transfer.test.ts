@@ -1,9 +1,9 @@
 /** Leadership is handed over on request, in a whole simulated cluster: through any node, to anybody who may lead, or not at all. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeKvOperation } from '../../client/protocol.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { SimulatedCluster, SimulatedRequestError } from '../../node/testing/testing.ts'
+import { encodeKvOperation } from '../../protocol/protocol.ts'
 
 const transfer = suite('leader.transfer')
 

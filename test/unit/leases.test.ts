@@ -1,8 +1,8 @@
 /** Leases by themselves: when they end, what belongs to them, clones and snapshots. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { MalformedError } from '../../client/bytes.ts'
 import { Leases } from '../../node/state/leases.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
 
 const KEY = Uint8Array.of(200)
 const LOWER_KEY = Uint8Array.of(9, 9)

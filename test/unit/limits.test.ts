@@ -1,15 +1,6 @@
 /** The limits stand together: whatever one part takes in, the next one can carry. Each test adds up the constants themselves. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  COMMAND_HEADER_BYTES,
-  encodeCommand,
-  encodeKvOperation,
-  KEY_BYTES_MAX,
-  KEYED_HEADER_BYTES,
-  NO_SESSION_KEY,
-  VALUE_BYTES_MAX,
-} from '../../client/protocol.ts'
 import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
 import { LIMITS } from '../../node/options/limits.ts'
 import { RECORD_BYTES_MAX } from '../../node/raft/configuration.ts'
@@ -20,6 +11,15 @@ import { RECORD_BODY_BYTES_MAX } from '../../node/storage/segment.ts'
 import * as snapshotFormat from '../../node/storage/snapshot-format.ts'
 import { BATCH_HEADER_BYTES, FRAME_BYTES_MAX, frameBytes } from '../../node/transport/codec.ts'
 import { TRANSPORT_LIMITS } from '../../node/transport/peer-transport.ts'
+import {
+  COMMAND_HEADER_BYTES,
+  encodeCommand,
+  encodeKvOperation,
+  KEY_BYTES_MAX,
+  KEYED_HEADER_BYTES,
+  NO_SESSION_KEY,
+  VALUE_BYTES_MAX,
+} from '../../protocol/protocol.ts'
 
 /** Noise messages have a length of 24 bits, which counts a tag and a MAC too. */
 const NOISE_MESSAGE_BYTES_MAX = 2 ** 24 - 1 - 1 - 16

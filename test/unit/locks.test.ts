@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { LockOptions } from '../../client/client.ts'
-import type { Clock, LeaseClient } from '../../client/kept-lease.ts'
-import { elect, elected, type Held, withPlace } from '../../client/locks.ts'
+import type { Clock, LeaseClient } from '../../client/coordination/kept-lease.ts'
+import { elect, elected, type Held, withPlace } from '../../client/coordination/locks.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../support/simulated-callers.ts'
 
 const TTL_MS = 10_000

@@ -3,17 +3,6 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  type Command,
-  decodeLeaseList,
-  decodeOutcome,
-  decodeSessionId,
-  encodeCommand,
-  encodeKvQuery,
-  encodeWideOperation,
-  type Outcome,
-} from '../../client/protocol.ts'
-import { SESSION_IDLE_MS } from '../../client/session.ts'
 import type { Entry, EntryKind } from '../../node/raft/types.ts'
 import type { ServiceRequest } from '../../node/replica/request-table.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
@@ -26,6 +15,17 @@ import {
   SESSIONS_MAX,
   Sessions,
 } from '../../node/state/sessions.ts'
+import {
+  type Command,
+  decodeLeaseList,
+  decodeOutcome,
+  decodeSessionId,
+  encodeCommand,
+  encodeKvQuery,
+  encodeWideOperation,
+  type Outcome,
+} from '../../protocol/protocol.ts'
+import { SESSION_IDLE_MS } from '../../protocol/session.ts'
 import {
   openSession,
   outcomeOf,

@@ -7,7 +7,6 @@ import { finished } from 'node:stream/promises'
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { randomTopic } from '../../client/secure/topic.ts'
 import { createNode, type LocalNode } from '../../node/node.ts'
 import type { PeerIdentity } from '../../node/raft/types.ts'
 import { Dice } from '../../node/testing/dice.ts'
@@ -17,6 +16,7 @@ import {
   type StreamFrame,
   WINDOW_BYTES,
 } from '../../node/transport/member-streams.ts'
+import { randomTopic } from '../../protocol/secure/topic.ts'
 import { within } from '../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../support/storage.ts'
 

@@ -1,13 +1,13 @@
 /** The privileged verbs: what becomes of their arguments, and of transfers and settings at the leader. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { ChangeResult } from '../../client/status.ts'
 import {
   type ChangeRequest,
   decodeChangeRequest,
   encodeChangeRequest,
 } from '../../node/members/change-request.ts'
 import { MemberVerbs } from '../../node/runtime/member-verbs.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
 import { configurationOf } from '../support/raft-cluster.ts'
 import { errorOf, ReplicaCluster, type ReplicaNode } from '../support/raft-replicas.ts'
 

@@ -1,11 +1,11 @@
 /** The meter under a clock that the test moves, and the text that is made of it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { errorBody } from '../../client/protocol.ts'
 import { Exposition } from '../../node/metrics/exposition.ts'
 import { findTraces } from '../../node/metrics/find-traces.ts'
 import { Histogram } from '../../node/metrics/histogram.ts'
 import { Meter } from '../../node/metrics/meter.ts'
+import { errorBody } from '../../protocol/protocol.ts'
 
 const NOTHING = new Uint8Array(0)
 const WRITE = { type: 'command', command: NOTHING, timeoutMs: 1 } as const

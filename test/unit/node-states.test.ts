@@ -1,12 +1,12 @@
 /** What a node says of itself: it is ready as soon as it can serve, and names a disk that keeps it from that. In virtual time. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeCommand, SESSION_KEY_BYTES } from '../../client/protocol.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { SimMachine } from '../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'
 import { Timeline } from '../../node/testing/timeline.ts'
+import { encodeCommand, SESSION_KEY_BYTES } from '../../protocol/protocol.ts'
 
 const HEARTBEAT_MS = 100
 const OPEN_SESSION = {

@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type ByteStream, NoiseChannel } from '../../client/secure/noise-channel.ts'
+import { type ByteStream, NoiseChannel } from '../../protocol/secure/noise-channel.ts'
 
 /** As a socket on Bun: what it was given counts as sent, even when it is full. */
 class Wire extends EventEmitter implements ByteStream {

@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { OnceOptions } from '../../client/client.ts'
-import type { Held } from '../../client/locks.ts'
-import { once } from '../../client/once.ts'
+import type { Held } from '../../client/coordination/locks.ts'
+import { once } from '../../client/coordination/once.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../support/simulated-callers.ts'
 
 const DAY_MS = 24 * 60 * 60 * 1000

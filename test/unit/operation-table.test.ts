@@ -2,6 +2,9 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
+import { bytesInRun } from '../../node/state/command-run.ts'
+import { KvMachine } from '../../node/state/kv.ts'
 import {
   COMMAND_HEADER_BYTES,
   COMPARE_TARGETS,
@@ -16,10 +19,7 @@ import {
   QUERIES,
   RELATIONS,
   STEP_TYPES,
-} from '../../client/protocol.ts'
-import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
-import { bytesInRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+} from '../../protocol/protocol.ts'
 import { ANY_OPERATIONS } from '../sim/any-operations.ts'
 import { encodedOperations } from '../support/kv-codecs.ts'
 

@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { randomTopic } from '../../client/secure/topic.ts'
 import { createNode, type LocalNode } from '../../node/node.ts'
 import { createLog } from '../../node/options/log.ts'
+import { randomTopic } from '../../protocol/secure/topic.ts'
 import { until, within } from '../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../support/storage.ts'
 

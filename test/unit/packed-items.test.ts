@@ -2,12 +2,12 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter, compareBytes } from '../../client/bytes.ts'
-import { writeItem } from '../../client/kv-operations.ts'
 import { Random } from '../../node/raft/random.ts'
 import { hashBytes } from '../../node/state/hash.ts'
 import type { Encoded } from '../../node/state/history.ts'
 import { PackedItems } from '../../node/state/packed-items.ts'
+import { ByteWriter, compareBytes } from '../../protocol/bytes.ts'
+import { writeItem } from '../../protocol/kv/kv-operations.ts'
 
 interface Step {
   readonly key: number

@@ -3,8 +3,6 @@ import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } f
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter } from '../../client/bytes.ts'
-import { decodeKvList, encodeKvQuery } from '../../client/protocol.ts'
 import { machineOf } from '../../node/machines/define-machine.ts'
 import { Deduplication } from '../../node/preview/deduplication.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
@@ -20,6 +18,8 @@ import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { storageIn } from '../../node/storage/open-storage.ts'
 import { StorageError } from '../../node/storage/storage.ts'
 import { Dice } from '../../node/testing/dice.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
+import { decodeKvList, encodeKvQuery } from '../../protocol/protocol.ts'
 import {
   filesIn,
   listAll,

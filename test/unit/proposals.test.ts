@@ -1,14 +1,14 @@
 /** A request that is asked for again while its first entry is on its way joins that entry; nothing else is ever taken for it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { EntryId } from '../../node/raft/types.ts'
+import { Proposals } from '../../node/replica/proposals.ts'
 import {
   type Command,
   decodeCommand,
   encodeCommand,
   KEYED_HEADER_BYTES,
-} from '../../client/protocol.ts'
-import type { EntryId } from '../../node/raft/types.ts'
-import { Proposals } from '../../node/replica/proposals.ts'
+} from '../../protocol/protocol.ts'
 import { OTHER_KEY, SESSION_KEY } from '../support/session-key.ts'
 
 const proposals = suite('proposals')

@@ -8,7 +8,7 @@ import {
   compareBytes,
   equalBytes,
   MalformedError,
-} from '../../client/bytes.ts'
+} from '../../protocol/bytes.ts'
 import {
   type Command,
   decodeCommand,
@@ -22,7 +22,7 @@ import {
   SEQUENCE_MAX,
   writeAnswer,
   writeRequest,
-} from '../../client/protocol.ts'
+} from '../../protocol/protocol.ts'
 import { answer, frameOf, request } from '../support/client-messages.ts'
 import { KV_CODECS } from '../support/kv-codecs.ts'
 import { OTHER_KEY, SESSION_KEY } from '../support/session-key.ts'

@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { encodeCall, readResult } from '../../client/calls.ts'
 import { Program } from '../../node/machines/program.ts'
 import { ProgramMachine } from '../../node/machines/program-machine.ts'
 import { logInto } from '../../node/options/log.ts'
+import { encodeCall, readResult } from '../../protocol/calls.ts'
 import { temporaryDirectory } from '../support/storage.ts'
 
 const FILE = fileURLToPath(new URL('../fixtures/peeking-machine.js', import.meta.url))

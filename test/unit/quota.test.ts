@@ -2,18 +2,18 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  decodeCommand,
-  decodeOutcome,
-  encodeCommand,
-  encodeWideOperation,
-} from '../../client/protocol.ts'
 import { encodeChangeRequest } from '../../node/members/change-request.ts'
 import type { ServiceAnswer } from '../../node/replica/request-table.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
 import { KvMachine } from '../../node/state/kv.ts'
 import { stateLimits } from '../../node/state/state-limits.ts'
+import {
+  decodeCommand,
+  decodeOutcome,
+  encodeCommand,
+  encodeWideOperation,
+} from '../../protocol/protocol.ts'
 import { Counter } from '../support/counter.ts'
 import {
   del,

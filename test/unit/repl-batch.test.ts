@@ -1,7 +1,7 @@
 /** The shell without a terminal: commands from stdin, results, and exit codes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../client/protocol.ts'
+import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
 import { eventually } from '../support/gateway-lab.ts'
 import { batch, closeShellLabs, openShellLab } from '../support/shell-lab.ts'
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../client/node.ts'
-import { errorBody } from '../../client/protocol.ts'
+import { errorBody } from '../../protocol/protocol.ts'
 import { TOKENS } from '../support/gateway-lab.ts'
 import {
   batch,

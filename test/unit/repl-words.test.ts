@@ -2,9 +2,9 @@
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { UsageError } from '../../client/command-error.ts'
 import { linesOf } from '../../client/repl/shell.ts'
 import { harmless, LineReader, shown, wordFor } from '../../client/repl/words.ts'
+import { UsageError } from '../../protocol/command-error.ts'
 import { codePoint } from '../support/code-point.ts'
 
 const words = suite('words of a line')

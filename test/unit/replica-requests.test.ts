@@ -2,10 +2,10 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATIONS } from '../../client/protocol.ts'
 import type { PeerFrame } from '../../node/frames.ts'
 import { encodeChangeRequest } from '../../node/members/change-request.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
+import { OPERATIONS } from '../../protocol/protocol.ts'
 import {
   del,
   errorOf,

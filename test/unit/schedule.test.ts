@@ -3,7 +3,7 @@ import { Cron } from 'croner'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ScheduleOptions, Tick } from '../../client/client.ts'
-import { schedule } from '../../client/schedule.ts'
+import { schedule } from '../../client/coordination/schedule.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../support/simulated-callers.ts'
 
 const EACH_SECOND = new Cron('* * * * * *', { timezone: 'UTC' })

@@ -1,12 +1,6 @@
 /** The replicated sessions: exactly once, the floor, expiry of the least recently used, the limit on replies, and the hash. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  type Command,
-  decodeOutcome,
-  decodeSessionId,
-  type Outcome,
-} from '../../client/protocol.ts'
 import { Random } from '../../node/raft/random.ts'
 import {
   REPLIES_MAX,
@@ -14,6 +8,12 @@ import {
   SESSIONS_MAX,
   Sessions,
 } from '../../node/state/sessions.ts'
+import {
+  type Command,
+  decodeOutcome,
+  decodeSessionId,
+  type Outcome,
+} from '../../protocol/protocol.ts'
 import { bytesOf, textOf } from '../support/raft-cluster.ts'
 import { OTHER_KEY, SESSION_KEY } from '../support/session-key.ts'
 

@@ -1,10 +1,10 @@
 /** Who waits for a backup: it is never older than the question, and nobody waits for ever. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type ErrorBody, errorBody } from '../../client/protocol.ts'
 import type { Backup } from '../../node/service.ts'
 import { Backups, backupAfterRead } from '../../node/snapshots/snapshot-backup.ts'
 import type { SnapshotInfo, SnapshotStorage } from '../../node/storage/snapshots.ts'
+import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 
 const backups = suite('backups')
 

@@ -3,13 +3,6 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter, MalformedError } from '../../client/bytes.ts'
-import {
-  type Command,
-  encodeCommand,
-  encodeKvOperation,
-  encodeKvQuery,
-} from '../../client/protocol.ts'
 import { Random } from '../../node/raft/random.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
@@ -19,6 +12,13 @@ import { encodeLogTime } from '../../node/state/log-clock.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { PIECE_BYTES_MAX } from '../../node/state/pieces.ts'
 import { REPLIES_MAX, Sessions } from '../../node/state/sessions.ts'
+import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import {
+  type Command,
+  encodeCommand,
+  encodeKvOperation,
+  encodeKvQuery,
+} from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 
 const OPTIONS = { hashEveryEntries: 4, hashesKept: 3, sessionTtlMs: 5000, keyTtlMs: 2000 }

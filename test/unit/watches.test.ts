@@ -2,15 +2,15 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Watches } from '../../node/replica/watch-history.ts'
+import { KvMachine } from '../../node/state/kv.ts'
 import {
   decodeChanges,
   encodeKvOperation,
   encodeWideOperation,
   type KvEvent,
   type WatchCursor,
-} from '../../client/protocol.ts'
-import { Watches } from '../../node/replica/watch-history.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+} from '../../protocol/protocol.ts'
 
 const NONE = { type: 'none' } as const
 

@@ -4,8 +4,8 @@
  */
 import { useMemo, useState } from 'preact/hooks'
 import type { Client, ReadOptions } from '../../client/client.ts'
-import { decodeJsonObject } from '../../client/json.ts'
-import { bytesOf } from '../../client/transaction.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
+import { bytesOf } from '../../protocol/kv/transaction.ts'
 import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 

@@ -1,7 +1,7 @@
 /** How views read from the cluster. Each read ends when its view goes. */
 import { useEffect, useState } from 'preact/hooks'
 import { type Client, RaftError, type ReadOptions, type WatchEvent } from '../../client/client.ts'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import { labelOf, previewOf } from './values.ts'
 
 const READ_EVERY_MS = 2000

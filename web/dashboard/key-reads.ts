@@ -1,6 +1,7 @@
 /** Reads that take several requests: one level of the tree of keys, and the history of a key. */
-import { compareBytes } from '../../client/bytes.ts'
+
 import { type Client, RaftError, type ReadOptions, type WatchEvent } from '../../client/client.ts'
+import { compareBytes } from '../../protocol/bytes.ts'
 
 const SLASH = 0x2f
 const PAGE = 100

@@ -1,7 +1,7 @@
 /** The keys as a tree, with a slash between folders. Only open folders are read. */
 import { useState } from 'preact/hooks'
-import { compareBytes } from '../../client/bytes.ts'
-import { bytesOf } from '../../client/transaction.ts'
+import { compareBytes } from '../../protocol/bytes.ts'
+import { bytesOf } from '../../protocol/kv/transaction.ts'
 import { Card, Problem } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import { KeyPanel } from './key-panel.tsx'

@@ -4,7 +4,7 @@
  */
 import { batch, computed, signal } from '@preact/signals'
 import { Client, type NodeStatus } from '../../client/client.ts'
-import type { ClientRole } from '../../client/secure/client-hello.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import { addressOf, type Credentials, storeCredentials } from './credentials.ts'
 import { type Point, Rates } from './rates.ts'
 import { bestInformed, changesBetween } from './statuses.ts'

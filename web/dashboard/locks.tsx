@@ -1,7 +1,7 @@
-/** Locks, semaphores and elections with their queues (client/locks.ts), and the leases. */
+/** Locks, semaphores and elections with their queues (client/coordination/locks.ts), and the leases. */
 import type { KvItem } from '../../client/client.ts'
-import { decodeJsonObject } from '../../client/json.ts'
-import { bytesOf, textOf } from '../../client/transaction.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
+import { bytesOf, textOf } from '../../protocol/kv/transaction.ts'
 import { Card, Command, numberText, Problem, Table } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import { labelOf, previewOf } from './values.ts'

@@ -3,7 +3,7 @@ import '../theme.css'
 import './dashboard.css'
 import { signal } from '@preact/signals'
 import { render } from 'preact'
-import type { NodeStatus } from '../../client/status.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import {
   type Credentials,
   NO_CREDENTIALS,

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
-import { diagnose } from '../../client/diagnosis.ts'
+import { diagnose } from '../../protocol/diagnosis/diagnosis.ts'
 import { Card, Command, Confirmation, numberText, Problem, Table } from './elements.tsx'
 import { problemOf, type Store } from './hooks.ts'
 import { membersByName } from './statuses.ts'

@@ -1,8 +1,8 @@
 /** The first view: the ring, the figures of the log, what has happened, and the charts. */
 
-import { sizeText } from '../../client/diagnosis.ts'
-import { missingLink } from '../../client/findings/links.ts'
-import type { MemberStatus, NodeStatus } from '../../client/status.ts'
+import { sizeText } from '../../protocol/diagnosis/diagnosis.ts'
+import { missingLink } from '../../protocol/diagnosis/links.ts'
+import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
 import { Chart, type Line } from './chart.tsx'
 import { Card, numberText, Scroller, timeText } from './elements.tsx'

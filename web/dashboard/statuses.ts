@@ -1,5 +1,5 @@
 /** Compares the statuses of nodes: which one to believe, and what has changed. Pure. */
-import type { MemberStatus, NodeStatus } from '../../client/status.ts'
+import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 
 /**
  * Example: n1 is cut off and still leads term 2, while n2 follows n3 in term 3. The page believes

@@ -8,7 +8,7 @@ import {
   decodeSessionId,
   encodeCommand,
   SESSION_KEY_BYTES,
-} from '../../../client/protocol.ts'
+} from '../../../protocol/protocol.ts'
 import { invariant } from '../../raft/assert.ts'
 import type { ServiceRequest } from '../../service.ts'
 import type { Dice } from '../dice.ts'

@@ -5,7 +5,7 @@ import {
   encodeKvOperation,
   encodeKvQuery,
   wholeNumberOf,
-} from '../../../client/protocol.ts'
+} from '../../../protocol/protocol.ts'
 
 const key = new TextEncoder().encode('x')
 

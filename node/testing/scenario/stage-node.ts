@@ -1,6 +1,6 @@
 /** One machine of a scenario, and what an onlooker sees of it. Looking must never change a run. */
-import type { Consistency } from '../../../client/protocol.ts'
-import type { NodeStatus } from '../../../client/status.ts'
+import type { Consistency } from '../../../protocol/protocol.ts'
+import type { NodeStatus } from '../../../protocol/status.ts'
 import type { Raft } from '../../raft/raft.ts'
 import {
   type Configuration,

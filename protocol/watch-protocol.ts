@@ -4,7 +4,7 @@
  * a client that does not ask costs nothing. Pure.
  */
 import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
-import { decodeKvEvent, type KvEvent } from './kv-operations.ts'
+import { decodeKvEvent, type KvEvent } from './kv/kv-operations.ts'
 
 /** How far a watch has come. */
 export interface WatchPlace {

@@ -2,7 +2,7 @@
  * Transactions as a caller writes them, and their results as it gets them. Comparisons and steps are short lists that read like a sentence,
  * and the type of each result follows from its step.
  */
-import { MalformedError } from './bytes.ts'
+import { MalformedError } from '../bytes.ts'
 import {
   bytesOfNumber,
   type Comparison,

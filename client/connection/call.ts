@@ -1,9 +1,9 @@
 /** One call of the user (or of the client itself) on its way to an answer. */
-import { MalformedError } from './bytes.ts'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
+import type { Command, Consistency, ErrorBody, WatchCursor } from '../../protocol/protocol.ts'
+import type { Session } from '../../protocol/session.ts'
 import type { DeadlineSlot } from './deadlines.ts'
-import { RaftError, type RaftErrorCode } from './errors.ts'
-import type { Command, Consistency, ErrorBody, WatchCursor } from './protocol.ts'
-import type { Session } from './session.ts'
 
 export type CallRequest =
   | { readonly type: 'write'; readonly operation: Uint8Array }

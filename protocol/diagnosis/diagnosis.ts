@@ -3,7 +3,9 @@
  * the next failure does. Pure. The terminal and the dashboard show the same findings. The texts
  * hold names from other machines: the caller escapes them.
  */
-import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './findings/alarms.ts'
+
+import type { NodeStatus } from '../status.ts'
+import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './alarms.ts'
 import {
   admitCommand,
   type Finding,
@@ -12,14 +14,13 @@ import {
   listed,
   type Severity,
   step,
-} from './findings/finding.ts'
-import { linkFindings, missingLink } from './findings/links.ts'
-import { machineFindings, storesNothing } from './findings/machines.ts'
-import type { NodeStatus } from './status.ts'
+} from './finding.ts'
+import { linkFindings, missingLink } from './links.ts'
+import { machineFindings, storesNothing } from './machines.ts'
 
-export type { Finding, Severity, Step } from './findings/finding.ts'
-export { admitCommand, durationText, shellWord, sizeText, step } from './findings/finding.ts'
-export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './findings/machines.ts'
+export type { Finding, Severity, Step } from './finding.ts'
+export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
+export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './machines.ts'
 
 export interface Diagnosis {
   /** `waiting`: for founders, for admission or for an election. `down`: writes fail here. */

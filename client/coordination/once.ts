@@ -3,7 +3,9 @@
  * `once/KEY/run` is there from the start of a run on and holds its result later, and `once/KEY/runner` lives as long as the lease of the
  * caller that runs. docs/locks.md says what "once" can and cannot mean.
  */
-import { RaftError } from './errors.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { type KvItem, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/kv/kv-operations.ts'
+import { textOf } from '../../protocol/kv/transaction.ts'
 import {
   type Clock,
   deletionUnder,
@@ -13,9 +15,7 @@ import {
   lost,
   SYSTEM_CLOCK,
 } from './kept-lease.ts'
-import { type KvItem, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from './kv-operations.ts'
 import type { Held } from './locks.ts'
-import { textOf } from './transaction.ts'
 
 export interface OnceOptions {
   /**

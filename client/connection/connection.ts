@@ -2,14 +2,14 @@
  * One WebSocket to one node: from dialling to the end, with the requests that wait for answers on it. It knows nothing of retries and
  * sessions: when it ends, it returns the calls without an answer.
  */
-import { ByteWriter, MalformedError } from './bytes.ts'
+import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
+import { decodeJsonObject } from '../../protocol/json.ts'
+import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.ts'
+import type { LeaderInfo } from '../../protocol/status.ts'
 import type { Call } from './call.ts'
-import { type RaftErrorCode, readErrorBody } from './errors.ts'
 import { WINDOW_MAX } from './flow-control.ts'
-import { decodeJsonObject } from './json.ts'
-import { type Answer, readAnswers, writeRequest } from './protocol.ts'
 import { StallWatch } from './stall-watch.ts'
-import type { LeaderInfo } from './status.ts'
 
 /** The class of a browser's WebSocket, of Node's, or of the package `ws`. */
 export type WebSocketConstructor = new (

@@ -3,14 +3,13 @@
  * lost or refused for the moment, and gives up at the deadline. A write is repeated with the same session and sequence
  * only, so that it runs once, however often it is sent (thesis 6.3).
  */
-import type { ByteWriter } from './bytes.ts'
-import { Call, type CallOptions, type CallRequest, type CallResult } from './call.ts'
-import { CallQueue } from './call-queue.ts'
-import { askStatus, type Connection, type ConnectionFailure, notReached } from './connection.ts'
-import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
-import { Deadlines } from './deadlines.ts'
-import { LeaderLostError, RaftError, type RaftErrorCode, readErrorBody } from './errors.ts'
-import { SendWindow, WINDOW_MAX } from './flow-control.ts'
+import type { ByteWriter } from '../../protocol/bytes.ts'
+import {
+  LeaderLostError,
+  RaftError,
+  type RaftErrorCode,
+  readErrorBody,
+} from '../../protocol/errors.ts'
 import {
   type Answer,
   type Command,
@@ -22,9 +21,15 @@ import {
   type WatchRefusal,
   writeCommandRequest,
   writeRequest,
-} from './protocol.ts'
-import { newSessionKey, openingCommand, Session } from './session.ts'
-import type { LeaderInfo } from './status.ts'
+} from '../../protocol/protocol.ts'
+import { newSessionKey, openingCommand, Session } from '../../protocol/session.ts'
+import type { LeaderInfo } from '../../protocol/status.ts'
+import { Call, type CallOptions, type CallRequest, type CallResult } from './call.ts'
+import { CallQueue } from './call-queue.ts'
+import { askStatus, type Connection, type ConnectionFailure, notReached } from './connection.ts'
+import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
+import { Deadlines } from './deadlines.ts'
+import { SendWindow, WINDOW_MAX } from './flow-control.ts'
 
 /**
  * What a node is given for one attempt: longer than an election, and short enough that a call outlives a node which is cut off

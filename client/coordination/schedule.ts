@@ -2,9 +2,9 @@
  * Runs a function at the ticks of a cron expression, on one of the processes that have registered it. One key holds the newest tick that a
  * process has taken, and a tick is taken by moving this key forward. So no tick is taken twice, without a lock or a lease.
  */
-import { RaftError } from './errors.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import type { KvItem } from '../../protocol/kv/kv-operations.ts'
 import { type Clock, type LeaseClient, nullIfPassing, SYSTEM_CLOCK } from './kept-lease.ts'
-import type { KvItem } from './kv-operations.ts'
 
 /** The first tick after a moment; null: there is none. `new Cron('0 3 * * *', { timezone: 'UTC' })` of the package croner is one. */
 export interface Ticks {

@@ -2,10 +2,15 @@
  * Leases for values of a cache. A lease of its own for each value would cost a write, and there are only so many. So values of about the same
  * age share one: each lives at least as long as it was given, and at most four times as long.
  */
-import type { Client } from './client.ts'
-import { RaftError } from './errors.ts'
+
+import { RaftError } from '../../protocol/errors.ts'
+import {
+  DELETED_KEYS_MAX,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+} from '../../protocol/kv/kv-operations.ts'
+import type { Client } from '../client.ts'
 import { SYSTEM_CLOCK } from './kept-lease.ts'
-import { DELETED_KEYS_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from './kv-operations.ts'
 
 interface SharedLease {
   readonly id: Promise<{ readonly lease: number }>

@@ -3,6 +3,9 @@
  * leader, or away from a node that can not serve, in the background. A move waits until the old connection has answered, so that nothing
  * is sent twice and nothing overtakes, and gives up waiting after a moment. It does not wait for a node that is silent or stalled.
  */
+
+import type { Answer } from '../../protocol/protocol.ts'
+import type { LeaderInfo } from '../../protocol/status.ts'
 import type { Addresses } from './addresses.ts'
 import type { Call } from './call.ts'
 import {
@@ -13,9 +16,7 @@ import {
   notReached,
   type WebSocketConstructor,
 } from './connection.ts'
-import type { Answer } from './protocol.ts'
 import { Scouts } from './scouts.ts'
-import type { LeaderInfo } from './status.ts'
 
 /** Dials start this far apart, so that one dead address does not hold up the others. */
 const STAGGER_MS = 250

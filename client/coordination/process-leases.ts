@@ -2,8 +2,8 @@
  * The leases that end with this process. The client tells them to the node, so that a node on the same machine ends them at once when the
  * process is gone (node/gateway/lease-holders.ts). Otherwise they end with their time to live.
  */
-import { encodeJson } from './json.ts'
-import { HOLD_LEASES } from './protocol.ts'
+import { encodeJson } from '../../protocol/json.ts'
+import { HOLD_LEASES } from '../../protocol/protocol.ts'
 
 /** Nodes take no longer list. For further leases the time to live counts. */
 const TOLD_MAX = 1_000

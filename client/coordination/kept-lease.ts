@@ -3,9 +3,10 @@
  * it. The evidence is the time since the last successful keep-alive was *sent*: the cluster began the lease anew after that moment, and a
  * lease never ends early.
  */
-import type { Client } from './client.ts'
-import { LeaderLostError, RaftError } from './errors.ts'
-import type { WatchTarget } from './watch.ts'
+
+import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
+import type { Client } from '../client.ts'
+import type { WatchTarget } from '../watch.ts'
 
 export const LEASE_MS_DEFAULT = 10_000
 /** The signal aborts after this share of the lease. The rest is for work to stop in, and for clocks that run at different speeds. */

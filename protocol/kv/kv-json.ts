@@ -3,7 +3,7 @@
  * `keyBase64` and `valueBase64` where they are not UTF-8. docs/http.md describes the form of a transaction.
  */
 import { isUtf8 } from 'node:buffer'
-import { MalformedError } from './bytes.ts'
+import { MalformedError } from '../bytes.ts'
 import { type KvItem, RELATIONS } from './kv-operations.ts'
 import {
   type BytesLike,

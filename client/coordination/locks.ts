@@ -2,7 +2,9 @@
  * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the places. A claim's
  * `createRevision` is its place in the order and its fencing token. docs/locks.md says what a lock can and cannot mean.
  */
-import { LeaderLostError, RaftError } from './errors.ts'
+import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
+import type { KvItem } from '../../protocol/kv/kv-operations.ts'
+import { type Compare, textOf } from '../../protocol/kv/transaction.ts'
 import {
   type Clock,
   deletionUnder,
@@ -12,8 +14,6 @@ import {
   nullIfPassing,
   SYSTEM_CLOCK,
 } from './kept-lease.ts'
-import type { KvItem } from './kv-operations.ts'
-import { type Compare, textOf } from './transaction.ts'
 
 export interface LockOptions {
   /** How long others wait after the holder has vanished: 1 second to 24 hours, 10 seconds by default. */

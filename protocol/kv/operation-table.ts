@@ -2,7 +2,7 @@
  * Every operation and query of the key-value machine, one row each. Decoders, feature levels, the quota, the generators of the tests
  * and the simulator's workload follow from these rows. Pure.
  */
-import { namesByCode } from './bytes.ts'
+import { namesByCode } from '../bytes.ts'
 
 interface Row {
   /** The first byte of its encoding. It is never given to another operation, or another query. */

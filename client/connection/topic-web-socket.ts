@@ -4,19 +4,22 @@
  * address from any source.
  */
 import { WebSocket } from 'ws'
-import type { WebSocketConstructor } from '../connection.ts'
-import { CLIENT_PATH, PEER_PATH } from '../protocol.ts'
+import { CLIENT_PATH, PEER_PATH } from '../../protocol/protocol.ts'
 import {
   CLIENT_PROOFS_MAX,
   type ClientRole,
   encodeClientHello,
   isClientWelcome,
-} from './client-hello.ts'
-import { CLIENT_KEY_BYTES, clientProof } from './client-key.ts'
-import { NoiseChannel } from './noise-channel.ts'
-import { type ProofStep, TopicProof } from './topic-proof.ts'
-import { MESSAGE_BYTES_MAX, WebSocketByteStream } from './web-socket-byte-stream.ts'
-import { WebSocketOverChannel } from './web-socket-over-channel.ts'
+} from '../../protocol/secure/client-hello.ts'
+import { CLIENT_KEY_BYTES, clientProof } from '../../protocol/secure/client-key.ts'
+import { NoiseChannel } from '../../protocol/secure/noise-channel.ts'
+import { type ProofStep, TopicProof } from '../../protocol/secure/topic-proof.ts'
+import {
+  MESSAGE_BYTES_MAX,
+  WebSocketByteStream,
+} from '../../protocol/secure/web-socket-byte-stream.ts'
+import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
+import type { WebSocketConstructor } from './connection.ts'
 
 export interface TopicAccess {
   /** The topic's link capability, 32 bytes. */

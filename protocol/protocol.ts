@@ -35,11 +35,11 @@ import {
   APPENDED_BYTES_MAX,
   type ResultRefusal,
   TRANSACTION_ANSWER_BYTES_MAX,
-} from './kv-operations.ts'
+} from './kv/kv-operations.ts'
 import { readWatchCursor, writeWatchCursor } from './watch-protocol.ts'
 
-export * from './kv-operations.ts'
-export * from './operation-table.ts'
+export * from './kv/kv-operations.ts'
+export * from './kv/operation-table.ts'
 export * from './watch-protocol.ts'
 
 export const PROTOCOL_VERSION = 1

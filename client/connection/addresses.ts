@@ -1,5 +1,5 @@
 /** The addresses of nodes that a client knows: it was given some, and the cluster named others. */
-import { CLIENT_PATH } from './protocol.ts'
+import { CLIENT_PATH } from '../../protocol/protocol.ts'
 
 /** More than any cluster has members; beyond it the oldest learned address is forgotten. */
 const LEARNED_MAX = 64

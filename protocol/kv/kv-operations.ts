@@ -7,7 +7,7 @@
  *
  * The answer to an operation begins with its place in RESULTS.
  */
-import { ByteReader, ByteWriter, compareBytes, MalformedError, orNull } from './bytes.ts'
+import { ByteReader, ByteWriter, compareBytes, MalformedError, orNull } from '../bytes.ts'
 import {
   type Growth,
   isStepType,

@@ -4,18 +4,18 @@
  * Commands start faster that way (docs/decisions.md). Packages stay outside the bundles, and the
  * library stays as the compiler wrote it.
  */
-import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
-import { COMMANDS } from '../node/commands/table.ts'
+import { COMMANDS } from '../cli/table.ts'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const SOURCE = join(ROOT, 'node/cli.ts')
-const TABLE = join(ROOT, 'node/commands/table.ts')
+const SOURCE = join(ROOT, 'cli/cli.ts')
+const TABLE = join(ROOT, 'cli/table.ts')
 const OUT = join(ROOT, 'dist/node')
 /** The commands of the short bundle, by the modules that the table loads for them. */
-const SHORT_MODULES = ['./keys.ts', './lock.ts']
+const SHORT_MODULES = ['./keys/arguments.ts', './locks/lock.ts']
 const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 
 /** A module finds other files from its own place in dist/, as it does without the bundle. */
@@ -97,4 +97,3 @@ writeProgram('cli.js', [
   "import { createRequire } from 'node:module'",
   "createRequire(import.meta.url)('./raft-p2p.cjs')",
 ])
-rmSync(join(OUT, 'cli.js.map'), { force: true })

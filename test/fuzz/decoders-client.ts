@@ -1,9 +1,9 @@
 /** The decoders of `client/`: the wire format, its reader, addresses, and the lines of the shell. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { LineReader, textOf, unquote, wordFor } from '../../cli/output/words.ts'
+import { findCommand } from '../../cli/shell/commands.ts'
 import { Addresses, clientUrl } from '../../client/connection/addresses.ts'
-import { findCommand } from '../../client/repl/commands.ts'
-import { LineReader, textOf, unquote, wordFor } from '../../client/repl/words.ts'
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../protocol/bytes.ts'
 import { readResult } from '../../protocol/calls.ts'
 import { UsageError } from '../../protocol/command-error.ts'
@@ -270,7 +270,7 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<string, Uint8Array[]>({
     name: 'words of a line',
-    covers: ['client/repl/words.ts#LineReader'],
+    covers: ['cli/output/words.ts#LineReader'],
     kind: 'text',
     values: fc.array(bytes, { maxLength: 5 }),
     encode: (words) => words.map((word) => wordFor(word)).join(' '),
@@ -279,7 +279,7 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<string, Uint8Array>({
     name: 'quoted word',
-    covers: ['client/repl/words.ts#unquote'],
+    covers: ['cli/output/words.ts#unquote'],
     kind: 'text',
     values: bytes,
     encode: (word) => wordFor(word, 'always'),
@@ -292,7 +292,7 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<string, string>({
     name: 'command of the shell',
-    covers: ['client/repl/commands.ts#findCommand'],
+    covers: ['cli/shell/commands.ts#findCommand'],
     kind: 'text',
     values: fc.constantFrom('nothing', 'leave', 'run'),
     encode: (type) => ({ nothing: ' # x', leave: '.quit', run: 'get a' })[type] as string,
@@ -301,7 +301,7 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<Uint8Array, string>({
     name: 'text of bytes',
-    covers: ['client/repl/words.ts#textOf'],
+    covers: ['cli/output/words.ts#textOf'],
     kind: 'bytes',
     values: fc.string({ unit: codePoint }),
     encode: (text) => ENCODER.encode(text),

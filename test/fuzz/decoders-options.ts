@@ -3,9 +3,9 @@
 import { writeFileSync } from 'node:fs'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { CommandError } from '../../cli/command.ts'
+import { readTopicFile } from '../../cli/connect/find-cluster.ts'
 import type { Endpoint } from '../../discovery/addresses.ts'
-import { CommandError } from '../../node/commands/command.ts'
-import { readTopicFile } from '../../node/commands/find-cluster.ts'
 import {
   gatherOptions,
   JOIN_FLAGS,
@@ -302,7 +302,7 @@ const TOPIC_FILE = `${temporaryDirectory()}/topic`
 const TOPIC_FILES: readonly AnyRow[] = [
   row<Uint8Array, string>({
     name: 'topic in a file',
-    covers: ['node/commands/find-cluster.ts#readTopicFile'],
+    covers: ['cli/connect/find-cluster.ts#readTopicFile'],
     kind: 'bytes',
     values: fc.string({ unit: codePoint }).filter((text) => text.trim() === text && text !== ''),
     encode: (text) => new TextEncoder().encode(`${text}\n`),

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { linesOf } from '../../client/repl/shell.ts'
+import { linesOf } from '../../cli/shell/shell.ts'
 import { codePoint } from '../support/code-point.ts'
 import { holdsLater } from './runs.ts'
 

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { COMMANDS } from '../../node/commands/table.ts'
+import { COMMANDS } from '../../cli/table.ts'
 import { JOIN_FLAGS } from '../../node/options/config.ts'
 import { VERSION } from '../../node/options/version.ts'
 import { CLI, cleanUp, ROOT, Running, raft, runtimeCommand, temporaryDirectory } from './harness.ts'

@@ -7,8 +7,8 @@ import { statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CHEAT_SHEETS } from '../../cli/help/cheat-sheets.ts'
 import { type Client, connect } from '../../client/node.ts'
-import { CHEAT_SHEETS } from '../../node/commands/cheat-sheets.ts'
 import {
   CLI,
   cleanUp,

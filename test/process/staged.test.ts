@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Check } from '../../node/commands/machine-checks.ts'
+import type { Check } from '../../cli/cluster/machine-checks.ts'
 import { FAILURES } from '../stage/failures.ts'
 import { Scene } from '../stage/scene.ts'
 import { eventually, Running, raft, runtimeCommand, temporaryDirectory } from './harness.ts'

@@ -9,8 +9,8 @@ import { PassThrough } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocketServer } from 'ws'
+import type { Io, Run } from '../../cli/command.ts'
 import { type CombinedDiscovery, discover } from '../../discovery/all.ts'
-import type { Io, Run } from '../../node/commands/command.ts'
 import { createNode, type LocalNode } from '../../node/node.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
 import { type DerivedTopic, deriveTopic, randomTopic } from '../../node/options/topic.ts'
@@ -77,12 +77,12 @@ async function run(
 }
 
 const commands = {
-  get: async () => (await import('../../node/commands/keys.ts')).get,
-  put: async () => (await import('../../node/commands/keys.ts')).write('put'),
-  status: async () => (await import('../../node/commands/cluster.ts')).status,
-  members: async () => (await import('../../node/commands/cluster.ts')).members,
-  config: async () => (await import('../../node/commands/cluster.ts')).config,
-  snapshotSave: async () => (await import('../../node/commands/snapshot-save.ts')).save,
+  get: async () => (await import('../../cli/keys/arguments.ts')).get,
+  put: async () => (await import('../../cli/keys/arguments.ts')).write('put'),
+  status: async () => (await import('../../cli/cluster/cluster.ts')).status,
+  members: async () => (await import('../../cli/cluster/cluster.ts')).members,
+  config: async () => (await import('../../cli/cluster/cluster.ts')).config,
+  snapshotSave: async () => (await import('../../cli/data/snapshot-save.ts')).save,
 }
 
 async function announce({ derived, port }: Place, url: string, dhtPort: number | null) {

@@ -2,8 +2,8 @@
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { linesOf } from '../../client/repl/shell.ts'
-import { harmless, LineReader, shown, wordFor } from '../../client/repl/words.ts'
+import { harmless, LineReader, shown, wordFor } from '../../cli/output/words.ts'
+import { linesOf } from '../../cli/shell/shell.ts'
 import { UsageError } from '../../protocol/command-error.ts'
 import { codePoint } from '../support/code-point.ts'
 

@@ -3,7 +3,7 @@
 /** `recover` that is cut short at every step: it can be ended, the old data stays, and no start in between forgets the cluster. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { failureOf } from '../../node/commands/command.ts'
+import { failureOf } from '../../cli/command.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { Entry } from '../../node/raft/types.ts'

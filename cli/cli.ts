@@ -1,0 +1,144 @@
+#!/usr/bin/env -S UV_THREADPOOL_SIZE=16 node
+/**
+ * The executable `raft-p2p`: parses the command line by the table in table.ts and runs one command. It must never print a
+ * stack trace unless `--log-level debug` asks for it.
+ *
+ * The first line sets the size of the thread pool, so that hung fsyncs do not hold up name lookups. It must happen there: before the
+ * first module runs, the loader has started the pool, and its size is fixed. Started as `node cli.js` it has Node's default of 4.
+ */
+// These two come first: signals must be handled, and secrets hidden, before anything else is loaded.
+import './signals.ts'
+import './hide-arguments.ts'
+import { Command, CommanderError, Option } from 'commander'
+import { VERSION } from '../node/options/version.ts'
+import { EXIT, type Invocation, type Io, reportFailure, UsageError } from './command.ts'
+import { unknownCommand } from './help/unknown.ts'
+import { COMMANDS, type CommandSpec, GROUPS, helpBelow } from './table.ts'
+
+/** For the processes that a command starts. */
+process.env.UV_THREADPOOL_SIZE ??= '16'
+
+const io: Io = {
+  // Node makes this stream at its first use, and most commands never read it.
+  get stdin() {
+    return process.stdin
+  },
+  stdout: process.stdout,
+  stderr: process.stderr,
+  env: process.env,
+}
+
+/** Setting up the flags of all commands takes time, and a line that names one needs only that one. */
+function commandsFor([first]: readonly string[]): readonly CommandSpec[] {
+  const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === first)
+  return named.length > 0 ? named : COMMANDS
+}
+
+function buildProgram(
+  specs: readonly CommandSpec[],
+  json: boolean,
+  done: (code: number) => void,
+): Command {
+  const program = new Command('raft-p2p')
+    .description(
+      'Jobs that run once, locks, elections and a strongly consistent store, on a few machines that share one secret',
+    )
+    .helpCommand(true)
+    .configureHelp({ subcommandTerm: termOf })
+    .version(VERSION)
+    .exitOverride()
+    .configureOutput({ outputError: (text, write) => json || write(text) })
+  const groups = new Map<string, Command>([['', program]])
+  for (const spec of specs) {
+    const words = spec.usage.split(' ')
+    const name = words[words.length > 1 && !/^[<[]/.test(words[1] ?? '') ? 1 : 0] ?? ''
+    const group = name === words[0] ? '' : (words[0] ?? '')
+    const parent = groups.get(group) ?? program.command(group).description(GROUPS[group] ?? '')
+    groups.set(group, parent)
+    const command = parent.command(spec.usage.slice(group.length).trim()).description(spec.help)
+    if (spec.alias !== undefined) command.alias(spec.alias)
+    command.showHelpAfterError(`See: raft-p2p ${group} ${name} --help`.replace('  ', ' '))
+    for (const [flag, help] of Object.entries(spec.flags)) addFlag(command, flag, help)
+    command.addHelpText('after', helpBelow(spec))
+    command.action(async () => done(await perform(spec, command)))
+  }
+  for (const [group, parent] of groups) {
+    const names = parent.commands.map((command) => command.name())
+    parent.on('command:*', ([word = '']: readonly string[]) => {
+      throw unknownCommand(word, { names, group })
+    })
+  }
+  return program
+}
+
+/** `put <key> <value...>`: every command has options, so the list of commands does not say so. */
+function termOf(command: Command): string {
+  const names = [command.name(), ...command.aliases()].join('|')
+  return `${names} ${command.usage().replace(/^\[options\] ?|\[command\]$/g, '')}`.trim()
+}
+
+/** A list may be one flag with commas, or the flag several times. */
+function addFlag(command: Command, flag: string, help: string): void {
+  const [name, takes] = flag.split(' ')
+  const names = name === 'follow' ? '-f, --follow' : `--${name}`
+  const value = takes?.startsWith('[') ? takes : `<${takes}>`
+  const option = new Option(takes === undefined ? names : `${names} ${value}`, help)
+  if (takes?.endsWith(',...')) {
+    option.argParser((text: string, before: string[] = []) => [...before, text])
+  }
+  command.addOption(option)
+}
+
+async function perform(spec: CommandSpec, command: Command): Promise<number> {
+  const options = command.opts<Record<string, unknown>>()
+  const flags: Record<string, unknown> = {}
+  for (const option of command.options) {
+    const flag = (option.long ?? '').slice(2)
+    const value = options[option.attributeName()]
+    // commander reads --no-lan as `lan: false`. Here it is the switch `no-lan`.
+    if (option.negate) flags[flag] = value === false ? true : undefined
+    else flags[flag] = Array.isArray(value) ? value.join(',') : value
+  }
+  const invocation: Invocation = { args: command.args, flags, json: flags.json === true, io }
+  const run = await spec.load()
+  if (!('context NAME' in spec.flags)) return run(invocation)
+  // The argument of `repl <topic>` names a cluster as --topic does.
+  if (spec.usage.endsWith('[topic]')) flags.topic ??= command.args[0]
+  const { withContext } = await import('./connect/saved-contexts.ts')
+  return run(withContext(invocation))
+}
+
+/** commander prints what is wrong with a command line. The exit code and the JSON are made here. */
+async function main(argv: readonly string[]): Promise<number> {
+  const json = argv.includes('--json')
+  const level = argv.indexOf('--log-level')
+  const debug = argv[level + 1] === 'debug' ? level !== -1 : argv.includes('--log-level=debug')
+  process.on('uncaughtException', (error) => {
+    process.exit(reportFailure(error, { io, json, debug }))
+  })
+  // The reader of the output may end early, as `head` does.
+  io.stdout.on('error', () => process.exit(EXIT.ok))
+  let code: number = EXIT.ok
+  const program = buildProgram(commandsFor(argv), json, (result) => {
+    code = result
+  })
+  try {
+    if (argv.length === 0) {
+      program.outputHelp()
+      return EXIT.usage
+    }
+    await program.parseAsync(argv, { from: 'user' })
+    return code
+  } catch (error) {
+    if (!(error instanceof CommanderError)) return reportFailure(error, { io, json, debug })
+    if (error.exitCode === 0) return EXIT.ok
+    if (json)
+      reportFailure(new UsageError(error.message.replace(/^error: /, '')), { io, json, debug })
+    return EXIT.usage
+  }
+}
+
+/** Ends as soon as the output is written: a timer or socket that a command left open must not delay the end. */
+main(process.argv.slice(2)).then((code) => {
+  io.stdout.write('', () => io.stderr.write('', () => process.exit(code)))
+})

@@ -1,0 +1,210 @@
+/** Commands that change the cluster: its members, its leader, and the settings that all nodes share. */
+
+import {
+  addMember,
+  type ChangeOptions,
+  getConfig,
+  promoteMember,
+  removeMember,
+  replaceMember,
+  setConfig,
+  transferLeadership,
+} from '../../client/admin.ts'
+import type { ChangeResult } from '../../client/client.ts'
+import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
+import { jsonLine } from '../keys/keys.ts'
+import type { Action, ShellClient, View } from '../output/types.ts'
+import { harmless } from '../output/words.ts'
+import { printLeader } from './status.ts'
+
+const POLL_MS = 50
+
+interface MemberVerb {
+  /** The member loses its place and can return only as a new one: the user is asked first. */
+  readonly isForGood: boolean
+  readonly takesTwo?: boolean
+  run(client: ShellClient, named: MemberChange, options: ChangeOptions): Promise<ChangeResult>
+}
+
+/** What follows `members`, on the command line and in the shell. */
+const MEMBER_VERBS: Readonly<Record<string, MemberVerb>> = {
+  add: { isForGood: false, run: (client, { id }, options) => addMember(client, id, options) },
+  remove: {
+    isForGood: true,
+    run: (client, { id, revoke }, options) =>
+      removeMember(client, id, revoke === true ? { ...options, revoke } : options),
+  },
+  promote: {
+    isForGood: false,
+    run: (client, { id }, options) => promoteMember(client, id, options),
+  },
+  replace: {
+    isForGood: true,
+    takesTwo: true,
+    run: (client, { id, standBy }, options) => replaceMember(client, id, standBy, options),
+  },
+}
+const VERB_NAMES = Object.keys(MEMBER_VERBS).join(', ')
+
+export interface MemberChange {
+  readonly verb: string
+  readonly id: string
+  /** `replace`: the stand-by that votes instead. Null: the leader chooses one. */
+  readonly standBy: string | null
+  /** `remove`: the secret of the cluster is renewed too. */
+  readonly revoke?: boolean
+}
+
+/** Reads `remove 4` or `replace 2 4`. Throws UsageError. */
+export function memberChangeOf(words: readonly string[]): MemberChange {
+  const [name = '', id, standBy = null, ...more] = words
+  const verb = name.toLowerCase()
+  const known = Object.hasOwn(MEMBER_VERBS, verb) ? MEMBER_VERBS[verb] : undefined
+  if (known === undefined) {
+    throw new UsageError(`members ${name} is unknown; there are ${VERB_NAMES}`)
+  }
+  if (id === undefined) throw new UsageError(`members ${verb} takes a member`)
+  if (more.length > 0 || (standBy !== null && known.takesTwo !== true)) {
+    throw new UsageError(
+      known.takesTwo === true
+        ? `members ${verb} takes a voter and the stand-by that votes instead`
+        : `members ${verb} takes one member: each change is one step`,
+    )
+  }
+  return { verb, id, standBy }
+}
+
+type MembersArguments = { readonly change: MemberChange; readonly options: ChangeOptions }
+
+export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
+  const { change, options } = given
+  const { isForGood, run } = MEMBER_VERBS[change.verb] as MemberVerb
+  const make = (how: ChangeOptions): Promise<ChangeResult> =>
+    withHint(run(client, change, { signal: view.signal, ...how }), 'members')
+  if (!isForGood || options.dryRun === true || view.confirm === null) {
+    return printChange(await make(options), view)
+  }
+  // The leader says what would happen. `ifConfig` makes sure that exactly this happens, or nothing.
+  const planned = await make({ ...options, dryRun: true })
+  const isAgreed = await view.confirm([
+    ...planned.changes,
+    'A removed member stops for good and loses its vote. It can return only as a new member: raft-p2p rejoin',
+  ])
+  if (!isAgreed) throw new CommandError('not-confirmed', 'nothing was changed')
+  return printChange(await make({ ifConfig: planned.configIndex }), view)
+}
+
+type TransferArguments = { readonly to: string | null; readonly timeoutMs: number }
+
+/** Hands leadership to the voter `to`, or to the voter with the longest log, and waits until it leads. */
+export const transferLeader: Action<TransferArguments> = async (client, given, view) => {
+  const { to, timeoutMs } = given
+  const { signal } = view
+  const before = await client.status({ signal })
+  const begun = await withHint(transferLeadership(client, to, { signal }), 'leader')
+  // That member leads already.
+  if (begun.changes?.length === 0) return printLeader(before, view)
+  const endMs = Date.now() + timeoutMs
+  for (;;) {
+    const now = await client.status({ signal })
+    // A new term is not enough: the old leader may have won it.
+    const hasMoved = now.leaderId !== null && now.leaderId !== before.leaderId
+    if (now.term > before.term && hasMoved) return printLeader(now, view)
+    if (Date.now() > endMs) {
+      if (now.leaderId === null) {
+        throw new CommandError('no-leader', 'the leader stepped down, and no voter took over')
+      }
+      throw new CommandError(
+        'timeout',
+        'leadership did not move in time',
+        'The member must be a voter that is alive and has caught up: raft-p2p members',
+      )
+    }
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+  }
+}
+
+/** `flag`: how `join` calls it. */
+type Setting = { readonly name: string; readonly flag: string }
+
+/** All settings, or one. */
+export const showSettings: Action<Setting | null> = async (client, setting, view) => {
+  const config = await withHint(getConfig(client, { signal: view.signal }), 'settings')
+  if (setting === null) {
+    const lines = Object.entries(config.settings).map(([name, value]) => `${name} = ${value}\n`)
+    await view.print(view.json ? jsonLine(config) : harmless(lines.join(''), 'layout'))
+    return EXIT.ok
+  }
+  const { name, flag } = setting
+  const value = config.settings[name]
+  if (value === undefined) {
+    throw new CommandError('not-found', `${flag} was never set; each node uses its own --${flag}`)
+  }
+  const { configIndex } = config
+  await view.print(view.json ? jsonLine({ [name]: value, configIndex }) : `${value}\n`)
+  return EXIT.ok
+}
+
+interface SettingsArguments {
+  readonly settings: Readonly<Record<string, string>>
+  readonly options: ChangeOptions
+}
+
+export const changeSettings: Action<SettingsArguments> = async (client, given, view) => {
+  const { settings, options } = given
+  const wanted = { signal: view.signal, ...options }
+  const result = await withHint(setConfig(client, settings, wanted), 'settings')
+  await printChange(result, view)
+  const late = Object.keys(settings).filter((name) => /^(heartbeat|election)(Ms)?$/.test(name))
+  if (late.length > 0 && !view.json && !result.dryRun) {
+    await view.print(`Each node takes ${late.join(' and ')} at its next start.\n`)
+  }
+  return EXIT.ok
+}
+
+async function printChange(result: ChangeResult, view: View): Promise<number> {
+  const { changes, dryRun, voters, learners, configIndex } = result
+  const counts = `${countOf(voters, 'voter')}, ${countOf(learners, 'stand-by')}`
+  const end = dryRun
+    ? `This would leave ${counts}. Nothing was changed; the configuration is ${configIndex}.`
+    : `Now ${counts} (configuration ${configIndex})`
+  const text = [...changes, end].map((line) => `${harmless(line)}\n`).join('')
+  await view.print(view.json ? jsonLine(result) : text)
+  return EXIT.ok
+}
+
+function countOf(ids: readonly number[], what: string): string {
+  return `${ids.length} ${what}${ids.length === 1 ? '' : 's'}`
+}
+
+// --- refusals -------------------------------------------------------------------------------------------------
+
+const HINTS: Readonly<Record<string, string>> = {
+  'not-found': 'See the members with: raft-p2p members',
+  'compare-failed': 'Look at what has changed with: raft-p2p members, then try again',
+  'bad-request':
+    'See what would be done with --dry-run, and which members are alive with: raft-p2p members',
+  unsafe: 'See which members are alive and have caught up with: raft-p2p members',
+  overloaded: 'Another change is under way: try again in a moment',
+  unauthorised: 'Use the admin token: raft-p2p token --role admin',
+}
+const BAD_REQUEST_HINTS = {
+  members: HINTS['bad-request'],
+  settings: 'See what is set now with: raft-p2p config get',
+  // `leader transfer` and `leave` have no --dry-run.
+  leader: 'See which members vote and are alive with: raft-p2p members',
+} as const
+
+/** Adds what to try next to the error of a change that the cluster refuses. */
+export async function withHint<T>(
+  work: Promise<T>,
+  subject: keyof typeof BAD_REQUEST_HINTS,
+): Promise<T> {
+  try {
+    return await work
+  } catch (error) {
+    const { code } = error as { readonly code?: unknown }
+    const hint = code === 'bad-request' ? BAD_REQUEST_HINTS[subject] : HINTS[String(code)]
+    throw hint === undefined ? error : Object.assign(error as Error, { hint })
+  }
+}

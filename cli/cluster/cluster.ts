@@ -1,0 +1,124 @@
+/**
+ * `status`, `members`, `leader` and `config`: their arguments. What they do and print stands in cli/cluster/status.ts and
+ * cli/cluster/changes.ts.
+ */
+import type { ChangeOptions } from '../../client/admin.ts'
+import { SETTING_FLAGS, settingOf } from '../../node/options/settings.ts'
+import {
+  CommandError,
+  failureOf,
+  type Invocation,
+  type Run,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from '../command.ts'
+import { OPERATOR, timeoutOf, withClient } from '../connect/with-client.ts'
+import { wholeNumber } from '../output/words.ts'
+import * as changes from './changes.ts'
+import { showLeader, showMembers, showStatus } from './status.ts'
+
+/** A question to exactly the node that was named. */
+const HERE = { ...OPERATOR, followLeader: false }
+
+export const status: Run = async (invocation) => {
+  if (switchFlag(invocation, 'watch'))
+    return (await import('./live-screen.ts')).watchStatus(invocation)
+  if ((textFlag(invocation, 'interval') ?? textFlag(invocation, 'limit')) !== null) {
+    throw new UsageError('--interval and --limit are for status --watch')
+  }
+  return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
+    if (failureOf(error).code !== 'timeout') throw error
+    // The usual hint names this command.
+    const hint = 'Ask another node, or run on the machine of this one: raft-p2p doctor'
+    throw new CommandError('timeout', 'the node gives no answer in time', hint)
+  })
+}
+
+export const members: Run = async (invocation) => {
+  const { args } = invocation
+  if (args.length === 0 || args[0] === 'list') {
+    if (args.length > 1) throw new UsageError('members list takes no arguments')
+    return withClient(invocation, 'read', showMembers, HERE)
+  }
+  const named = changes.memberChangeOf(args)
+  const standBy = textFlag(invocation, 'with')
+  const revoke = switchFlag(invocation, 'revoke')
+  if (standBy !== null && (named.verb !== 'replace' || named.standBy !== null)) {
+    throw new UsageError('--with is for members replace, which takes one stand-by')
+  }
+  if (revoke && named.verb !== 'remove') throw new UsageError('--revoke is for members remove')
+  const change = { ...named, standBy: named.standBy ?? standBy, revoke }
+  const options = changeOptionsOf(invocation)
+  return withClient(
+    invocation,
+    'admin',
+    (client, view) => changes.changeMembers(client, { change, options }, view),
+    OPERATOR,
+  )
+}
+
+export const leader: Run = async (invocation) => {
+  const [action = 'show', to = null, ...more] = invocation.args
+  if (action === 'show' && to === null) return withClient(invocation, 'read', showLeader, HERE)
+  if (action !== 'transfer') {
+    throw new UsageError(`leader ${action} is unknown; there is: leader transfer [<id>]`)
+  }
+  if (more.length > 0) throw new UsageError('leader transfer takes one member')
+  const timeoutMs = timeoutOf(invocation)
+  return withClient(
+    invocation,
+    'admin',
+    (client, view) => changes.transferLeader(client, { to, timeoutMs }, view),
+    OPERATOR,
+  )
+}
+
+export const config: Run = async (invocation) => {
+  const [action = 'get', ...words] = invocation.args
+  if (action === 'get') {
+    const [word] = words
+    if (words.length > 1) throw new UsageError('config get takes one name, or none for all')
+    const setting = word === undefined ? null : settingOf(word)
+    return withClient(
+      invocation,
+      'read',
+      (client, view) => changes.showSettings(client, setting, view),
+      OPERATOR,
+    )
+  }
+  if (action !== 'set') {
+    throw new UsageError(`config ${action} is unknown; there are config get and config set`)
+  }
+  const change = { settings: assignments(words), options: changeOptionsOf(invocation) }
+  return withClient(
+    invocation,
+    'admin',
+    (client, view) => changes.changeSettings(client, change, view),
+    OPERATOR,
+  )
+}
+
+function changeOptionsOf(invocation: Invocation): ChangeOptions {
+  const text = textFlag(invocation, 'if-config')
+  return {
+    dryRun: switchFlag(invocation, 'dry-run'),
+    ifConfig: text === null ? undefined : wholeNumber(text, '--if-config'),
+  }
+}
+
+/** `name=value ...`, or `name value` for a single setting. */
+function assignments(words: readonly string[]): Record<string, string> {
+  const isPairs = words.every((word) => word.includes('='))
+  const pairs = isPairs ? words.map((word) => word.split(/=(.*)/s).slice(0, 2)) : [words]
+  const settings: Record<string, string> = {}
+  for (const pair of pairs) {
+    const [word, value] = pair
+    if (word === undefined || value === undefined || pair.length !== 2) break
+    const { flag } = settingOf(word)
+    if (flag in settings) throw new UsageError(`${word} is given twice`)
+    settings[flag] = value
+  }
+  if (Object.keys(settings).length > 0) return settings
+  throw new UsageError(`config set takes name=value...; names are ${SETTING_FLAGS.join(', ')}`)
+}

@@ -1,0 +1,48 @@
+/** `raft-p2p dashboard`: prints a link that signs a browser in (docs/dashboard.md). */
+import type { Client } from '../../client/client.ts'
+import type { ClientRole } from '../../client/node.ts'
+import { CommandError, type Run, report } from '../command.ts'
+import { findCluster, namesAddresses } from '../connect/find-cluster.ts'
+import { timeoutOf, withClientAt } from '../connect/with-client.ts'
+import { roleOf } from './secrets.ts'
+
+export const dashboard: Run = async (invocation) => {
+  const role = roleOf(invocation)
+  const target = await findCluster(invocation)
+  // A stranger can announce an address. The page from that address would read the token.
+  if (target.token === null && !namesAddresses(invocation)) {
+    throw new CommandError(
+      'usage',
+      'no node runs on this machine, and a token goes only to an address that you name',
+      'Add --connect URL. `raft-p2p members` shows the addresses',
+    )
+  }
+  const url = await withClientAt(
+    {
+      ...target,
+      role: 'admin',
+      timeoutMs: timeoutOf(invocation),
+      followLeader: false,
+      operator: true,
+    },
+    (client) => dashboardLink(client, target.urls, role),
+  )
+  if (!invocation.json && invocation.io.stdout.isTTY === true) {
+    invocation.io.stdout.write(`Open this link. It holds the ${role} token: keep it secret.\n`)
+  }
+  return report(invocation, { url, role }, [url])
+}
+
+/**
+ * The first of `urls` serves the page, and the page sends the token to all of them. The token
+ * stands behind `#`, which a browser leaves out of its requests. `client` has the role admin.
+ */
+export async function dashboardLink(
+  client: Client,
+  urls: readonly string[],
+  role: ClientRole,
+): Promise<string> {
+  const { token } = (await client.admin('token', { role })) as { readonly token: string }
+  const [first, ...others] = urls.map((url) => url.replace(/^ws/, 'http').replace(/\/$/, ''))
+  return `${first}/#token=${token}${others.length === 0 ? '' : `&nodes=${others.join(',')}`}`
+}

@@ -1,0 +1,167 @@
+/** `doctor`: checks this machine, its nodes and their cluster. It changes nothing. */
+import { existsSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import type { NodeStatus } from '../../client/client.ts'
+import { runtimeName } from '../../node/options/version.ts'
+import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
+import { dataRoot, holdsNode, type NodeDirectory } from '../../node/storage/directory.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { diagnose, durationText, type Finding, step } from '../../protocol/diagnosis/diagnosis.ts'
+import { CommandError, EXIT, failureOf, type Invocation, type Run, report } from '../command.ts'
+import { findCluster, localNodes, namesAddresses, wantedTopic } from '../connect/find-cluster.ts'
+import { openNode, timeoutOf, viewOf, withClientAt } from '../connect/with-client.ts'
+import { identityOf, joinCommand } from '../data/local-data.ts'
+import {
+  type Check,
+  check,
+  checkFsync,
+  checkMulticast,
+  checkRoom,
+  checkRuntime,
+  checkUdp,
+} from './machine-checks.ts'
+import { type Look, paintOf, stepLines, wrapped } from './status-screen.ts'
+
+const MARKS = {
+  ok: { sign: '✓', tone: 'green' },
+  warning: { sign: '!', tone: 'yellow' },
+  failed: { sign: '✗', tone: 'red' },
+  skipped: { sign: '-', tone: 'dim' },
+} as const
+
+/** The findings that have a check of their own. All others belong to `cluster`. */
+const CHECK_OF: ReadonlyMap<string, string> = new Map([
+  ['clock-wrong', 'clocks'],
+  ...['second-cluster', 'two-clusters', 'other-cluster'].map((kind) => [kind, 'topic'] as const),
+  ...['not-founded', 'expect-differs', 'founders-differ', 'founder-key'].map(
+    (kind) => [kind, 'founders'] as const,
+  ),
+])
+
+/** A node that was asked for its status. */
+interface Asked {
+  readonly check: Check
+  readonly status: NodeStatus | null
+}
+
+export const doctor: Run = async (invocation) => {
+  const nodes = await localNodes(invocation)
+  const checks = [
+    checkRuntime(runtimeName(), process.platform),
+    await checkUdp(),
+    await checkMulticast(runtimeName()),
+  ]
+  for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
+    checks.push(await checkRoom(directory), await checkFsync(directory))
+  }
+  const asked = await askNodes(invocation, nodes)
+  checks.push(...asked.map((one) => one.check))
+  const statuses = asked.flatMap(({ status }) => status ?? [])
+  const byCluster = new Map(statuses.map((one) => [`${one.topic} ${one.clusterId}`, one]))
+  for (const status of byCluster.values()) checks.push(...clusterChecks(status))
+  if (statuses.length === 0) {
+    checks.push(check('cluster', 'skipped', 'clocks, topic and founders need a node that answers'))
+  }
+  const ok = checks.every(({ result }) => result !== 'failed')
+  const lines = checks.flatMap((one) => linesOf(one, viewOf(invocation)))
+  report(invocation, { ok, checks }, lines)
+  return ok ? EXIT.ok : EXIT.error
+}
+
+/** Without a node: the disk that `join` would use. */
+function onePerDisk(nodes: readonly NodeDirectory[], root: string): string[] {
+  const existing = (path: string): string => (existsSync(path) ? path : existing(dirname(path)))
+  const paths = (nodes.length === 0 ? [root] : nodes.map(({ path }) => path)).map(existing)
+  return [...new Map(paths.map((path) => [statSync(path).dev, path])).values()]
+}
+
+async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[]): Promise<Asked[]> {
+  const timeoutMs = timeoutOf(invocation)
+  const own = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
+  const isElsewhere =
+    namesAddresses(invocation) || (own.length === 0 && wantedTopic(invocation) !== null)
+  if (!isElsewhere) return Promise.all(own.map((node) => askOwnNode(node, timeoutMs)))
+  try {
+    const how = { role: 'read', timeoutMs, followLeader: false, operator: true } as const
+    const target = { ...(await findCluster(invocation)), ...how }
+    return [answered(await withClientAt(target, (client) => client.status()))]
+  } catch (error) {
+    if (failureOf(error).exitCode === EXIT.usage) throw error
+    const there = step(
+      'Check the address and the token. On the machine of the node',
+      'raft-p2p doctor',
+    )
+    return [{ check: check('node', 'failed', (error as Error).message, there), status: null }]
+  }
+}
+
+async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked> {
+  const { path, live, endpoint } = node
+  const name = identityOf(path)?.name ?? path
+  if (isPreviewDirectory(nodeDisk, path)) {
+    const steps = [
+      step('Stop all old nodes, and import the data on one of them', importCommand(path)),
+      step('On each of the others', 'raft-p2p rejoin'),
+    ]
+    const detail = `${name} has data of the preview, which this version must import`
+    return { check: check('node', 'failed', detail, ...steps), status: null }
+  }
+  const start = step('Start it as before', joinCommand(path))
+  if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
+  try {
+    const client = await openNode(node, timeoutMs)
+    return answered(await client.status().finally(() => client.close()))
+  } catch (error) {
+    const { message } = error as Error
+    // The node still starts, or runs in another container: its process id means nothing here.
+    if (error instanceof CommandError || endpoint === null) {
+      return { check: check('node', 'skipped', message), status: null }
+    }
+    if (failureOf(error).exitCode !== EXIT.unavailable) {
+      return { check: check('node', 'failed', `${name}: ${message}`), status: null }
+    }
+    const steps = [
+      step('See that this is its process, and whether it is paused', `ps -l -p ${endpoint.pid}`),
+      step('End it; no acknowledged write is lost', `kill -9 ${endpoint.pid}`),
+      start,
+    ]
+    const detail = `${name} runs, but does not answer: ${message}`
+    return { check: check('node', 'failed', detail, ...steps), status: null }
+  }
+}
+
+function answered(status: NodeStatus): Asked {
+  const detail = `${status.name} answers, and has run for ${durationText(status.uptimeMs)}`
+  return { check: check('node', 'ok', detail), status }
+}
+
+/** Each check passes unless a finding takes its place. */
+export function clusterChecks(status: NodeStatus): Check[] {
+  const { findings, nextFailure } = diagnose(status)
+  const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])
+  const spreadMs = Math.max(0, ...offsetsMs) - Math.min(0, ...offsetsMs)
+  const passing = [
+    offsetsMs.length < 2
+      ? check('clocks', 'skipped', 'no other member has told its time yet')
+      : check('clocks', 'ok', `${offsetsMs.length} members differ by ${durationText(spreadMs)}`),
+    check('topic', 'ok', `${status.name} has met no second cluster on its topic`),
+    check('founders', 'ok', `cluster ${status.clusterId} is founded`),
+    check('cluster', status.leaderId === null ? 'skipped' : 'ok', nextFailure),
+  ]
+  return passing.flatMap((passed) => {
+    const found = findings.filter(({ kind }) => (CHECK_OF.get(kind) ?? 'cluster') === passed.name)
+    return found.length === 0 ? passed : found.map((one) => checkOfFinding(passed.name, one))
+  })
+}
+
+function checkOfFinding(name: string, { severity, problem, steps }: Finding): Check {
+  return check(name, severity === 'notice' ? 'warning' : 'failed', problem, ...steps)
+}
+
+function linesOf({ name, result, detail, steps }: Check, look: Look): string[] {
+  const { sign, tone } = MARKS[result]
+  const start = `${sign} ${name.padEnd(10)} `
+  const [first = '', ...more] = wrapped(start, detail, look)
+  const marked = paintOf(look)[tone](start) + first.slice(start.length)
+  return [marked, ...more, ...stepLines(' '.repeat(start.length), steps, look)]
+}

@@ -1,0 +1,150 @@
+/**
+ * The checks of `doctor` that try something on this machine. No packet leaves the machine, and no
+ * file of a node is touched.
+ */
+import { randomBytes } from 'node:crypto'
+import { createSocket, type Socket } from 'node:dgram'
+import { once } from 'node:events'
+import { open, unlink } from 'node:fs/promises'
+import { join } from 'node:path'
+import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
+import { freeBytesAt } from '../../node/storage/node-disk.ts'
+import {
+  durationText,
+  FREE_BYTES_MIN,
+  FSYNC_MS_SLOW,
+  type Step,
+  shellWord,
+  sizeText,
+  step,
+} from '../../protocol/diagnosis/diagnosis.ts'
+
+export interface Check {
+  readonly name: string
+  /** `warning`: a cluster can work with it. `skipped`: it cannot be checked now. */
+  readonly result: 'ok' | 'warning' | 'failed' | 'skipped'
+  readonly detail: string
+  readonly steps: readonly Step[]
+}
+
+export function check(
+  name: string,
+  result: Check['result'],
+  detail: string,
+  ...steps: readonly Step[]
+): Check {
+  return { name, result, detail, steps }
+}
+
+/** The least minor version of each major one, as `engines` in package.json has them. */
+const NODE_VERSIONS: Readonly<Record<string, number>> = { 20: 20, 24: 24 }
+const MDNS_GROUP = '224.0.0.251'
+const ECHO_MS_MAX = 2000
+const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
+const NAME_A_PEER = step(
+  'Nodes may not find each other by themselves. Name one of them',
+  'raft-p2p join <topic> --peer ws://<host>:7700',
+)
+
+/** `runtime`: as `runtimeName` gives it. */
+export function checkRuntime(runtime: string, platform: string): Check {
+  const detail = `${runtime} on ${platform}`
+  if (platform !== 'linux' && platform !== 'darwin') {
+    return check('runtime', 'failed', detail, step('Use Linux, macOS, or WSL on Windows'))
+  }
+  const [name, major = '', minor] = runtime.split(/[ .]/)
+  const isTested = name !== 'node' || Number(minor) >= (NODE_VERSIONS[major] ?? Number.NaN)
+  if (isTested) return check('runtime', 'ok', detail)
+  return check('runtime', 'warning', `${detail} is not tested`, step('Install the newest Node 24'))
+}
+
+export async function checkUdp(): Promise<Check> {
+  const failure = await echo(LOOPBACK, () => {})
+  if (failure === null) return check('udp', 'ok', 'a packet to this machine arrives')
+  return check('udp', 'warning', failure, NAME_A_PEER)
+}
+
+export async function checkMulticast(runtime: string): Promise<Check> {
+  // Bun and Deno refuse to send a packet without hops.
+  if (!runtime.startsWith('node ')) return check('multicast', 'skipped', 'this check needs Node')
+  const addresses = ownIPv4()
+  const failures = await Promise.all(
+    addresses.map((address) =>
+      echo(MDNS_GROUP, (socket) => {
+        socket.addMembership(MDNS_GROUP, address)
+        socket.setMulticastInterface(address)
+        // The system hands a packet without hops to the members of the group on this machine only.
+        socket.setMulticastTTL(0)
+      }),
+    ),
+  )
+  const working = addresses.filter((_, at) => failures[at] === null).join(', ')
+  if (working !== '') return check('multicast', 'ok', `this machine hears itself on ${working}`)
+  const reason = failures[0] ?? 'this machine has no IPv4 address but loopback'
+  return check('multicast', 'warning', reason, NAME_A_PEER)
+}
+
+/** Sends a packet to the sending socket itself. Null when it arrives, else the reason. */
+async function echo(host: string, prepare: (socket: Socket) => void): Promise<string | null> {
+  const socket = createSocket('udp4')
+  try {
+    await once(socket.bind(0), 'listening')
+    prepare(socket)
+    socket.send('raft-p2p doctor', socket.address().port, host)
+    await once(socket, 'message', { signal: AbortSignal.timeout(ECHO_MS_MAX) })
+    return null
+  } catch (error) {
+    const { name, message } = error as Error
+    return name === 'AbortError' ? `a packet to ${host} does not arrive` : message
+  } finally {
+    socket.close()
+  }
+}
+
+export async function checkRoom(directory: string): Promise<Check> {
+  const bytes = await freeBytesAt(directory)
+  if (bytes === null) return check('disk', 'skipped', `the room in ${directory} is unknown`)
+  const detail = `${sizeText(bytes)} free in ${directory}`
+  if (bytes >= FREE_BYTES_MIN) return check('disk', 'ok', detail)
+  const command = `df -h ${shellWord(directory, '<data directory>')}`
+  return check('disk', 'failed', detail, step('Make room on this disk', command))
+}
+
+export async function checkFsync(directory: string): Promise<Check> {
+  try {
+    const timesMs = (await timeFsyncs(directory)).sort((a, b) => a - b)
+    const at = (share: number): number => timesMs[Math.ceil(share * timesMs.length) - 1] ?? 0
+    const [median, p99] = [at(0.5), at(0.99)].map(durationText)
+    const detail = `p99 ${p99}, median ${median}, of ${timesMs.length} writes`
+    if (at(0.99) < FSYNC_MS_SLOW) return check('fsync', 'ok', detail)
+    const text = 'Writes wait for this disk. Use a faster one, or see what keeps it busy'
+    return check('fsync', 'warning', detail, step(text, 'iostat -x 1'))
+  } catch (error) {
+    const text = 'Make room, run this as the user of the node, or name its directory with --data'
+    return check('fsync', 'failed', (error as Error).message, step(text))
+  }
+}
+
+/** Writes into room that the file has already, as the log does. */
+async function timeFsyncs(directory: string): Promise<number[]> {
+  const path = join(directory, `.raft-p2p-doctor-${randomBytes(8).toString('hex')}`)
+  const file = await open(path, 'wx', 0o600)
+  try {
+    // A file without a name is gone when this process ends, however it ends.
+    await unlink(path)
+    await file.writeFile(new Uint8Array(FSYNCS.count * FSYNCS.bytes))
+    await file.sync()
+    const block = randomBytes(FSYNCS.bytes)
+    const timesMs: number[] = []
+    const endMs = performance.now() + FSYNCS.msMax
+    do {
+      const startMs = performance.now()
+      await file.write(block, 0, block.length, timesMs.length * block.length)
+      await file.datasync()
+      timesMs.push(performance.now() - startMs)
+    } while (timesMs.length < FSYNCS.count && performance.now() < endMs)
+    return timesMs
+  } finally {
+    await file.close()
+  }
+}

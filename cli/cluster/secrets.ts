@@ -1,0 +1,147 @@
+/**
+ * `topic`, `invite`, `token` and `key`: what opens a cluster, and what names a node. All but the public key are secrets.
+ */
+
+import { makeInvitation, rotateTokens } from '../../client/admin.ts'
+import type { Client } from '../../client/client.ts'
+import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
+import { newKeyPair } from '../../node/options/key-pair.ts'
+import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../node/options/topic.ts'
+import { dataRoot, takeDirectory, writeTopic } from '../../node/storage/directory.ts'
+import { openIdentity } from '../../node/storage/identity.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import {
+  CommandError,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from '../command.ts'
+import { derive, localNodes, wantedTopic } from '../connect/find-cluster.ts'
+import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
+import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
+import { withHint } from './changes.ts'
+
+/** A new random topic. It is printed and not stored. */
+export const topic: Run = async (invocation) => {
+  const made = randomTopic()
+  return report(invocation, { topic: made }, [made])
+}
+
+/** The topic, the cluster's id and, when the cluster has renewed its secret, a key that expires. */
+export const invite: Run = async (invocation) => {
+  const named = await topicOf(invocation)
+  const options = {
+    once: switchFlag(invocation, 'once'),
+    validMs: durationOf(invocation, 'valid'),
+  }
+  const ask = (client: Client) => withHint(makeInvitation(client, options), 'members')
+  const { clusterId, key } =
+    (await askLocalNode(invocation, ask)) ??
+    (await stoppedClusterId(invocation)) ??
+    (await withClient(invocation, 'admin', ask, OPERATOR))
+  if (clusterId === null) {
+    throw new CommandError('not-founded', 'the cluster is not founded yet, so it has no id')
+  }
+  const made = inviteOf(named, clusterId, key)
+  return report(invocation, { invite: made, clusterId }, [made])
+}
+
+/** The cluster of the stopped nodes on this machine. Null when there is none, or more than one. */
+async function stoppedClusterId(
+  invocation: Invocation,
+): Promise<{ readonly clusterId: string; readonly key: null } | null> {
+  const known = new Set(
+    (await localNodes(invocation)).flatMap(({ path }) => identityOf(path)?.clusterId ?? []),
+  )
+  const [only] = known
+  return only !== undefined && known.size === 1 ? { clusterId: only, key: null } : null
+}
+
+export const token: Run = async (invocation) => {
+  const [action, ...more] = invocation.args
+  if (action === 'rotate' && more.length === 0) return rotate(invocation)
+  if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
+  const role = roleOf(invocation)
+  const named = await topicOf(invocation)
+  // A running node knows whether the secret was renewed. Without one, the token is that of a cluster that never renewed it.
+  const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
+  const made =
+    answer === null
+      ? (await derive(named, invocation.io.env)).tokens(role, TOKEN_EPOCH_FIRST)
+      : (answer as { readonly token: string }).token
+  return report(invocation, { role, token: made }, [made])
+}
+
+export function roleOf(invocation: Invocation): ClientRole {
+  const wanted = textFlag(invocation, 'role') ?? 'write'
+  const role = CLIENT_ROLES.find((known) => known === wanted)
+  if (role === undefined) {
+    throw new UsageError(`--role takes ${CLIENT_ROLES.join(', ')}, not ${JSON.stringify(wanted)}`)
+  }
+  return role
+}
+
+async function rotate(invocation: Invocation): Promise<number> {
+  const revoke = switchFlag(invocation, 'revoke')
+  const graceMs = durationOf(invocation, 'grace')
+  await withClient(
+    invocation,
+    'admin',
+    (client) => withHint(rotateTokens(client, { revoke, graceMs }), 'members'),
+    OPERATOR,
+  )
+  return report(invocation, { rotated: true, revoke }, [
+    'The secret of the cluster is renewed. `raft-p2p token` prints the new tokens,',
+    'and new machines need an invitation: raft-p2p invite',
+  ])
+}
+
+interface NodeKey {
+  readonly publicKey: string
+  readonly path: string
+}
+
+/** The public key of this machine's node, for `--founders`. It is made when there is none yet. */
+export const key: Run = async (invocation) => {
+  const { publicKey, path } = (await existingKey(invocation)) ?? (await newKey(invocation))
+  return report(invocation, { nodeId: publicKey, data: path }, [publicKey])
+}
+
+async function existingKey(invocation: Invocation): Promise<NodeKey | null> {
+  const data = textFlag(invocation, 'data')
+  if (data !== null && nodeDisk.stat(data) === null) return null
+  const withKey = (await localNodes(invocation)).filter((slot) => identityOf(slot.path))
+  if (withKey.length === 0) return null
+  const { path } = await theDirectory(invocation, 'node with a key', (slot) =>
+    withKey.some((known) => known.path === slot.path),
+  )
+  const identity = identityOf(path)
+  return identity === null ? null : { publicKey: identity.publicKey, path }
+}
+
+async function newKey(invocation: Invocation): Promise<NodeKey> {
+  const { env } = invocation.io
+  const data = textFlag(invocation, 'data')
+  const named = wantedTopic(invocation)
+  if (data === null && named === null) {
+    throw new CommandError(
+      'no-data',
+      'there is no node on this machine whose key could be shown',
+      'Make one with: raft-p2p key --data DIR, or: raft-p2p key --topic T',
+    )
+  }
+  const discoveryKey =
+    named === null ? '' : Buffer.from((await derive(named, env)).discoveryKey).toString('hex')
+  const place = data === null ? { dataRoot: dataRoot(env), discoveryKey } : { data }
+  const { path, lock } = await takeDirectory(nodeDisk, place)
+  try {
+    if (named !== null) writeTopic(nodeDisk, path, parseTopic(named).text)
+    const { record } = openIdentity(nodeDisk, path, { makeKeyPair: newKeyPair })
+    return { publicKey: record.publicKey, path }
+  } finally {
+    await lock.release()
+  }
+}

@@ -1,0 +1,180 @@
+/** The screens of `status` and `top`. Every text from a node passes `harmless` before colour. */
+import colors from 'picocolors'
+import type { NodeStatus } from '../../client/client.ts'
+import {
+  awaitsAdmission,
+  diagnose,
+  durationText,
+  type Finding,
+  type Step,
+  sizeText,
+} from '../../protocol/diagnosis/diagnosis.ts'
+import { alignedLines } from '../output/tables.ts'
+import type { View } from '../output/types.ts'
+import { harmless } from '../output/words.ts'
+
+export type Look = Pick<View, 'color' | 'isTerminal' | 'width'>
+type Member = NodeStatus['members'][number]
+type Report = NonNullable<NodeStatus['reports']>[number]
+
+const COLUMNS_MAX = 100
+const TONES = {
+  healthy: 'green',
+  degraded: 'yellow',
+  waiting: 'cyan',
+  down: 'red',
+  critical: 'red',
+  warning: 'yellow',
+  notice: 'cyan',
+} as const
+
+/** The findings stand last, next to the prompt. */
+export function statusScreen(status: NodeStatus, look: Look): string {
+  const head = ['LINK', 'LAG', 'RTT', 'FSYNC', 'URL']
+  const table = memberTable(status, look, head, ({ link, lag, rttMs, url }, report) => [
+    link,
+    lag,
+    timeCell(rttMs),
+    timeCell(report?.fsync?.meanMs),
+    url,
+  ])
+  const findings = diagnose(status).findings.map((one) => findingLines(one, look))
+  return screenOf([[verdict(status, look)], facts(status, look), table, ...findings])
+}
+
+export function topScreen(status: NodeStatus, look: Look): string {
+  const { reports = [], state } = status
+  const paint = paintOf(look)
+  const sum = (field: 'writesPerSecond' | 'readsPerSecond' | 'clients'): number =>
+    reports.reduce((total, report) => total + report[field], 0)
+  const load =
+    `${sum('writesPerSecond')} writes/s, ${sum('readsPerSecond')} reads/s, ` +
+    `${sum('clients')} clients, term ${status.term}` +
+    (state === null ? '' : `, data ${sizeText(state.bytes)} of ${sizeText(state.bytesMax)}`)
+  const head = ['WRITES', 'READS', 'COMMIT', 'FSYNC', 'LAG', 'FREE']
+  const table = memberTable(status, look, head, ({ lag }, report) => [
+    report?.writesPerSecond,
+    report?.readsPerSecond,
+    ...[report?.commit, report?.fsync].map((one) => one && `${one.meanMs.toFixed(1)}/${one.p99Ms}`),
+    lag,
+    report?.freeBytes == null ? null : sizeText(report.freeBytes),
+  ])
+  const legend = [
+    "WRITES, READS: of the member's own clients, a second",
+    'COMMIT, FSYNC: mean/p99 in ms, of the last ten seconds',
+  ]
+  const titles = diagnose(status).findings.map((one) => findingTitle(one, look))
+  if (titles.length > 0) titles.push(`What to do: ${paint.cyan('raft-p2p status')}`)
+  return screenOf([[verdict(status, look), harmless(load)], table, legend.map(paint.dim), titles])
+}
+
+/** The leader's name, or null when there is no leader. */
+export function leaderName({ leaderId, members }: NodeStatus): string | null {
+  if (leaderId === null) return null
+  return members.find((member) => member.memberId === leaderId)?.name ?? `member ${leaderId}`
+}
+
+export function paintOf({ color }: Look): ReturnType<typeof colors.createColors> {
+  return colors.createColors(color)
+}
+
+function screenOf(blocks: readonly (readonly string[])[]): string {
+  const shown = blocks.filter((lines) => lines.length > 0)
+  return `${shown.map((lines) => lines.join('\n')).join('\n\n')}\n`
+}
+
+function verdict(status: NodeStatus, look: Look): string {
+  const { health, nextFailure, findings } = diagnose(status)
+  const paint = paintOf(look)
+  // Enough votes must not reassure an operator while data is in danger.
+  const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
+  const warning = isCritical ? paint.red('; see CRITICAL below') : ''
+  return paint.bold(
+    `${paint[TONES[health]](health.toUpperCase().padEnd(8))} ${harmless(nextFailure)}${warning}`,
+  )
+}
+
+function facts(status: NodeStatus, look: Look): string[] {
+  const { quorum, leaderUrl, stateHash, firstIndex, lastIndex, commitIndex, appliedIndex } = status
+  const role = status.role === 'learner' ? 'stand-by' : status.role
+  const part = awaitsAdmission(status) ? 'waits for admission' : role
+  const address = leaderUrl === null ? '' : ` at ${leaderUrl}`
+  const hash = stateHash === null ? '' : `, state ${stateHash.hash} at ${stateHash.index}`
+  const rows = {
+    cluster: `${status.clusterId ?? 'not founded yet'}, topic ${status.topic}`,
+    node: `${status.name} (${part}), ${status.runtime}, raft-p2p ${status.version}`,
+    ...(status.memberId !== null && {
+      leader: `${leaderName(status) ?? 'none'}${address}, term ${status.term}`,
+      quorum: `${quorum.needed} needed, ${quorum.alive} answering`,
+      log: `${firstIndex}..${lastIndex}, committed ${commitIndex}, applied ${appliedIndex}${hash}`,
+    }),
+  }
+  const { dim } = paintOf(look)
+  return Object.entries(rows).map(([label, text]) => `${dim(label.padEnd(8))} ${harmless(text)}`)
+}
+
+function timeCell(ms: number | null | undefined): string | null {
+  return ms == null ? null : durationText(ms)
+}
+
+function memberTable(
+  status: NodeStatus,
+  look: Look,
+  head: readonly string[],
+  cellsOf: (member: Member, report?: Report) => readonly (string | number | null | undefined)[],
+): string[] {
+  const { members, reports = [] } = status
+  if (members.length === 0) return []
+  const rows = members.map((member) => {
+    const { memberId, name, isLeader } = member
+    const role = isLeader ? 'leader' : member.role === 'learner' ? 'stand-by' : 'voter'
+    const report = reports.find((one) => one.memberId === memberId)
+    const cells = [memberId, name, role, ...cellsOf(member, report)]
+    return cells.map((cell) => harmless(String(cell ?? '-')))
+  })
+  const paint = paintOf(look)
+  const atFault = diagnose(status).findings.flatMap((one) => one.members)
+  return alignedLines(['ID', 'NAME', 'ROLE', ...head], rows).map((line, at) => {
+    const member = members[at - 1]
+    if (member === undefined) return paint.dim(line)
+    if (member.link === 'down') return paint.red(line)
+    if (atFault.includes(member.name)) return paint.yellow(line)
+    return member.isLeader ? paint.bold(line) : line
+  })
+}
+
+function findingTitle({ kind, severity, members, since }: Finding, look: Look): string {
+  const paint = paintOf(look)
+  const names = members.length === 0 ? '' : `: ${members.join(', ')}`
+  const time = since === null ? '' : paint.dim(harmless(`  since ${since.replace(/\.\d+Z$/, 'Z')}`))
+  const label = paint[TONES[severity]](severity.toUpperCase().padEnd(8))
+  return `${paint.bold(`${label} ${harmless(kind + names)}`)}${time}`
+}
+
+function findingLines(finding: Finding, look: Look): string[] {
+  const problem = wrapped('  ', finding.problem, look)
+  return [findingTitle(finding, look), ...problem, ...stepLines('  ', finding.steps, look)]
+}
+
+/** A command has a line of its own and is never broken, so that it can be copied. */
+export function stepLines(indent: string, steps: readonly Step[], look: Look): string[] {
+  return steps.flatMap(({ text, command }, at) => {
+    const start = steps.length > 1 ? `${indent}${at + 1}. ` : indent
+    if (command === null) return wrapped(start, `${text}.`, look)
+    const shown = paintOf(look).cyan(harmless(command))
+    return [...wrapped(start, `${text}:`, look), `${' '.repeat(start.length + 2)}${shown}`]
+  })
+}
+
+/** Breaks `text` between words. Later lines are indented as far as `start` reaches. */
+export function wrapped(start: string, text: string, look: Look): string[] {
+  const columns = Math.min(COLUMNS_MAX, (look.isTerminal && look.width()) || COLUMNS_MAX)
+  const lines: string[] = []
+  for (const word of harmless(text).split(' ')) {
+    const last = lines.at(-1)
+    if (last === undefined) lines.push(start + word)
+    else if (last.length + 1 + word.length < columns) lines[lines.length - 1] = `${last} ${word}`
+    else lines.push(' '.repeat(start.length) + word)
+  }
+  return lines
+}

@@ -1,0 +1,93 @@
+/** status, members and leader: what the connected node knows of its cluster. */
+
+import type { NodeStatus } from '../../client/client.ts'
+import { CommandError, EXIT } from '../../protocol/command-error.ts'
+import { admitCommand, awaitsAdmission, diagnose } from '../../protocol/diagnosis/diagnosis.ts'
+import { jsonLine } from '../keys/keys.ts'
+import { tableText } from '../output/tables.ts'
+import type { ShellClient, View } from '../output/types.ts'
+import { harmless } from '../output/words.ts'
+import { leaderName, statusScreen } from './status-screen.ts'
+
+/** The cluster on one screen. The exit code tells whether the cluster can write. */
+export async function showStatus(client: ShellClient, view: View): Promise<number> {
+  const status = await client.status({ signal: view.signal })
+  await view.print(view.json ? jsonLine(status) : statusScreen(status, view))
+  return diagnose(status).health === 'down' ? EXIT.unavailable : EXIT.ok
+}
+
+export async function showMembers(client: ShellClient, view: View): Promise<number> {
+  const status = await client.status({ signal: view.signal })
+  refuseOutsider(status)
+  await view.print(view.json ? jsonLine(status.members) : membersText(status, view))
+  if (view.json) return EXIT.ok
+  for (const { name, nodeId } of status.applicants ?? []) {
+    view.remark(`Admit ${harmless(name)} if \`raft-p2p key\` on its machine prints this key:`)
+    view.remark(`  ${admitCommand(nodeId)}`)
+  }
+  return EXIT.ok
+}
+
+export async function showLeader(client: ShellClient, view: View): Promise<number> {
+  return printLeader(await client.status({ signal: view.signal }), view)
+}
+
+export async function printLeader(status: NodeStatus, view: View): Promise<number> {
+  const { leaderId, leaderUrl, term } = status
+  if (view.json) {
+    await view.print(jsonLine({ leaderId, leaderUrl, term }))
+    return leaderId === null ? EXIT.unavailable : EXIT.ok
+  }
+  refuseOutsider(status)
+  if (leaderId === null) {
+    const what = `${status.name} knows no leader at the moment (term ${term})`
+    throw new CommandError('no-leader', what)
+  }
+  const where = leaderUrl === null ? '' : ` at ${leaderUrl}`
+  const text = `${leaderName(status)} (member ${leaderId})${where}, term ${term}`
+  await view.print(`${harmless(text)}\n`)
+  return EXIT.ok
+}
+
+/** Throws `not-founded` when the node is in no cluster yet: it knows neither members nor leader. */
+function refuseOutsider(status: NodeStatus): void {
+  const { clusterId, founding } = status
+  if (clusterId === null) {
+    const here = founding === null ? '' : `: ${founding.have} of ${founding.need} nodes are here`
+    throw new CommandError('not-founded', `the cluster is not founded yet${here}`)
+  }
+  if (!awaitsAdmission(status)) return
+  const hint = 'It knows no members yet: ask another node with --data DIR or --connect URL'
+  throw new CommandError('not-founded', waitingText(status), hint)
+}
+
+function waitingText({ name, nodeId }: NodeStatus): string {
+  return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: ${admitCommand(nodeId)}`
+}
+
+function membersText({ members, applicants = [] }: NodeStatus, view: View): string {
+  const rows = members.map((member) =>
+    [
+      String(member.memberId),
+      member.name,
+      member.isLeader ? 'leader' : member.role === 'learner' ? 'stand-by' : member.role,
+      member.link,
+      member.lag === null ? '-' : String(member.lag),
+      member.rttMs === null ? '-' : `${member.rttMs.toFixed(1)} ms`,
+      member.url ?? '-',
+      member.nodeId.slice(0, 12),
+    ].map((cell) => harmless(cell)),
+  )
+  for (const { name, url, nodeId } of applicants) {
+    const cells = ['-', name, 'waits', 'direct', '-', '-', url ?? '-', nodeId.slice(0, 12)]
+    rows.push(cells.map((cell) => harmless(cell)))
+  }
+  const head = ['ID', 'NAME', 'ROLE', 'LINK', 'LAG', 'RTT', 'URL', 'KEY']
+  // The borders of the shell's table leave no room for the key on 80 columns.
+  const count = view.isShell && view.isTerminal ? head.length - 1 : head.length
+  return tableText(
+    view,
+    head.slice(0, count),
+    rows.map((row) => row.slice(0, count)),
+  )
+}

@@ -1,0 +1,70 @@
+/**
+ * What the commands share: the options that cli.ts read for them, and how results and failures are printed. It must never print a
+ * topic, a token or a stack trace by itself.
+ */
+
+import { EXIT, failureOf, failureText } from '../protocol/command-error.ts'
+import { harmless } from './output/words.ts'
+
+export { dataFlag } from '../node/options/data-flag.ts'
+export { CommandError, EXIT, failureOf, UsageError } from '../protocol/command-error.ts'
+
+export type ExitCode = number
+
+/** One parsed command line. */
+export interface Invocation {
+  readonly args: readonly string[]
+  /** By flag name without dashes. A switch is `true`; a flag that may be repeated has its values joined by commas. */
+  readonly flags: Readonly<Record<string, unknown>>
+  readonly json: boolean
+  readonly io: Io
+}
+
+export interface Io {
+  readonly stdin: NodeJS.ReadStream
+  readonly stdout: NodeJS.WriteStream
+  readonly stderr: NodeJS.WriteStream
+  readonly env: Readonly<Record<string, string | undefined>>
+}
+
+/** Runs one command; resolves with the exit code and throws what failed. */
+export type Run = (invocation: Invocation) => Promise<ExitCode>
+
+/** One JSON value on stdout under --json, else sentences on stderr. */
+export function reportFailure(
+  error: unknown,
+  where: { readonly io: Io; readonly json: boolean; readonly debug: boolean },
+): ExitCode {
+  const { io, json, debug } = where
+  const failure = failureOf(error)
+  const { exitCode, ...shown } = failure
+  if (json) printJson(io, shown)
+  else io.stderr.write(`raft-p2p: ${harmless(failureText(failure), 'layout')}`)
+  if (debug && error instanceof Error) io.stderr.write(`${error.stack}\n`)
+  return exitCode
+}
+
+/** The result of a command that succeeded: `value` under --json, else the lines. */
+export function report(
+  { io, json }: Pick<Invocation, 'io' | 'json'>,
+  value: unknown,
+  lines: readonly string[],
+): ExitCode {
+  if (json) printJson(io, value)
+  else for (const line of lines) io.stdout.write(`${line}\n`)
+  return EXIT.ok
+}
+
+export function printJson(io: Io, value: unknown): void {
+  io.stdout.write(`${JSON.stringify(value)}\n`)
+}
+
+/** A flag that takes a text, or null when it was not given. */
+export function textFlag({ flags }: Pick<Invocation, 'flags'>, flag: string): string | null {
+  const value = flags[flag]
+  return typeof value === 'string' ? value : null
+}
+
+export function switchFlag(invocation: Invocation, flag: string): boolean {
+  return invocation.flags[flag] === true
+}

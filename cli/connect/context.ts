@@ -1,0 +1,89 @@
+/** `raft-p2p context`: adds, chooses, lists and removes contexts. It never prints a topic or a token. */
+import { resolve } from 'node:path'
+import { parseTopic } from '../../node/options/topic.ts'
+import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
+import { alignedLines } from '../output/tables.ts'
+import { connectUrls, wantedTopic } from './find-cluster.ts'
+import {
+  CLUSTER_FLAGS,
+  CONTEXTS_MAX,
+  type Context,
+  contextCalled,
+  LOCAL,
+  loadContexts,
+  type SavedContexts,
+  saveContexts,
+} from './saved-contexts.ts'
+
+const NAME = /^\w[\w.-]{0,63}$/
+const HELP = 'See: raft-p2p context --help'
+
+export const context: Run = async (invocation) => {
+  const [action = 'list', name] = invocation.args
+  const saved = loadContexts(invocation.io.env)
+  if (action === 'list' && name === undefined) return list(invocation, saved)
+  if (action === 'add' && name !== undefined) return add(invocation, saved, name)
+  if (action === 'use' && name !== undefined) return use(invocation, saved, name)
+  if (action === 'remove' && name !== undefined) return remove(invocation, saved, name)
+  throw new UsageError('context takes add, use or remove, and a name', HELP)
+}
+
+function list(invocation: Invocation, { current, contexts }: SavedContexts): number {
+  const all = [
+    { name: LOCAL, cluster: 'the nodes of this machine' },
+    ...contexts.map(({ name, flags }) => ({
+      name,
+      cluster: flags.data ?? flags.connect ?? 'found by its topic',
+    })),
+  ].map((one) => ({ ...one, current: one.name === (current ?? LOCAL) }))
+  const rows = all.map((one) => [one.current ? '*' : '', one.name, one.cluster])
+  return report(invocation, all, alignedLines(['', 'NAME', 'CLUSTER'], rows))
+}
+
+function add(invocation: Invocation, saved: SavedContexts, name: string): number {
+  if (!NAME.test(name) || name === LOCAL) {
+    throw new UsageError(`a context is named by letters, digits, . - and _, but not "${LOCAL}"`)
+  }
+  const others = saved.contexts.filter((one) => one.name !== name)
+  if (others.length >= CONTEXTS_MAX) throw new UsageError(`there are ${CONTEXTS_MAX} contexts`)
+  const contexts = [...others, { name, flags: flagsOf(invocation) }]
+  saveContexts(invocation.io.env, { ...saved, contexts })
+  const line = `Saved ${name}. Give --context ${name}, or choose it: raft-p2p context use ${name}`
+  return report(invocation, { added: name }, [line])
+}
+
+/** Paths become absolute, because later commands run in other folders. */
+function flagsOf(invocation: Invocation): Context['flags'] {
+  if (CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
+    throw new UsageError('a context needs --connect, --topic, --topic-file or --data', HELP)
+  }
+  const names = ['connect', 'data', 'token', 'tls-ca']
+  const [connect, data, token, ca] = names.map((flag) => textFlag(invocation, flag))
+  const topic = wantedTopic(invocation)
+  return {
+    ...(typeof connect === 'string' && { connect: connectUrls(connect).join(',') }),
+    ...(topic !== null && { topic: parseTopic(topic).text }),
+    ...(typeof data === 'string' && { data: resolve(data) }),
+    ...(token && { token }),
+    ...(ca && { 'tls-ca': resolve(ca) }),
+  }
+}
+
+function use(invocation: Invocation, saved: SavedContexts, name: string): number {
+  const current = name === LOCAL ? null : contextCalled(name, saved).name
+  saveContexts(invocation.io.env, { ...saved, current })
+  return report(invocation, { current: name }, [goesTo(current)])
+}
+
+function remove(invocation: Invocation, saved: SavedContexts, name: string): number {
+  if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is always there`)
+  const gone = contextCalled(name, saved)
+  const current = saved.current === name ? null : saved.current
+  const contexts = saved.contexts.filter((one) => one !== gone)
+  saveContexts(invocation.io.env, { current, contexts })
+  return report(invocation, { removed: name }, [`Removed ${name}. ${goesTo(current)}`])
+}
+
+function goesTo(current: string | null): string {
+  return `Commands go to ${current ?? 'the nodes of this machine'}.`
+}

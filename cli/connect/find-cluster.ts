@@ -1,0 +1,298 @@
+/**
+ * How a command finds the cluster it talks to: `--connect`, else the topic's nodes on this machine, else discovery; and
+ * with which token. It only looks: it must never announce, take a lock or write into a data directory.
+ */
+
+import { resolve } from 'node:path'
+import type { TlsTrust } from '../../client/node.ts'
+import { parseNodeUrl, UsageError } from '../../node/options/config.ts'
+import type { DerivedTopic } from '../../node/options/topic.ts'
+import { openStretchCache } from '../../node/options/topic-cache.ts'
+import { toHex } from '../../node/raft/hex.ts'
+import {
+  dataRoot,
+  directoryAt,
+  type Endpoint,
+  holdsNode,
+  type NodeDirectory,
+  readTopic,
+} from '../../node/storage/directory.ts'
+import { readIdentity } from '../../node/storage/identity.ts'
+import { listNodes } from '../../node/storage/local-nodes.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { CommandError, dataFlag, type Invocation, textFlag } from '../command.ts'
+import { demoNodes } from '../demo/demo-folders.ts'
+import { LOCAL, withContext } from './saved-contexts.ts'
+
+/** What tells where the cluster is. Flags win over the environment. */
+export interface Wanted {
+  readonly flags: Invocation['flags']
+  readonly io: { readonly env: Env }
+}
+
+export interface Target {
+  /** ws:// or wss:// addresses, at least one. */
+  readonly urls: readonly string[]
+  /** Null for addresses that were only discovered: a token goes only where the user or a node of this machine says. */
+  readonly token: string | null
+  /** Which certificates count for wss://. Default: those that the system's authorities vouch for. */
+  readonly tls?: TlsTrust | undefined
+  /**
+   * The topic's link capability; null when the command does not know the topic. Client and node prove it to each other, so that it is
+   * safe at any address.
+   */
+  readonly proof: () => Promise<Uint8Array | null>
+}
+
+type Env = Readonly<Record<string, string | undefined>>
+
+/** Throws UsageError, TopicError, or CommandError `unreachable`. */
+export async function findCluster(wanted: Wanted): Promise<Target> {
+  const { env } = wanted.io
+  const token = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
+  const { data, connect, topic } = chosen(wanted)
+  const ca = certificatesIn(wanted)
+  if (data === null && connect !== null) {
+    const urls = connectUrls(connect)
+    const own = listening(await nodesOfUser(env))
+    const tls = { ca, fingerprints: fingerprintsOf(own) }
+    // A client that knows the topic needs no token. It sends one only if the user gives it.
+    const named = topic === null ? tokenFor(urls, own) : null
+    return { urls, tls, token: token ?? named, proof: proofOf(topic, env) }
+  }
+  const nodes = await localNodes(wanted)
+  const found = listening(nodes)
+  if (found.length > 0) {
+    const tls = { ca, fingerprints: fingerprintsOf(found) }
+    return { ...targetOf(found, token, env), tls }
+  }
+  if (data !== null || topic === null) throw noneRuns(nodes, data)
+  const derived = await derive(topic, env)
+  const { discoverUrls } = await import('./discover-cluster.ts')
+  const urls = await discoverUrls(derived, env)
+  if (urls.length > 0) return { urls, token: null, proof: async () => derived.linkCapability }
+  throw new CommandError(
+    'unreachable',
+    'no node of that topic was found on this machine, on the local network or in the DHT',
+    'Start one with: raft-p2p join <topic>, or name an address with --connect URL',
+  )
+}
+
+/** Null under a saved context: the variable may have been set for another cluster. */
+function credentialIn(wanted: Wanted, variable: string): string | null {
+  const context = textFlag(wanted, 'context') ?? LOCAL
+  return context === LOCAL ? wanted.io.env[variable] || null : null
+}
+
+/** The topic from the flag, the file or the environment; null when none names it. */
+export function wantedTopic(wanted: Wanted): string | null {
+  return chosen(wanted).topic
+}
+
+/** Whether the command is about one data directory, by flag or environment. */
+export function namesDirectory(wanted: Wanted): boolean {
+  return chosen(wanted).data !== null
+}
+
+/** Whether the user gave the addresses, by flag or environment. */
+export function namesAddresses(wanted: Wanted): boolean {
+  return chosen(wanted).connect !== null
+}
+
+/** Any of these flags wins over the environment. A data directory wins over an address, and an address over a topic. */
+function chosen(wanted: Wanted): Readonly<Record<'data' | 'connect' | 'topic', string | null>> {
+  const { env } = wanted.io
+  const [data, connect] = [textFlag(wanted, 'data'), textFlag(wanted, 'connect')]
+  const [topic, topicFile] = [textFlag(wanted, 'topic'), textFlag(wanted, 'topic-file')]
+  if (topic !== null && topicFile !== null) {
+    throw new UsageError('--topic and --topic-file exclude each other')
+  }
+  const named = topic ?? (topicFile === null ? null : readTopicFile(topicFile))
+  if ((data ?? connect ?? named ?? textFlag(wanted, 'context')) !== null)
+    return { data, connect, topic: named }
+  return {
+    data: env.RAFT_P2P_DATA || null,
+    connect: env.RAFT_P2P_CONNECT || null,
+    topic: env.RAFT_P2P_TOPIC || null,
+  }
+}
+
+/** White space around the topic, such as an editor's last newline, is not part of it. Throws CommandError. */
+export function readTopicFile(path: string): string {
+  const bytes = nodeDisk.read(path)
+  if (bytes === null) {
+    throw new CommandError('topic-file', `there is no topic file ${path}`, TOPIC_FILE_HINT)
+  }
+  const topic = new TextDecoder().decode(bytes).trim()
+  if (topic === '') {
+    throw new CommandError('topic-file', `the topic file ${path} is empty`, TOPIC_FILE_HINT)
+  }
+  return topic
+}
+
+const TOPIC_FILE_HINT = 'Make one with: raft-p2p topic > FILE'
+
+export function connectUrls(text: string): string[] {
+  return text.split(',').map((part) => {
+    const url = parseNodeUrl(part)
+    if (url === null) {
+      throw new UsageError(`--connect takes ws:// or wss:// URLs, not ${JSON.stringify(part)}`)
+    }
+    return url
+  })
+}
+
+export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
+  // Loaded late: a command beside its node needs no topic.
+  const { deriveTopic, parseTopic } = await import('../../node/options/topic.ts')
+  return deriveTopic(parseTopic(topic).text, { cache: openStretchCache(nodeDisk, dataRoot(env)) })
+}
+
+// --- nodes on this machine ------------------------------------------------------------------------------------
+
+/**
+ * The data directories on this machine that fit the command line: the one that `--data` names, else those of the topic, else all. Every
+ * command uses this function, so that all find the same nodes.
+ */
+export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
+  const { data, topic } = chosen(wanted)
+  if (data !== null) return [await namedDirectory(data)]
+  const key = topic === null ? undefined : toHex((await derive(topic, wanted.io.env)).discoveryKey)
+  return nodesOfUser(wanted.io.env, key)
+}
+
+/** A demo counts only while no other node runs: it must not disturb the scripts of a real cluster. */
+async function nodesOfUser(env: Env, discoveryKey?: string): Promise<NodeDirectory[]> {
+  const own = await listNodes(nodeDisk, dataRoot(env), discoveryKey)
+  if (own.some(({ live }) => live)) return own
+  return [...own, ...(await demoNodes(dataRoot(env), discoveryKey))]
+}
+
+/** What to add to a command in another terminal, so that it reaches the node of this directory. */
+export async function flagsToReach(directory: string, io: Wanted['io']): Promise<string> {
+  try {
+    const plain = withContext({ flags: {}, io })
+    const nodes = namesAddresses(plain) ? [] : listening(await localNodes(plain))
+    const own = nodes.find(({ path }) => path === directory)
+    if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
+  } catch {
+    // A plain command would fail in the same way.
+  }
+  return ` ${dataFlag(directory)}`
+}
+
+async function namedDirectory(data: string): Promise<NodeDirectory> {
+  const path = resolve(data)
+  try {
+    if (nodeDisk.stat(path)?.kind !== 'directory') {
+      throw new CommandError('no-data', `there is no data directory ${path}`)
+    }
+    // Fails if this user may not read the directory. The lock alone would not tell.
+    nodeDisk.list(path)
+    return await directoryAt(nodeDisk, path, { discovery: '', slot: null })
+  } catch (error) {
+    const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
+    if (code !== 'EACCES' && code !== 'EPERM') throw error
+    throw new CommandError(
+      'not-permitted',
+      `the data directory ${path} belongs to another user: run the command as that user, or with sudo`,
+    )
+  }
+}
+
+function listening(nodes: readonly NodeDirectory[]): Listening[] {
+  return nodes.flatMap((node) =>
+    node.live && node.endpoint !== null ? [{ ...node, endpoint: node.endpoint }] : [],
+  )
+}
+
+interface Listening extends NodeDirectory {
+  readonly endpoint: Endpoint
+}
+
+/** Uses the admin token from the node's data directory. */
+function targetOf(nodes: readonly Listening[], token: string | null, env: Env): Target {
+  const topics = new Set(nodes.map(({ discovery }) => discovery)).size
+  if (topics > 1) {
+    throw new UsageError(
+      `nodes of ${topics} topics run on this machine: say which with --topic T or --data DIR\n  ${pathsOf(nodes)}`,
+    )
+  }
+  // Members first: a node that waits for admission knows neither members nor leader.
+  const isMember = ({ path }: Listening): boolean => memberIdIn(path) !== null
+  const [first, ...more] = [...nodes.filter(isMember), ...nodes.filter((node) => !isMember(node))]
+  const urls = [first, ...more].flatMap((node) => node?.endpoint.url ?? [])
+  const topic = first === undefined ? null : readTopic(nodeDisk, first.path)
+  return {
+    urls,
+    token: token ?? first?.endpoint.adminToken ?? null,
+    proof: proofOf(topic, env),
+  }
+}
+
+export function pathsOf(nodes: readonly NodeDirectory[]): string {
+  return nodes.map(({ path }) => path).join('\n  ')
+}
+
+/** None of `nodes` answers: they are stopped, or still starting. */
+function noneRuns(nodes: readonly NodeDirectory[], data: string | null): CommandError {
+  const starting = nodes.find((node) => node.live)
+  if (starting !== undefined) {
+    return new CommandError('unreachable', `the node of ${starting.path} is still starting`)
+  }
+  if (data !== null) {
+    return new CommandError(
+      'unreachable',
+      `no node runs with the data directory ${data}`,
+      'Start it with the same join or service as before',
+    )
+  }
+  const stopped = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
+  return new CommandError(
+    'unreachable',
+    'no node of this user runs on this machine',
+    stopped.length > 0
+      ? `Stopped, and started again by the same join or service:\n  ${pathsOf(stopped)}`
+      : 'Start one with: raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
+          'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
+  )
+}
+
+function memberIdIn(path: string): number | null {
+  try {
+    return readIdentity(nodeDisk, path)?.memberId ?? null
+  } catch {
+    return null
+  }
+}
+
+/** Derived only when it is needed: for a phrase that takes 0.4 s. */
+function proofOf(topic: string | null, env: Env): Target['proof'] {
+  return async () => (topic === null ? null : (await derive(topic, env)).linkCapability)
+}
+
+function tokenFor(urls: readonly string[], own: readonly Listening[]): string | null {
+  // The token goes only to the node it belongs to: another address may be the machine of another user.
+  const named = own.find(({ endpoint }) =>
+    urls.every((wanted) => wanted === parseNodeUrl(endpoint.url)),
+  )
+  return named?.endpoint.adminToken ?? null
+}
+
+// --- certificates ---------------------------------------------------------------------------------------------
+
+/** Commands accept the certificates of this user's nodes, whatever name and date they carry. */
+function fingerprintsOf(nodes: readonly Listening[]): string[] {
+  return nodes.flatMap(({ endpoint }) => endpoint.fingerprint ?? [])
+}
+
+/** What `--tls-ca` names, as PEM. */
+function certificatesIn(wanted: Wanted): string | undefined {
+  const path = textFlag(wanted, 'tls-ca') ?? credentialIn(wanted, 'RAFT_P2P_TLS_CA')
+  if (path === null) return undefined
+  const bytes = nodeDisk.read(path)
+  const pem = bytes === null ? '' : new TextDecoder().decode(bytes)
+  if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem
+  const reason = bytes === null ? 'there is no such file' : 'there is no certificate in it'
+  throw new UsageError(`--tls-ca ${path}: ${reason}`)
+}

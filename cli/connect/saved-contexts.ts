@@ -1,0 +1,83 @@
+/**
+ * A context is a name for the flags that lead to one cluster. All contexts lie in one file that only
+ * the user can read, because it holds topics and tokens.
+ */
+import { dirname, join } from 'node:path'
+import { type Checked, listOf, objectOf, optional, orNull, text } from '../../node/raft/shapes.ts'
+import { APPLICATION_FOLDER, dataRoot } from '../../node/storage/directory.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { decodeJson } from '../../protocol/json.ts'
+import { CommandError, type Io, textFlag, UsageError } from '../command.ts'
+import type { Wanted } from './find-cluster.ts'
+
+/** Always there, and never saved: the nodes of this machine. */
+export const LOCAL = 'local'
+export const CONTEXTS_MAX = 1000
+/** Each of these flags names a cluster. */
+export const CLUSTER_FLAGS = ['connect', 'topic', 'topic-file', 'data'] as const
+const CLUSTER_VARIABLES = ['RAFT_P2P_CONNECT', 'RAFT_P2P_TOPIC', 'RAFT_P2P_DATA']
+
+const isText = text(Number.MAX_SAFE_INTEGER)
+const isFlags = objectOf({
+  connect: optional(isText),
+  topic: optional(isText),
+  data: optional(isText),
+  token: optional(isText),
+  'tls-ca': optional(isText),
+})
+const isContext = objectOf({ name: isText, flags: isFlags })
+const isSaved = objectOf({ current: orNull(isText), contexts: listOf(isContext, CONTEXTS_MAX) })
+
+export type Context = Checked<typeof isContext>
+export type SavedContexts = Checked<typeof isSaved>
+
+function pathIn(env: Io['env']): string {
+  return join(dataRoot(env), APPLICATION_FOLDER, 'contexts.json')
+}
+
+/** A damaged file is an error: without its context a command would go to another cluster. */
+export function loadContexts(env: Io['env']): SavedContexts {
+  const path = pathIn(env)
+  const bytes = nodeDisk.read(path)
+  if (bytes === null) return { current: null, contexts: [] }
+  const saved = decodeJson(bytes)
+  if (isSaved(saved)) return saved
+  throw new CommandError('io', `${path} is damaged`, 'Remove it, then: raft-p2p context add <name>')
+}
+
+export function saveContexts(env: Io['env'], saved: SavedContexts): void {
+  const path = pathIn(env)
+  nodeDisk.makeDirectory(dirname(path))
+  nodeDisk.replace(path, Buffer.from(`${JSON.stringify(saved, null, 2)}\n`))
+}
+
+export function contextCalled(name: string, { contexts }: SavedContexts): Context {
+  const context = contexts.find((one) => one.name === name)
+  if (context !== undefined) return context
+  throw new UsageError(`there is no context ${name}`, 'See which there are with: raft-p2p context')
+}
+
+/**
+ * Adds the flags of the context that applies, and its name as `context`. A context counts whole or
+ * not at all, so that its token never goes to the address of another cluster.
+ */
+export function withContext<Given extends Wanted>(given: Given): Given {
+  const name = nameFor(given)
+  if (name === null || name === LOCAL) return given
+  const saved = isFlags.pick(contextCalled(name, loadContexts(given.io.env)).flags)
+  const own = Object.entries(given.flags).filter(([, value]) => value !== undefined)
+  return { ...given, flags: { ...saved, ...Object.fromEntries(own), context: name } }
+}
+
+/** In this order: flags, the environment, the context in use. */
+function nameFor(given: Wanted): string | null {
+  const { env } = given.io
+  const named = textFlag(given, 'context')
+  const other = CLUSTER_FLAGS.find((flag) => textFlag(given, flag) !== null)
+  if (named !== null && other !== undefined) {
+    throw new UsageError(`--context and --${other} exclude each other`)
+  }
+  if (named !== null || other !== undefined) return named
+  if (CLUSTER_VARIABLES.some((variable) => env[variable])) return null
+  return env.RAFT_P2P_CONTEXT || loadContexts(env).current
+}

@@ -1,0 +1,47 @@
+/**
+ * `founding abandon`: ends the wait for a founder that is lost. A disk must never take back its
+ * pledge (F5), so the whole identity goes: to the other nodes this is one more lost disk.
+ */
+
+import { foundersOf } from '../../node/founding/record.ts'
+import { archive } from '../../node/storage/directory.ts'
+import { readIdentity } from '../../node/storage/identity.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { CommandError, type Run, report } from '../command.ts'
+import { confirm } from '../output/confirm.ts'
+import { harmless } from '../output/words.ts'
+import { inStoppedNode, joinCommand } from './local-data.ts'
+
+export const abandon: Run = (invocation) =>
+  inStoppedNode(invocation, noPledge, async (path) => {
+    const identity = readIdentity(nodeDisk, path)
+    if (identity === null) throw noPledge(path)
+    const { pledge, bound } = identity.founding
+    if (bound !== null) {
+      const what = `the node of ${path} belongs to cluster ${bound.clusterId}, which is founded`
+      throw new CommandError('founded', what, 'To enter anew, without its data: raft-p2p rejoin')
+    }
+    if (pledge === null) throw noPledge(path)
+    const { clusterId } = pledge
+    const others = foundersOf(pledge).filter(({ nodeKey }) => nodeKey !== identity.publicKey)
+    const names = harmless(others.map(({ name }) => name).join(', '))
+    await confirm(invocation, {
+      word: clusterId.slice(0, 8),
+      what: [
+        `The node of ${path} has promised to found cluster ${clusterId} with ${names}.`,
+        'Go on only if the data directories of the missing founders are destroyed.',
+        'If they are only out of reach, they may have founded it, and there will be two clusters.',
+      ],
+    })
+    const archived = archive(nodeDisk, path)
+    return report(invocation, { data: path, archived, clusterId }, [
+      `The identity of ${path} now lies in ${archived}. Never put it back.`,
+      'Do the same on every other founder that waits. Each gets a new key, also for --founders.',
+      `Then start each with: ${joinCommand(path)}`,
+    ])
+  })
+
+function noPledge(path: string): CommandError {
+  const what = `no node in ${path} has promised to found a cluster: nothing was changed`
+  return new CommandError('no-pledge', what, `Start it with: ${joinCommand(path)}`)
+}

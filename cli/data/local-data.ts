@@ -1,0 +1,138 @@
+/** Finds the data directory that a command is about: `--data DIR` or the name of its node, else the only one on this machine that fits. */
+
+import {
+  holdsNode,
+  type NodeDirectory,
+  readTopic,
+  takeDirectory,
+} from '../../node/storage/directory.ts'
+import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { CommandError, dataFlag, type Invocation } from '../command.ts'
+import {
+  localNodes,
+  namesAddresses,
+  namesDirectory,
+  pathsOf,
+  wantedTopic,
+} from '../connect/find-cluster.ts'
+
+/** The only directory that `fits`. `isNamed`: the user gave it by `--data`. Throws CommandError when there is none, or more than one. */
+export async function theDirectory(
+  invocation: Invocation,
+  kind: string,
+  fits: (node: NodeDirectory, isNamed: boolean) => boolean,
+): Promise<NodeDirectory> {
+  const all = await localNodes(invocation)
+  const isNamed = namesDirectory(invocation)
+  const fitting = all.filter((node) => fits(node, isNamed))
+  const [name] = invocation.args
+  const found = fitting.filter(({ path }) => name === undefined || nameOf(path) === name)
+  if (found.length === 0 && fitting.length > 0) {
+    throw new CommandError('no-data', `no ${kind} is called ${name}`, choiceOf(fitting))
+  }
+  const [only, ...others] = found
+  const [named] = all
+  if (only === undefined && named !== undefined && isNamed) {
+    throw unfit(named, kind)
+  }
+  if (only === undefined) {
+    throw new CommandError(
+      'no-data',
+      `there is no ${kind} on this machine`,
+      'Name its data directory with --data DIR, or start a node with: raft-p2p join <topic>',
+    )
+  }
+  if (others.length > 0) {
+    throw new CommandError(
+      'ambiguous',
+      `there is more than one ${kind} on this machine`,
+      choiceOf(found),
+    )
+  }
+  return only
+}
+
+function choiceOf(nodes: readonly NodeDirectory[]): string {
+  const lines = nodes.map(({ path }) => `${nameOf(path)}  (${path})`)
+  return ['Add one of these names to the command, or --data DIR:', ...lines].join('\n')
+}
+
+export function nameOf(path: string): string {
+  return identityOf(path)?.name ?? 'unnamed'
+}
+
+/**
+ * Runs `work` in the data directory of the only stopped node that fits, and keeps that node from starting. `none`: the error for a directory
+ * that `--data` names and that holds no node.
+ */
+export async function inStoppedNode<T>(
+  invocation: Invocation,
+  none: (path: string) => CommandError,
+  work: (path: string) => Promise<T>,
+): Promise<T> {
+  const { path } = await theDirectory(
+    invocation,
+    'stopped node',
+    ({ live, path }, isNamed) => !live && (isNamed || holdsNode(nodeDisk, path)),
+  )
+  // Checked before the lock is taken, because the lock would leave its folder in a directory that belongs to another program.
+  if (!holdsNode(nodeDisk, path)) throw none(path)
+  const { lock } = await takeDirectory(nodeDisk, { data: path })
+  try {
+    return await work(path)
+  } finally {
+    await lock.release()
+  }
+}
+
+/** The user has named a directory that the command cannot use. */
+function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
+  if (!live) return new CommandError('no-data', `there is no ${kind} in ${path}`)
+  const hint = `Stop it first with: raft-p2p stop ${dataFlag(path)}`
+  return new CommandError('locked', `the node of ${path} is running`, hint)
+}
+
+/** The command that starts the node of this directory again. `join` finds a slot by the topic; any other directory must be named. */
+export function joinCommand(path: string, topic = '<topic>'): string {
+  const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
+  return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
+}
+
+/** Null when there is none or it is damaged: commands that only read continue without it. */
+export function identityOf(path: string): IdentityRecord | null {
+  try {
+    return readIdentity(nodeDisk, path)
+  } catch {
+    return null
+  }
+}
+
+/** The topic the user named, else the only one that has data here. */
+export async function topicOf(invocation: Invocation): Promise<string> {
+  const named = wantedTopic(invocation)
+  if (named !== null) return named
+  // The nodes of this machine may belong to another cluster than the addresses of a context.
+  if (invocation.flags.context !== undefined && namesAddresses(invocation)) {
+    const hint = 'Run this on a machine of that cluster, or with --context local for this machine'
+    throw new CommandError('no-topic', `the context ${invocation.flags.context} has no topic`, hint)
+  }
+  const all = await localNodes(invocation)
+  const live = all.filter((slot) => slot.live)
+  const topics = new Set(
+    (live.length > 0 ? live : all).flatMap((slot) => readTopic(nodeDisk, slot.path) ?? []),
+  )
+  const [only] = topics
+  if (only !== undefined && topics.size === 1) return only
+  throw topics.size === 0
+    ? new CommandError(
+        'no-topic',
+        'no data directory on this machine names a topic',
+        'Say which with --topic T or --topic-file FILE',
+      )
+    : new CommandError(
+        'no-topic',
+        `there are ${topics.size} topics on this machine`,
+        `Say which with --topic T or --data DIR:\n  ${pathsOf(all)}`,
+      )
+}

@@ -1,0 +1,124 @@
+/**
+ * `raft-p2p recover`: after a lost quorum, on one node that is not running: a new cluster with the data of this node, which leads it
+ * alone (docs/recover.md). It also imports a directory of the preview. The old data is archived, never deleted.
+ */
+import { randomBytes } from 'node:crypto'
+import { LIMITS } from '../../node/options/config.ts'
+import { isPreviewDirectory } from '../../node/preview/directory.ts'
+import { importDirectory } from '../../node/preview/import.ts'
+import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
+import { type NewCluster, type OldState, readState } from '../../node/snapshots/reseed.ts'
+import { finishReseed, isReseedOpen, reseed } from '../../node/snapshots/reseed-directory.ts'
+import { type IdentityRecord, LOG_FOLDER, readIdentity } from '../../node/storage/identity.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshot-folder.ts'
+import { openWal } from '../../node/storage/wal.ts'
+import { CommandError, type Invocation, type Run, report } from '../command.ts'
+import { machineFor } from '../node/own-machine.ts'
+import { confirm } from '../output/confirm.ts'
+import { inStoppedNode, joinCommand } from './local-data.ts'
+
+/** The digits of the old clusterId that are typed as confirmation. */
+const DIGITS = 8
+const WARNING = [
+  'If a majority of them can still run, start them instead: nothing is lost then.',
+  'Otherwise this node becomes a new cluster with all that its log holds. What only the others had is lost. None of them may',
+  'continue with its old data: run `raft-p2p rejoin` there.',
+]
+const IMPORT_WARNING = [
+  'This is data of the preview. It is imported into a new cluster, with all that the log of this node holds.',
+  'Stop all old nodes, and import on one only: the one that shows the highest term here, then the highest index.',
+  'On the others run `raft-p2p rejoin`.',
+]
+
+export const recover: Run = (invocation) =>
+  inStoppedNode(invocation, belongsNowhere, async (path) => {
+    if (isReseedOpen(nodeDisk, path)) {
+      finishReseed(nodeDisk, path)
+      const identity = readIdentity(nodeDisk, path)
+      return reportNew(invocation, path, identity?.clusterId ?? '', null)
+    }
+    const identity = readIdentity(nodeDisk, path)
+    if (identity === null || identity.clusterId === null) {
+      throw belongsNowhere(path)
+    }
+    const { clusterId } = identity
+    const isPreview = isPreviewDirectory(nodeDisk, path)
+    const old = await (isPreview ? importedStateOf : stateOf)(invocation, path, identity, clusterId)
+    const what = [summary(clusterId, old), ...(isPreview ? IMPORT_WARNING : WARNING)]
+    await confirm(invocation, { word: clusterId.slice(0, DIGITS), what })
+    const made = await reseed(
+      {
+        disk: nodeDisk,
+        directory: path,
+        identity,
+        clusterId: randomBytes(16).toString('hex'),
+        urls: identity.members.find((one) => one.nodeKey === identity.publicKey)?.urls ?? [],
+        reason: `${isPreview ? 'imported' : 'recovered'} from cluster ${clusterId}`,
+      },
+      old,
+    )
+    return reportNew(invocation, path, made.record.clusterId, made)
+  })
+
+function belongsNowhere(path: string): CommandError {
+  return new CommandError(
+    'no-data',
+    `no node in ${path} belongs to a cluster`,
+    'Name the data directory of the survivor with --data DIR',
+  )
+}
+
+async function stateOf(
+  invocation: Invocation,
+  path: string,
+  identity: IdentityRecord,
+  clusterId: string,
+): Promise<OldState> {
+  const { storageId } = identity
+  const log = openWal({ disk: nodeDisk, directory: `${path}/${LOG_FOLDER}`, storageId })
+  try {
+    const snapshots = openSnapshots({ disk: nodeDisk, directory: `${path}/${SNAPSHOT_FOLDER}` })
+    const newest =
+      log.recovered.entries.findLast(({ kind }) => kind === 'configuration') ??
+      snapshots.newest?.configuration
+    const record = newest === undefined ? null : decodeConfigurationRecord(newest.payload)
+    const machine = await machineFor(invocation, record, 'same-version')
+    return await readState(log, snapshots, clusterId, { machine, ...LIMITS })
+  } finally {
+    await new Promise<void>((resolve) => log.close(resolve))
+  }
+}
+
+async function importedStateOf(
+  invocation: Invocation,
+  path: string,
+  { storageId }: IdentityRecord,
+  clusterId: string,
+): Promise<OldState> {
+  const machine = await machineFor(invocation, null, 'any-version')
+  return importDirectory(nodeDisk, { path, storageId, clusterId }, { machine, ...LIMITS })
+}
+
+function summary(clusterId: string, old: OldState): string {
+  const { voters, members } = old.record.configuration
+  const names = members
+    .filter((member) => voters.includes(member.memberId))
+    .map((member) => member.name)
+  return `Cluster ${clusterId}, log up to index ${old.last.index} of term ${old.last.term}; its voters were ${names.join(', ')}.`
+}
+
+function reportNew(
+  invocation: Invocation,
+  path: string,
+  clusterId: string,
+  made: NewCluster | null,
+): number {
+  return report(invocation, { data: path, clusterId, index: made?.start.index ?? null }, [
+    `The data of ${path} is now cluster ${clusterId}.`,
+    `Start it with: ${joinCommand(path)}`,
+    // With an invitation to the old cluster the node would be refused, and told to give up this data.
+    `If it was started with an invitation, that is <topic>.${clusterId} now.`,
+    `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
+  ])
+}

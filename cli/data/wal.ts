@@ -1,0 +1,44 @@
+/** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
+import { basename, dirname, resolve } from 'node:path'
+import { isPreviewLog, PREVIEW_SEGMENTS } from '../../node/preview/log.ts'
+import { dumpLog, logFolderOf } from '../../node/storage/dump.ts'
+import { LOG_FOLDER, readIdentity } from '../../node/storage/identity.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { StorageError } from '../../node/storage/storage.ts'
+import { CommandError, EXIT, type Run, report } from '../command.ts'
+import { harmless } from '../output/words.ts'
+
+export const dump: Run = async (invocation) => {
+  const directory = invocation.args[0] ?? ''
+  if (nodeDisk.stat(directory)?.kind !== 'directory') {
+    throw new CommandError(
+      'no-data',
+      `there is no directory ${directory}`,
+      'Name a data directory, or the folder `wal` in one',
+    )
+  }
+  refuseNewer(directory)
+  let isDamaged = false
+  const isPreview = isPreviewLog(nodeDisk, logFolderOf(nodeDisk, directory))
+  for (const line of dumpLog(nodeDisk, directory, isPreview ? PREVIEW_SEGMENTS : undefined)) {
+    if (line.type === 'damage') isDamaged = true
+    const { type, file, offset, ...fields } = line
+    const shown = Object.entries(fields)
+      .filter(([, value]) => value !== null)
+      .map(([name, value]) => `${name}=${harmless(String(value))}`)
+    const indent = type === 'segment' ? '' : type === 'entry' ? '    ' : '  '
+    const place = type === 'segment' ? file : `@${offset}`
+    report(invocation, line, [`${indent}${type} ${place} ${shown.join(' ')}`])
+  }
+  return isDamaged ? EXIT.error : EXIT.ok
+}
+
+/** What a later version wrote might be shown as damage. A damaged identity is no reason to refuse. */
+function refuseNewer(directory: string): void {
+  const path = resolve(directory)
+  try {
+    readIdentity(nodeDisk, basename(path) === LOG_FOLDER ? dirname(path) : path)
+  } catch (error) {
+    if (!(error instanceof StorageError) || error.code === 'version') throw error
+  }
+}

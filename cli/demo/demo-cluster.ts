@@ -1,0 +1,271 @@
+/**
+ * The three nodes of a demo: real processes of this executable, on loopback, with their data in one temporary folder. Each node watches a
+ * pipe to this process (lifeline.ts), so that nothing is left behind however the demo ends.
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import { randomTopic } from '../../node/options/topic.ts'
+import { dataRoot } from '../../node/storage/directory.ts'
+import { CommandError } from '../command.ts'
+import { ownCommand } from '../own-command.ts'
+import { demoPathPrefix } from './demo-folders.ts'
+import { LIFELINE_ENV, PAUSED_FILE } from './lifeline.ts'
+
+const NODES = 3
+/** The examples of the README name this port. */
+const FIRST_PORT = 7700
+const PROBE_MS_MAX = 5000
+const START_MS_MAX = 20_000
+const STOP_MS_MAX = 6000
+/** The last lines of a node's log, shown when it fails. */
+const LOG_LINES_KEPT = 20
+
+export type DemoState = 'running' | 'paused' | 'killed'
+
+interface DemoNode {
+  readonly name: string
+  readonly arguments: string[]
+  /** 0: the port of its last start, or any free one. */
+  port: number
+  child: ChildProcess
+  state: DemoState
+  /** Null until it listens. */
+  url: string | null
+  readonly log: string[]
+  /** Resolves with the exit of the present process. */
+  exited: Promise<void>
+}
+
+export class DemoCluster {
+  readonly folder: string
+  readonly #env: NodeJS.ProcessEnv
+  readonly #nodes: DemoNode[] = []
+  #closing: Promise<void> | null = null
+
+  private constructor(folder: string, env: NodeJS.ProcessEnv) {
+    this.folder = folder
+    this.#env = env
+  }
+
+  /** Resolves when all nodes listen; the caller waits for a leader. */
+  static async start(): Promise<DemoCluster> {
+    const folder = await mkdtemp(demoPathPrefix(dataRoot()))
+    const cluster = new DemoCluster(folder, demoEnvironment(folder))
+    try {
+      await cluster.#start()
+      return cluster
+    } catch (error) {
+      await cluster.close()
+      throw error
+    }
+  }
+
+  get nodes() {
+    return this.#nodes.map(({ name, state, url, child }) => ({ name, state, url, pid: child.pid }))
+  }
+
+  /** The data directory of the first node. */
+  get directory(): string {
+    return join(this.folder, 'n1')
+  }
+
+  get urls(): string[] {
+    return this.#nodes.flatMap(({ url }) => (url === null ? [] : [url]))
+  }
+
+  /** kill -9. */
+  async kill(name: string): Promise<void> {
+    const node = this.#find(name)
+    if (node.state === 'killed') throw new CommandError('state', `${name} is not running`)
+    node.state = 'killed'
+    node.child.kill('SIGKILL')
+    await node.exited
+  }
+
+  /** SIGSTOP: the process is there and silent, as on a machine that hangs. */
+  pause(name: string): void {
+    const node = this.#find(name)
+    if (node.state !== 'running') throw new CommandError('state', `${name} is ${node.state}`)
+    node.child.kill('SIGSTOP')
+    node.state = 'paused'
+    this.#notePaused()
+  }
+
+  resume(name: string): void {
+    const node = this.#find(name)
+    if (node.state !== 'paused') throw new CommandError('state', `${name} is not paused`)
+    node.child.kill('SIGCONT')
+    node.state = 'running'
+    this.#notePaused()
+  }
+
+  /** The same command with the same data; one that runs is killed first. Resolves when it listens. */
+  async restart(name: string): Promise<void> {
+    const node = this.#find(name)
+    if (node.state !== 'killed') await this.kill(name)
+    this.#launch(node)
+    await this.#listening(node)
+  }
+
+  /** Ends every process and removes the folder. Idempotent. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  /** Kills all nodes without waiting for them. The folder stays. */
+  abandon(): void {
+    for (const { child } of this.#nodes) child.kill('SIGKILL')
+  }
+
+  async #start(): Promise<void> {
+    const topicFile = join(this.folder, 'topic')
+    await writeFile(topicFile, `${randomTopic()}\n`, { mode: 0o600 })
+    const dhtPorts = await freeUdpPorts(NODES)
+    const bootstrap = dhtPorts.map((port) => `127.0.0.1:${port}`).join(',')
+    for (const [i, dhtPort] of dhtPorts.entries()) {
+      const name = `n${i + 1}`
+      const node: DemoNode = {
+        name,
+        arguments: [
+          ...['join', '--topic-file', topicFile, '--name', name],
+          ...['--data', join(this.folder, name), '--no-lan'],
+          ...['--dht', 'private', '--bootstrap', bootstrap, '--dht-port', String(dhtPort)],
+          ...['--log', 'json'],
+        ],
+        port: (await isAnswering(FIRST_PORT + i)) ? 0 : FIRST_PORT + i,
+        child: undefined as unknown as ChildProcess,
+        state: 'killed',
+        url: null,
+        log: [],
+        exited: Promise.resolve(),
+      }
+      this.#nodes.push(node)
+      this.#launch(node)
+    }
+    await Promise.all(this.#nodes.map((node) => this.#listening(node)))
+  }
+
+  /**
+   * In a session of its own, so that Ctrl-C in the terminal reaches the demo alone, which then ends them in order. The
+   * pipe on stdin is the lifeline.
+   */
+  #launch(node: DemoNode): void {
+    const child = spawn(...ownCommand(...node.arguments, '--listen', `127.0.0.1:${node.port}`), {
+      env: this.#env,
+      detached: true,
+      stdio: ['pipe', 'ignore', 'pipe'],
+    })
+    node.child = child
+    node.state = 'running'
+    node.url = null
+    child.stdin?.on('error', () => {})
+    node.exited = new Promise((resolve) => {
+      const ended = (): void => {
+        if (node.child === child) node.state = 'killed'
+        resolve()
+      }
+      child.once('error', (error) => {
+        node.log.push(error.message)
+        ended()
+      })
+      child.once('exit', ended)
+    })
+    createInterface({ input: child.stderr as Readable }).on('line', (line) => {
+      node.log.push(line)
+      if (node.log.length > LOG_LINES_KEPT) node.log.shift()
+      const url = listeningUrl(line)
+      if (url !== null) node.url = url
+    })
+  }
+
+  async #listening(node: DemoNode): Promise<void> {
+    const endMs = Date.now() + START_MS_MAX
+    while (node.url === null) {
+      // Another program may have taken the port in the meantime.
+      if (node.state === 'killed' && node.port !== 0 && this.#closing === null) {
+        node.port = 0
+        this.#launch(node)
+        return this.#listening(node)
+      }
+      if (node.state === 'killed' || Date.now() > endMs) {
+        const why = node.state === 'killed' ? 'ended' : `did not listen within ${START_MS_MAX} ms`
+        throw new CommandError('demo', `node ${node.name} ${why}:\n${node.log.join('\n')}`)
+      }
+      await new Promise((resolve) => setTimeout(resolve, 20))
+    }
+  }
+
+  /** If this process is killed, the other nodes read here which ones to resume. */
+  #notePaused(): void {
+    const pids = this.#nodes.filter((one) => one.state === 'paused').map((one) => one.child.pid)
+    writeFileSync(join(this.folder, PAUSED_FILE), pids.join('\n'), { mode: 0o600 })
+  }
+
+  #find(name: string): DemoNode {
+    const node = this.#nodes.find((one) => one.name === name)
+    if (node === undefined) {
+      const names = this.#nodes.map((one) => one.name).join(', ')
+      throw new CommandError('usage', `there is no node ${name}: choose one of ${names}`)
+    }
+    return node
+  }
+
+  async #close(): Promise<void> {
+    for (const node of this.#nodes) {
+      // A stopped process takes no other signal until it goes on.
+      if (node.state === 'paused') node.child.kill('SIGCONT')
+      if (node.state !== 'killed') node.child.kill('SIGTERM')
+    }
+    const late = setTimeout(() => this.abandon(), STOP_MS_MAX)
+    await Promise.all(this.#nodes.map((node) => node.exited))
+    clearTimeout(late)
+    for (const { child } of this.#nodes) child.stdin?.destroy()
+    await rm(this.folder, { recursive: true, force: true, maxRetries: 3 })
+  }
+}
+
+/** The user's own settings do not apply to the demo: it is the same everywhere, and on loopback only. */
+function demoEnvironment(folder: string): NodeJS.ProcessEnv {
+  const others = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
+  return { ...Object.fromEntries(others), RAFT_P2P_DATA_ROOT: folder, [LIFELINE_ENV]: folder }
+}
+
+function listeningUrl(line: string): string | null {
+  if (!line.includes('"node.listening"')) return null
+  try {
+    const { event, url } = JSON.parse(line) as { event?: unknown; url?: unknown }
+    return event === 'node.listening' && typeof url === 'string' ? url : null
+  } catch {
+    return null
+  }
+}
+
+/** Connects, and does not try to listen: macOS lets 127.0.0.1 hide a node on all addresses. */
+async function isAnswering(port: number): Promise<boolean> {
+  const socket = connect({ host: '127.0.0.1', port, signal: AbortSignal.timeout(PROBE_MS_MAX) })
+  try {
+    await once(socket, 'connect')
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED'
+  } finally {
+    socket.destroy()
+  }
+}
+
+/** Holds all ports until the last one is known, so that they differ. */
+async function freeUdpPorts(count: number): Promise<number[]> {
+  const sockets = Array.from({ length: count }, () => createSocket('udp4').bind(0, '127.0.0.1'))
+  await Promise.all(sockets.map((socket) => once(socket, 'listening')))
+  const ports = sockets.map((socket) => socket.address().port)
+  await Promise.all(sockets.map((socket) => once(socket.close(), 'close')))
+  return ports
+}

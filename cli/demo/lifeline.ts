@@ -1,0 +1,47 @@
+/**
+ * How the nodes of a demo notice that the demo has ended, even by kill -9: their stdin is a pipe from the demo. The demo writes nothing
+ * to it, and the pipe closes when the demo ends.
+ */
+import { basename, dirname, join } from 'node:path'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+
+/** The demo sets this for its nodes only: the path of its folder. */
+export const LIFELINE_ENV = 'RAFT_P2P_DEMO_FOLDER'
+export const DEMO_FOLDER_PREFIX = 'raft-p2p-demo-'
+/** A file in the demo's folder with the process ids of its paused nodes, which cannot notice the end themselves. */
+export const PAUSED_FILE = 'paused'
+
+/** Calls `ended` with the demo's folder when the demo has ended. Does nothing in a node that no demo started. */
+export function onLifelineEnd(ended: (demoFolder: string) => void): void {
+  const folder = process.env[LIFELINE_ENV]
+  if (folder === undefined || folder === '') return
+  const once = (): void => {
+    process.stdin.destroy()
+    ended(folder)
+  }
+  process.stdin.resume().once('end', once).once('error', once)
+}
+
+/** Each node cleans up for the demo that has ended. Refuses a folder whose name is not that of a demo. */
+export function removeDemoData(folder: string): void {
+  if (!basename(folder).startsWith(DEMO_FOLDER_PREFIX) || dirname(folder) === folder) return
+  try {
+    wakePaused(folder)
+    nodeDisk.remove(folder)
+  } catch {
+    // Another node of the demo is removing it at the same time.
+  }
+}
+
+/** SIGCONT does nothing to a process that runs, so an outdated id does no harm. */
+function wakePaused(folder: string): void {
+  const text = new TextDecoder().decode(nodeDisk.read(join(folder, PAUSED_FILE)) ?? undefined)
+  for (const pid of text.split('\n').map(Number)) {
+    if (!Number.isSafeInteger(pid) || pid < 2) continue
+    try {
+      process.kill(pid, 'SIGCONT')
+    } catch {
+      // It has ended.
+    }
+  }
+}

@@ -1,0 +1,45 @@
+/** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
+
+import type { Access } from '../../node/functions/access.ts'
+import { followLogs, type LogLine } from '../../node/functions/logs.ts'
+import { hostsOf } from '../../node/functions/presence.ts'
+import { EXIT, type Invocation, report, switchFlag } from '../command.ts'
+import { timeoutOf } from '../connect/with-client.ts'
+import { harmless } from '../output/words.ts'
+import { onEndingSignal } from '../signals.ts'
+
+export const NO_HOST =
+  'No machine runs functions. Start a node with --functions, or run beside one: raft-p2p serve'
+
+type NodeLine = LogLine & { readonly node: string }
+
+export async function logs(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const { stderr } = invocation.io
+  const silent = new Set((await hostsOf(access)).map(({ node }) => node))
+  if (silent.size === 0) stderr.write(`${NO_HOST}\n`)
+  if (switchFlag(invocation, 'follow')) return follow(invocation, access, name)
+  const all: NodeLine[] = []
+  const signal = AbortSignal.timeout(timeoutOf(invocation))
+  for await (const { node, lines } of silent.size === 0 ? [] : followLogs(access, name, signal)) {
+    all.push(...lines.map((line) => ({ node, ...line })))
+    silent.delete(node)
+    if (silent.size === 0) break
+  }
+  for (const node of silent) stderr.write(`${harmless(node)} did not send its lines\n`)
+  all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
+  return report(invocation, all, all.map(shown))
+}
+
+async function follow(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const end = new AbortController()
+  onEndingSignal(() => end.abort())
+  for await (const { node, lines } of followLogs(access, name, end.signal)) {
+    for (const line of lines) report(invocation, { node, ...line }, [shown({ node, ...line })])
+  }
+  return EXIT.ok
+}
+
+/** A function may print what a stranger has sent to it. */
+function shown({ at, node, text }: NodeLine): string {
+  return harmless(`${at} ${node}  ${text}`, 'layout')
+}

@@ -1,0 +1,107 @@
+/**
+ * `raft-p2p completion`: Tab for bash, zsh and fish. At each Tab the script of a shell hands the
+ * words to this command, which answers from table.ts. So a saved script fits every later version.
+ */
+import { type Run, report, UsageError } from '../command.ts'
+import { LOCAL, loadContexts } from '../connect/saved-contexts.ts'
+import { COMMANDS, type CommandSpec, GROUPS } from '../table.ts'
+
+/** Each shell completes names of files when this command offers nothing. */
+const SCRIPTS: Readonly<Record<string, string>> = {
+  bash: `_raft_p2p() {
+  local IFS=$'\\n'
+  COMPREPLY=($(raft-p2p completion bash -- "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null))
+}
+complete -o default -F _raft_p2p raft-p2p`,
+  zsh: `_raft_p2p() {
+  local -a offers
+  offers=(\${(f)"$(raft-p2p completion zsh -- "\${(@)words[2,CURRENT]}" 2>/dev/null)"})
+  if (( $#offers )); then _describe raft-p2p offers; else _files; fi
+}
+(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i }
+compdef _raft_p2p raft-p2p`,
+  fish: `function __raft_p2p
+  set -l before (commandline -opc)
+  set -l word (commandline -ct)
+  raft-p2p completion fish -- $before[2..] "$word" 2>/dev/null | string match -er .
+  or __fish_complete_path "$word"
+end
+complete -c raft-p2p -f -a '(__raft_p2p)'`,
+}
+/** What stands between a word and its help. bash shows no help. */
+const SEPARATORS: Readonly<Record<string, string>> = { zsh: ':', fish: '\t' }
+
+type Offer = readonly [word: string, help: string]
+
+export const completion: Run = async (invocation) => {
+  const [shell = '', ...words] = invocation.args
+  const script = Object.hasOwn(SCRIPTS, shell) ? SCRIPTS[shell] : undefined
+  if (script === undefined) throw new UsageError('completion takes bash, zsh or fish')
+  if (words.length === 0) return report(invocation, { script }, [script])
+  const contexts = () => loadContexts(invocation.io.env).contexts.map(({ name }) => name)
+  const offers = offersFor(words, contexts)
+  const separator = SEPARATORS[shell]
+  const lines = offers.map(([word, help]) => (separator && help ? word + separator + help : word))
+  return report(invocation, Object.fromEntries(offers), lines)
+}
+
+/** What the last of `words` may become. */
+export function offersFor(words: readonly string[], contexts: () => readonly string[]): Offer[] {
+  const before = words.slice(0, -1)
+  const partial = words.at(-1) ?? ''
+  const spec = COMMANDS.find(
+    ({ usage, alias }) =>
+      begins(before, fixedWords(usage)) || (alias !== undefined && alias === before[0]),
+  )
+  const takes = takenBy(before.at(-1), spec)
+  const plain = before.filter((word, at) => !word.startsWith('-') && !takenBy(before[at - 1], spec))
+  const candidates = (): Offer[] => {
+    // The rest of the line belongs to another program, as in `lock name -- make`.
+    if (before.includes('--')) return []
+    if (before.at(-1) === '--context' || /^context (use|remove)$/.test(before.join(' '))) {
+      return [LOCAL, ...contexts()].map((name) => [name, ''])
+    }
+    if (takes !== undefined)
+      return takes.includes('|') ? takes.split('|').map((one) => [one, '']) : []
+    return partial.startsWith('-') ? flagOffers(spec) : wordsAfter(plain)
+  }
+  return candidates().filter(([word]) => word.startsWith(partial))
+}
+
+/** What the flag in `word` takes, such as `FILE`. Undefined for a switch and for any other word. */
+function takenBy(word: string | undefined, spec: CommandSpec | undefined): string | undefined {
+  const flags = Object.keys(spec?.flags ?? {}).map((flag) => flag.split(' '))
+  return flags.find(([name]) => `--${name}` === word)?.[1]
+}
+
+function flagOffers(spec: CommandSpec | undefined): Offer[] {
+  const flags = { ...(spec?.flags ?? { version: 'print the version' }), help: 'print the help' }
+  return Object.entries(flags).map(([flag, help]) => [`--${flag.split(' ')[0]}`, help])
+}
+
+/** The next word of each group, command and form that begins with `typed`. */
+function wordsAfter(typed: readonly string[]): Offer[] {
+  const forms = [
+    ...Object.entries(GROUPS),
+    ...COMMANDS.map(({ usage, help }) => [usage, help] as const),
+    ...COMMANDS.flatMap((spec) => Object.entries(spec.forms ?? {})),
+  ]
+  const offers = new Map<string, string>()
+  for (const [form, help] of forms) {
+    const words = fixedWords(form)
+    const next = words[typed.length]
+    if (next !== undefined && begins(words, typed) && !offers.has(next)) offers.set(next, help)
+  }
+  return [...offers]
+}
+
+/** `members add` of `members add <id>`. */
+function fixedWords(form: string): string[] {
+  const words = form.split(' ')
+  const end = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word))
+  return end === -1 ? words : words.slice(0, end)
+}
+
+function begins(words: readonly string[], start: readonly string[]): boolean {
+  return start.every((word, at) => words[at] === word)
+}

@@ -1,0 +1,33 @@
+/** The value of `put` and `append`: the words of the command line, stdin, or a file. */
+import { createReadStream } from 'node:fs'
+import { VALUE_BYTES_CEILING } from '../../node/options/config.ts'
+import { CommandError, type Invocation, textFlag, UsageError } from '../command.ts'
+
+export async function givenValue(invocation: Invocation): Promise<string | Uint8Array> {
+  const [, ...words] = invocation.args
+  const file = textFlag(invocation, 'file')
+  if ((file === null) === (words.length === 0)) {
+    throw new UsageError('give the value in one way: as words, as - for stdin, or by --file FILE')
+  }
+  const text = words.join(' ')
+  if ((file ?? text) === '-') return bytesIn(invocation.io.stdin, 'stdin')
+  return file === null ? text : bytesIn(createReadStream(file), file)
+}
+
+/** Stops at a size that no node accepts: the stream may have no end. */
+async function bytesIn(stream: AsyncIterable<Uint8Array>, name: string): Promise<Uint8Array> {
+  const parts: Uint8Array[] = []
+  let sizeBytes = 0
+  try {
+    for await (const part of stream) {
+      sizeBytes += part.length
+      if (sizeBytes > VALUE_BYTES_CEILING) break
+      parts.push(part)
+    }
+  } catch (error) {
+    throw new CommandError('io', `cannot read ${name}: ${(error as Error).message}`)
+  }
+  if (sizeBytes <= VALUE_BYTES_CEILING) return Buffer.concat(parts)
+  const what = `${name} has more than ${VALUE_BYTES_CEILING} bytes, and no node accepts such a value`
+  throw new CommandError('too-large', what, 'Split it into several values')
+}

@@ -1,0 +1,169 @@
+/** The commands for keys, of the command line and the shell. Each prints its result and returns the exit code. */
+import pc from 'picocolors'
+import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
+import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
+import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import type { KvOperation } from '../../protocol/protocol.ts'
+import type { Action, View } from '../output/types.ts'
+import { shown, wordFor } from '../output/words.ts'
+
+/** A write repeats a value up to this size, and tells the size of a larger one. */
+const ECHO_BYTES_MAX = 200
+const NEWLINE = Uint8Array.of(10)
+const TAB = Uint8Array.of(9)
+
+interface ReadArguments {
+  /** Default: linearizable. */
+  readonly consistency?: Consistency | undefined
+}
+
+type Written = Pick<KvItem, 'key' | 'value' | 'revision'>
+
+interface WriteArguments {
+  readonly key: BytesLike
+  /** Empty when the operation has none. */
+  readonly value: BytesLike
+  readonly lease?: number | undefined
+  /** Delete all keys that begin with `key`. */
+  readonly isPrefix?: boolean
+}
+
+const put: Action<WriteArguments> = async (client, { key, value, lease }, view) => {
+  const { revision } = await client.put(key, value, { lease, signal: view.signal })
+  return written(view, { key: bytesOf(key), value: bytesOf(value), revision })
+}
+
+const append: Action<WriteArguments> = async (client, { key, value }, view) => {
+  const { revision } = await client.append(key, value, { signal: view.signal })
+  const name = shown(bytesOf(key))
+  if (view.json) await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), revision }))
+  else if (view.isShell) await view.print(success(view, `Appended to "${name}"`))
+  else await view.print(`OK ${name}  (revision ${revision})\n`)
+  return EXIT.ok
+}
+
+const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
+  const step = by.length === 0 ? '1' : shown(bytesOf(by))
+  if (!/^-?\d+$/.test(step))
+    throw new UsageError(`a counter has whole numbers, not ${wordFor(bytesOf(step))}`)
+  const { revision, value } = await client.increment(key, Number(step), { signal: view.signal })
+  return written(view, { key: bytesOf(key), value: bytesOf(String(value)), revision })
+}
+
+type GetArguments = ReadArguments & { readonly key: BytesLike }
+
+export const get: Action<GetArguments> = async (client, { key, consistency }, view) => {
+  const item = await client.getItem(key, { signal: view.signal, consistency })
+  if (item === null) throw new CommandError('not-found', `there is no key ${wordFor(bytesOf(key))}`)
+  if (view.json) await view.print(jsonLine(itemJson(item)))
+  else if (view.isTerminal) await view.print(`${shown(item.value, 'layout')}\n`)
+  // A script gets the bytes of the value and nothing else.
+  else await view.print(view.isShell ? Buffer.concat([item.value, NEWLINE]) : item.value)
+  return EXIT.ok
+}
+
+const del: Action<WriteArguments> = async (client, { key, isPrefix }, view) => {
+  if (isPrefix) return deletePrefix(client, key, view)
+  const { deleted, revision } = await client.delete(key, { signal: view.signal })
+  const name = shown(bytesOf(key))
+  if (view.json)
+    await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), deleted, revision }))
+  else if (!view.isShell) await view.print(`OK ${deleted ? 1 : 0}\n`)
+  else await view.print(deleted ? success(view, `Deleted "${name}"`) : `There was no "${name}"\n`)
+  return EXIT.ok
+}
+
+const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
+  // An empty variable in a script must not delete everything.
+  if (prefix.length === 0) throw new UsageError('--prefix needs a prefix')
+  const { deleted, revision } = await client.deleteRange({ prefix }, { signal: view.signal })
+  if (view.json) await view.print(jsonLine({ deleted, revision }))
+  else if (view.isShell) await view.print(success(view, `Deleted ${deleted} keys`))
+  else await view.print(`OK ${deleted}\n`)
+  return EXIT.ok
+}
+
+/** The command of each operation. */
+export const WRITES: Readonly<Record<KvOperation['type'], Action<WriteArguments>>> = {
+  put,
+  delete: del,
+  append,
+  increment,
+}
+
+/** What `cas` compares and writes. */
+export interface Exchange {
+  readonly key: BytesLike
+  readonly expected: Expected
+  readonly value: string
+}
+
+/** A comparison that fails changes nothing and is exit code 3. */
+export const cas: Action<Exchange> = async (client, { key, expected, value }, view) => {
+  const { succeeded, revision } = await client.cas(key, expected, value, { signal: view.signal })
+  if (succeeded) return written(view, { key: bytesOf(key), value: bytesOf(value), revision })
+  const now = revision === 0 ? 'does not exist' : `is at revision ${revision}`
+  throw new CommandError(
+    'compare-failed',
+    `the comparison failed, nothing was written: ${wordFor(bytesOf(key))} ${now}`,
+  )
+}
+
+interface WatchArguments {
+  readonly prefix: BytesLike
+  /** The first revision; null: what changes from now on. */
+  readonly from: number | null
+  /** Ends after so many changes; null: when it is interrupted. */
+  readonly limit: number | null
+}
+
+/** A line for each change. */
+export const watch: Action<WatchArguments> = async (client, { prefix, from, limit }, view) => {
+  let left = limit ?? Number.POSITIVE_INFINITY
+  try {
+    for await (const event of client.watch(prefix, { from: from ?? 0, signal: view.signal })) {
+      await view.print(changeLine(event, view))
+      if (--left === 0) break
+    }
+  } catch (error) {
+    // Ctrl-C is how a watch ends.
+    if (view.signal?.aborted !== true) throw error
+  }
+  return EXIT.ok
+}
+
+function changeLine(event: WatchEvent, { json }: View): string {
+  const { type, key, value, revision } = event
+  if (json) return jsonLine({ type, ...itemJson(event) })
+  const change = type === 'put' ? `${shown(key)} = ${shown(value)}` : shown(key)
+  return `${type} ${change}  (revision ${revision})\n`
+}
+
+/** `key<TAB>value` for each item. */
+export function linesOf(items: readonly KvItem[], { isTerminal }: View): string | Uint8Array {
+  if (isTerminal) return items.map(({ key, value }) => `${shown(key)}\t${shown(value)}\n`).join('')
+  return Buffer.concat(items.flatMap(({ key, value }) => [key, TAB, value, NEWLINE]))
+}
+
+async function written(view: View, item: Written): Promise<number> {
+  const key = shown(item.key)
+  const isLarge = item.value.length > ECHO_BYTES_MAX
+  const value = isLarge ? `<${item.value.length} bytes>` : shown(item.value)
+  const quoted = isLarge ? value : `"${value}"`
+  if (view.json) await view.print(jsonLine(itemJson(item)))
+  else if (view.isShell) await view.print(success(view, `Set "${key}" to: ${quoted}`))
+  else await view.print(`OK ${key} = ${value}  (revision ${item.revision})\n`)
+  return EXIT.ok
+}
+
+export function success({ color }: View, what: string): string {
+  return `${pc.createColors(color).green('Success!')} ${what}\n`
+}
+
+export function jsonLine(value: unknown): string {
+  return `${JSON.stringify(value)}\n`
+}
+
+function bytesOf(value: BytesLike): Uint8Array {
+  return typeof value === 'string' ? new TextEncoder().encode(value) : value
+}

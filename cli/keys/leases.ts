@@ -1,0 +1,86 @@
+/** The command lease, of the command line and the shell. */
+
+import type { LeaseInfo } from '../../client/client.ts'
+import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
+import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
+import type { ShellClient, View } from '../output/types.ts'
+import { wholeNumber } from '../output/words.ts'
+import { jsonLine, success } from './keys.ts'
+
+type Run = (client: ShellClient, view: View) => Promise<number>
+
+/** Reads the words behind `lease`. Throws UsageError. */
+export function leaseCommand(words: readonly string[]): Run {
+  const [name = '', value, ...more] = words
+  const verb = name.toLowerCase()
+  if (more.length > 0 || (verb === 'list' && value !== undefined)) {
+    throw new UsageError(`lease ${verb} takes fewer words`)
+  }
+  switch (verb) {
+    case 'grant': {
+      const ttlMs = parseDurationMs(value ?? '')
+      if (ttlMs === null) throw new UsageError('lease grant takes a duration such as 30s')
+      return (client, view) => grant(client, ttlMs, view)
+    }
+    case 'keepalive': {
+      const lease = wholeNumber(value, 'lease keepalive')
+      return async (client, view) => {
+        const { ttlMs } = await client.keepLease(lease, { signal: view.signal })
+        return done(view, { lease, ttlMs }, `Lease ${lease} lives for another ${ttlMs} ms`)
+      }
+    }
+    case 'revoke': {
+      const lease = wholeNumber(value, 'lease revoke')
+      return async (client, view) => {
+        await client.revokeLease(lease, { signal: view.signal })
+        return done(view, { lease }, `Lease ${lease} has ended`)
+      }
+    }
+    case 'list':
+      return list
+    default:
+      throw new UsageError('lease takes grant, keepalive, revoke or list')
+  }
+}
+
+async function grant(client: ShellClient, ttlMs: number, view: View): Promise<number> {
+  if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
+    throw new UsageError('a lease lives for 1s to 24h')
+  }
+  const { lease } = await client.grantLease(ttlMs, { signal: view.signal })
+  if (view.json || view.isShell) {
+    return done(view, { lease, ttlMs }, `Lease ${lease} lives for ${ttlMs} ms`)
+  }
+  // For scripts: LEASE=$(raft-p2p lease grant 30s)
+  await view.print(`${lease}\n`)
+  return EXIT.ok
+}
+
+async function done(
+  view: View,
+  json: { lease: number; ttlMs?: number },
+  sentence: string,
+): Promise<number> {
+  if (view.json) await view.print(jsonLine(json))
+  else await view.print(view.isShell ? success(view, sentence) : `OK ${json.lease}\n`)
+  return EXIT.ok
+}
+
+async function list(client: ShellClient, view: View): Promise<number> {
+  const all: LeaseInfo[] = []
+  for (let hasMore = true; hasMore; ) {
+    const { leases, more } = await client.leases({
+      after: all.at(-1)?.lease ?? 0,
+      signal: view.signal,
+    })
+    all.push(...leases)
+    hasMore = more
+  }
+  const rows = all.map((one) => [one.lease, one.ttlMs, one.remainingMs, one.keys].map(String))
+  const head = ['LEASE', 'TTL MS', 'LEFT MS', 'KEYS']
+  // Loaded late, as in list.ts.
+  const { tableText } = await import('../output/tables.ts')
+  await view.print(view.json ? jsonLine(all) : tableText(view, head, rows))
+  return EXIT.ok
+}

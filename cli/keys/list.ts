@@ -1,0 +1,111 @@
+/** `list` of the command line and the shell. */
+import pc from 'picocolors'
+import type { Consistency, KvItem } from '../../client/client.ts'
+import { EXIT } from '../../protocol/command-error.ts'
+import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import type { Action, ShellClient, View } from '../output/types.ts'
+import { shown, wordFor } from '../output/words.ts'
+import { jsonLine, linesOf } from './keys.ts'
+
+/** Keys of one request. */
+const PAGE = 1000
+/** What the shell lists on a terminal when no limit is given. */
+const LIMIT_ON_TERMINAL = 100
+const NEWLINE = Uint8Array.of(10)
+/** Where the library and deployed functions keep their records. */
+const INTERNAL_PREFIXES = ['election/', 'functions/', 'lock/', 'once/', 'schedule/']
+
+export interface ListArguments {
+  readonly prefix: Uint8Array
+  readonly limit: number | null
+  readonly keysOnly: boolean
+  /** Without a prefix: the internal keys too. A list with a prefix never leaves a key out. */
+  readonly all: boolean
+  /** Default: linearizable. */
+  readonly consistency?: Consistency | undefined
+}
+
+/** Page by page, so that a long list needs no memory. Each page shows one moment. */
+export const list: Action<ListArguments> = async (client, given, view) => {
+  const { keysOnly } = given
+  const isTable = view.isShell && view.isTerminal && !view.json && !keysOnly
+  const limit = given.limit ?? (isTable ? LIMIT_ON_TERMINAL : null)
+  const kept: KvItem[] = []
+  const { more, hidden } = await eachPage(client, { ...given, limit }, view, async (items) => {
+    if (view.json || isTable) kept.push(...items)
+    else await view.print(keysOnly ? keyLines(items, view) : linesOf(items, view))
+  })
+  if (view.json) {
+    const items = kept.map((item) => (keysOnly ? keyJson(item) : itemJson(item)))
+    await view.print(jsonLine({ items, more, ...(hidden.length > 0 && { hidden }) }))
+    return EXIT.ok
+  }
+  if (isTable) await view.print(await itemTable(view, kept, { prefix: given.prefix, more }))
+  if (hidden.length > 0)
+    view.remark(`Keys under ${hidden.join(', ')} are hidden; --all shows them.`)
+  return EXIT.ok
+}
+
+/** `hidden`: the internal prefixes under which keys were left out. */
+async function eachPage(
+  client: ShellClient,
+  { prefix, limit, all, ...options }: ListArguments,
+  { signal }: View,
+  take: (items: readonly KvItem[]) => Promise<void>,
+): Promise<{ more: boolean; hidden: string[] }> {
+  const hiding = all || prefix.length > 0 ? [] : INTERNAL_PREFIXES
+  const hiddenUnder = ({ key }: KvItem) =>
+    hiding.find((one) => String.fromCharCode(...key.subarray(0, one.length)) === one)
+  const hidden = new Set<string>()
+  let left = limit ?? Number.POSITIVE_INFINITY
+  for (let after: Uint8Array | undefined; ; ) {
+    const page = { ...options, limit: Math.min(PAGE, left), after, signal }
+    const { items, more } = await client.listBytes(prefix, page)
+    const visible: KvItem[] = []
+    for (const item of items) {
+      const under = hiddenUnder(item)
+      if (under === undefined) visible.push(item)
+      else hidden.add(under)
+    }
+    await take(visible)
+    left -= visible.length
+    const last = items.at(-1)
+    if (!more || left <= 0 || last === undefined) return { more, hidden: [...hidden] }
+    after = behind(last.key, hiddenUnder(last))
+  }
+}
+
+/** Jumps over the rest of a hidden prefix: no text has the byte 0xff. */
+function behind(key: Uint8Array, hiddenPrefix: string | undefined): Uint8Array {
+  if (hiddenPrefix === undefined || key[hiddenPrefix.length] === 0xff) return key
+  return Uint8Array.of(...key.subarray(0, hiddenPrefix.length), 0xff)
+}
+
+function keyJson({ key, revision }: KvItem): object {
+  return { ...bytesJson('key', key), revision }
+}
+
+function keyLines(items: readonly KvItem[], { isTerminal }: View): string | Uint8Array {
+  if (isTerminal) return items.map(({ key }) => `${shown(key)}\n`).join('')
+  return Buffer.concat(items.flatMap(({ key }) => [key, NEWLINE]))
+}
+
+async function itemTable(
+  view: View,
+  items: readonly KvItem[],
+  { prefix, more }: { readonly prefix: Uint8Array; readonly more: boolean },
+): Promise<string> {
+  if (items.length === 0) {
+    return prefix.length === 0 ? 'There are no keys.\n' : `No key begins with ${wordFor(prefix)}.\n`
+  }
+  const rows = items.map(({ key, value, revision }) => [
+    wordFor(key),
+    shown(value),
+    String(revision),
+  ])
+  // Loaded late: the command line starts without the package that draws tables.
+  const { tableText } = await import('../output/tables.ts')
+  const table = tableText(view, ['KEY', 'VALUE', 'REVISION'], rows)
+  const { dim } = pc.createColors(view.color)
+  return more ? `${table}${dim('There are more; LIMIT n shows up to n of them.')}\n` : table
+}

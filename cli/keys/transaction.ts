@@ -1,0 +1,37 @@
+/** The command txn: changes several keys together or not at all. */
+import { MalformedError } from '../../protocol/bytes.ts'
+import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { decodeJson } from '../../protocol/json.ts'
+import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
+import type { ShellClient, View } from '../output/types.ts'
+import { jsonLine, linesOf } from './keys.ts'
+
+/** `text`: JSON, in the form that `raft-p2p txn --help` shows. */
+export async function txn(client: ShellClient, text: Uint8Array, view: View): Promise<number> {
+  const outcome = await client.txn(transactionIn(text), { signal: view.signal })
+  const { succeeded, revision, results } = outcome
+  if (view.json) await view.print(jsonLine(outcomeJson(outcome)))
+  else {
+    const what = succeeded ? 'OK' : 'A comparison failed'
+    await view.print(`${what}  (revision ${revision})\n`)
+    const items = results.flatMap((result) => {
+      if (result === null || !('items' in result || 'key' in result)) return []
+      return 'items' in result ? result.items : [result]
+    })
+    await view.print(linesOf(items, view))
+  }
+  return succeeded ? EXIT.ok : EXIT.absent
+}
+
+function transactionIn(text: Uint8Array): ReturnType<typeof parseTransaction> {
+  const json = decodeJson(text)
+  if (json === undefined) throw new UsageError('the transaction is not JSON', HINT)
+  try {
+    return parseTransaction(json)
+  } catch (error) {
+    if (error instanceof MalformedError) throw new UsageError(error.message, HINT)
+    throw error
+  }
+}
+
+const HINT = 'See its form with: raft-p2p txn --help'

@@ -1,0 +1,55 @@
+/** The command elect, of the command line and the shell: shows the elected process, or has this process elected. */
+
+import type { Elected, LockOptions } from '../../client/client.ts'
+import { CommandError, EXIT } from '../../protocol/command-error.ts'
+import { jsonLine, success } from '../keys/keys.ts'
+import type { ShellClient, View } from '../output/types.ts'
+import { harmless } from '../output/words.ts'
+
+/** Prints the value of the elected process. */
+export async function showElected(client: ShellClient, name: string, view: View): Promise<number> {
+  const { value: leader } = await client.elected(name, { signal: view.signal }).next()
+  if (leader === null) throw new CommandError('not-found', `"${harmless(name)}" has no leader`)
+  if (view.json) await view.print(jsonLine(leader))
+  else await view.print(`${view.isTerminal ? harmless(leader.value) : leader.value}\n`)
+  return EXIT.ok
+}
+
+/** A line now and after each change. */
+export async function watchElected(client: ShellClient, name: string, view: View): Promise<number> {
+  try {
+    for await (const leader of client.elected(name, { signal: view.signal })) {
+      await view.print(changeLine(leader, view))
+    }
+  } catch (error) {
+    // Ctrl-C is how a watch ends.
+    if (view.signal?.aborted !== true) throw error
+  }
+  return EXIT.ok
+}
+
+function changeLine(leader: Elected | null, { json }: View): string {
+  if (json) return jsonLine(leader ?? { value: null, token: null })
+  if (leader === null) return 'no leader\n'
+  return `leader ${harmless(leader.value)}  (token ${leader.token})\n`
+}
+
+/** Waits until this process is elected, says so, and stays elected until the command is cancelled. */
+export async function standForElection(
+  client: ShellClient,
+  { name, value, ...options }: { readonly name: string; readonly value: string } & LockOptions,
+  view: View,
+): Promise<number> {
+  const office = await client.elect(name, value, { ...options, signal: view.signal })
+  const { signal, token } = office
+  const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
+  const [where, shown] = [harmless(name), harmless(value)]
+  const untilCancelled = `"${shown}" leads "${where}" until Ctrl-C`
+  if (view.json) await view.print(jsonLine({ value, token }))
+  else if (view.isShell) await view.print(success(view, untilCancelled))
+  else await view.print(`OK ${where} = ${shown}  (token ${token})\n`)
+  if (!signal.aborted) await ended
+  await office.resign()
+  if (view.signal?.aborted !== true) throw signal.reason
+  return EXIT.ok
+}

@@ -1,0 +1,76 @@
+/** `raft-p2p lock` and `raft-p2p elect`: hold a lock or an office for as long as another command runs. */
+import type { Held, LockOptions } from '../../client/client.ts'
+import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
+import { type Invocation, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { durationOf, withClient } from '../connect/with-client.ts'
+import { onEndingSignal } from '../signals.ts'
+import { showElected, standForElection, watchElected } from './election.ts'
+import { runHeldCommand } from './held-command.ts'
+
+const TTL_MS_DEFAULT = 10_000
+
+export const lock: Run = async (invocation) => {
+  const [name = '', ...command] = invocation.args
+  const options = optionsOf(invocation)
+  const { ttlMs, signal } = options
+  const tokenVariable = 'RAFT_P2P_LOCK_TOKEN'
+  return withClient(invocation, 'write', (client) => {
+    if (command.length === 0) {
+      return client.lock(name, (held) => holdUntilEnd(invocation, held, signal), options)
+    }
+    const work = (held: Held) =>
+      runHeldCommand(invocation, { client, command, held, ttlMs, tokenVariable })
+    return client.lock(name, work, { ...options, outlivesProcess: true })
+  })
+}
+
+async function holdUntilEnd(invocation: Invocation, held: Held, end: AbortSignal): Promise<number> {
+  const { token } = held
+  const code = await report(invocation, { token }, [`OK locked  (token ${token})`])
+  await new Promise((resolve) => {
+    for (const signal of [held.signal, end]) {
+      if (signal.aborted) resolve(null)
+      signal.addEventListener('abort', resolve)
+    }
+  })
+  return code
+}
+
+export const elect: Run = async (invocation) => {
+  const [name = '', value, ...command] = invocation.args
+  const isWatched = switchFlag(invocation, 'watch')
+  if (value === undefined) {
+    const show = isWatched ? watchElected : showElected
+    return withClient(invocation, 'read', (client, view) => show(client, name, view))
+  }
+  if (isWatched) throw new UsageError('--watch takes a name only: raft-p2p elect NAME --watch')
+  const options = optionsOf(invocation)
+  const { ttlMs, signal } = options
+  const tokenVariable = 'RAFT_P2P_ELECT_TOKEN'
+  return withClient(invocation, 'write', async (client, view) => {
+    if (command.length === 0) {
+      return standForElection(client, { name, value, ...options }, { ...view, signal })
+    }
+    const office = await client.elect(name, value, { ...options, outlivesProcess: true })
+    try {
+      const code = await runHeldCommand(invocation, {
+        ...{ client, command, held: office, ttlMs, tokenVariable },
+      })
+      office.signal.throwIfAborted()
+      return code
+    } finally {
+      await office.resign()
+    }
+  })
+}
+
+/** The signal aborts when this process is told to end. */
+function optionsOf(invocation: Invocation): LockOptions & { ttlMs: number; signal: AbortSignal } {
+  const ttlMs = durationOf(invocation, 'ttl') ?? TTL_MS_DEFAULT
+  if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
+    throw new UsageError('--ttl takes 1s to 24h')
+  }
+  const stop = new AbortController()
+  onEndingSignal(() => stop.abort())
+  return { ttlMs, waitMs: durationOf(invocation, 'wait'), signal: stop.signal }
+}

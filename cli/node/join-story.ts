@@ -1,0 +1,143 @@
+/**
+ * What `join` shows on a terminal when no log was asked for: a few sentences up to "ready", and then
+ * the changes of leader and members. It never drops a warning or an error.
+ */
+import pc from 'picocolors'
+import type { NodeStatus } from '../../client/client.ts'
+import { type Log, type LogFields, logInto } from '../../node/options/log.ts'
+import { harmless } from '../output/words.ts'
+
+/** The steps behind what the sentences tell. `--log pretty` shows them. */
+const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
+
+export interface StoryParts {
+  /** Gets one line with its newline. */
+  readonly write: (line: string) => void
+  readonly color: boolean
+  /** Gets the events that have no sentence. */
+  readonly log: Log
+}
+
+export class JoinStory {
+  /** The log to give the node. */
+  readonly log: Log
+  readonly #parts: StoryParts
+  readonly #colors: ReturnType<typeof pc.createColors>
+  /** Null until the node is ready, and while it stops. */
+  #status: (() => NodeStatus) | null = null
+  /** The last sentence on each subject. Some events repeat without news. */
+  readonly #told = new Map<string, string>()
+  /** Since the last link was lost. */
+  #mostFounders = 0
+
+  constructor(parts: StoryParts) {
+    this.#parts = parts
+    this.#colors = pc.createColors(parts.color)
+    this.log = logInto((level, event, fields, context) => {
+      if (level === 'info' ? this.#tell(event, fields, context.node) : this.#warn(level, fields))
+        return
+      parts.log.identify(() => context)
+      parts.log(level, event, fields)
+    }, 'info')
+  }
+
+  /** `next`: what the user can type now. `flags` make a command reach this node. */
+  ready(status: () => NodeStatus, next: string, flags: string): void {
+    this.#status = status
+    const now = status()
+    this.#told.set('leader', leaderText(now))
+    this.#told.set('members', membersText(now))
+    this.#say(`${membersText(now)} ${leaderText(now)}`)
+    // The link itself holds a token, and this output may be kept or shared.
+    this.#say(`For a link to the dashboard: raft-p2p dashboard${flags}`)
+    this.#say(`${now.name} is ready. ${next}`, this.#colors.green)
+  }
+
+  /** Returns whether the event needs no line of the log. */
+  #tell(event: string, fields: LogFields, name: string): boolean {
+    switch (event) {
+      case 'node.listening':
+        this.#say(`${name} listens on ${fields.url}. Ctrl-C stops it.`)
+        this.#say(`Its data is in ${fields.data}`)
+        return true
+      case 'cluster.waiting':
+        // The count dips for a moment while a new node links to the others.
+        if (Number(fields.have) < this.#mostFounders) return true
+        this.#mostFounders = Number(fields.have)
+        return this.#news('cluster', waitingText(fields))
+      case 'founding.waiting':
+      case 'founding.cluster-seen':
+        // `cluster.waiting` counts the founders. The other texts tell which cluster is awaited.
+        return /founders are here/.test(`${fields.text}`) || this.#news(event, `${fields.text}`)
+      case 'cluster.founded':
+        return this.#news('cluster', 'Founded a new cluster.')
+      case 'cluster.joined':
+        return (
+          fields.admitted !== false ||
+          this.#news('cluster', 'Found the cluster, and asked for admission.')
+        )
+      case 'link.up':
+        return (
+          this.#status === null || this.#news(`link ${fields.name}`, `Connected to ${fields.name}.`)
+        )
+      case 'link.down':
+        if (fields.last === true) this.#mostFounders = 0
+        return (
+          this.#status === null ||
+          fields.last !== true ||
+          this.#news(`link ${fields.name}`, `Lost the connection to ${fields.name}.`)
+        )
+      case 'leader.changed':
+        return this.#status === null || this.#news('leader', leaderText(this.#status()))
+      case 'config.changed':
+        return this.#status === null || this.#news('members', membersText(this.#status()))
+      case 'node.stopping':
+        this.#status = null
+        return true
+      case 'node.stopped':
+        return this.#news('node', `${name} has stopped.`)
+      default:
+        return DETAILS.test(event)
+    }
+  }
+
+  /** Returns whether the event had a sentence of its own. */
+  #warn(level: string, { detail, text = detail, reason, advice }: LogFields): boolean {
+    if (typeof text !== 'string') return false
+    const all = [reason, text, advice].filter((part) => typeof part === 'string').join('; ')
+    if (level === 'error') this.#say(`Error: ${all}`, this.#colors.red)
+    else this.#say(`Warning: ${all}`, this.#colors.yellow)
+    return true
+  }
+
+  #news(subject: string, sentence: string): true {
+    if (this.#told.get(subject) !== sentence) this.#say(sentence)
+    this.#told.set(subject, sentence)
+    return true
+  }
+
+  /** Names come from other machines, and must not control the terminal. */
+  #say(sentence: string, paint = (text: string) => text): void {
+    const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
+    this.#parts.write(`${time} ${paint(harmless(sentence))}\n`)
+  }
+}
+
+function waitingText({ have, need, missing }: LogFields): string {
+  // A node with an invitation does not count itself, because it never founds.
+  if (have === 0) return 'Looking for a member of the cluster.'
+  const lacking = Number(need) - Number(have)
+  if (lacking <= 0) return 'Enough nodes are here to found a cluster.'
+  const names = Array.isArray(missing) ? missing.join(', ') : ''
+  return `${have} of ${need} nodes are here. A new cluster needs ${names || `${lacking} more with this topic`}.`
+}
+
+function leaderText({ members }: NodeStatus): string {
+  const leader = members.find(({ isLeader }) => isLeader)
+  return leader === undefined ? 'There is no leader.' : `${leader.name} leads.`
+}
+
+function membersText({ members }: NodeStatus): string {
+  const names = members.map(({ name, role }) => (role === 'voter' ? name : `${name} (stand-by)`))
+  return `Members: ${names.join(', ')}.`
+}

@@ -1,0 +1,237 @@
+/**
+ * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr, and stdout stays empty. Here are the options, the
+ * signals and the end of the process; the node itself is node.ts.
+ */
+
+import { NOT_ON_BUN } from '../../node/functions/record.ts'
+import {
+  gatherOptions,
+  LIMITS,
+  type NodeOptions,
+  printableConfig,
+  resolveOptions,
+  UsageError,
+} from '../../node/options/config.ts'
+import { createLog, type Log } from '../../node/options/log.ts'
+import { type ParsedTopic, parseTopic } from '../../node/options/topic.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  type Invocation,
+  printJson,
+  type Run,
+  switchFlag,
+  textFlag,
+} from '../command.ts'
+import { readOrMakeTopic } from '../connect/default-topic.ts'
+import { findCluster, flagsToReach, readTopicFile } from '../connect/find-cluster.ts'
+import { openClient } from '../connect/with-client.ts'
+import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
+import { onEndingSignal } from '../signals.ts'
+import { surviveExhaustion } from './exhaustion.ts'
+import { JoinStory } from './join-story.ts'
+import { ownMachine } from './own-machine.ts'
+import { serveBeside } from './serve-beside.ts'
+
+const PLATFORMS: readonly string[] = ['linux', 'darwin']
+const SHELL_CALL_MS = 10_000
+
+export const join: Run = async (invocation) => {
+  const { io, json } = invocation
+  const { options, parsed } = optionsOf(invocation)
+  if (switchFlag(invocation, 'print-config')) {
+    const masked = parsed.isPhrase ? 'a phrase' : `${parsed.text.slice(0, 7)}...`
+    printJson(io, printableConfig(options, masked))
+    return EXIT.ok
+  }
+  if (!PLATFORMS.includes(process.platform)) {
+    throw new CommandError(
+      'platform',
+      `a node runs on Linux and macOS, on Windows inside WSL, but not on ${process.platform}`,
+    )
+  }
+  if (options.functions && 'Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
+  // The reader of the log may end. The node continues.
+  io.stderr.on('error', () => {})
+  const output = {
+    color: io.stderr.isTTY === true && !io.env.NO_COLOR,
+    write: (line: string) =>
+      options.repl ? writeAbovePrompt(io, line) : void io.stderr.write(line),
+  }
+  const log = createLog({ format: options.logFormat, level: options.logLevel, ...output })
+  const wantsLog = options.explicit.has('log') || options.explicit.has('log-level')
+  const story = io.stderr.isTTY === true && !wantsLog ? new JoinStory({ ...output, log }) : null
+  try {
+    return await runNode(invocation, { options, parsed, log: story?.log ?? log, story })
+  } catch (error) {
+    if (json || options.logFormat === 'pretty') throw error
+    const { code, message, hint, exitCode } = failureOf(error)
+    log('error', 'node.failed', { code, message, hint })
+    return exitCode
+  }
+}
+
+/** readline draws its prompt and the typed text again when its output reports a new size. */
+function writeAbovePrompt({ stdout, stderr }: Invocation['io'], line: string): void {
+  const isShared = stdout.isTTY === true && stderr.isTTY === true
+  stderr.write(isShared ? `\r\u001b[K${line}` : line)
+  if (isShared) stdout.emit('resize')
+}
+
+function optionsOf(invocation: Invocation): { options: NodeOptions; parsed: ParsedTopic } {
+  const { io, json } = invocation
+  const config = textFlag(invocation, 'config')
+  const given = gatherOptions({
+    flags: { ...(json ? { log: 'json' } : {}), ...definedFlags(invocation) },
+    env: io.env,
+    file: config === null ? null : { path: config, text: readConfig(config) },
+  })
+  const topic = topicOf(invocation, {
+    topicFile: given.get('topic-file')?.text ?? null,
+    defaultTopicFile: given.get('default-topic-file')?.text ?? null,
+  })
+  const parsed = parseTopic(topic)
+  const isTty = io.stderr.isTTY === true
+  return { options: resolveOptions(given, { topic, isPhrase: parsed.isPhrase, isTty }), parsed }
+}
+
+function definedFlags({ flags }: Invocation): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== undefined))
+}
+
+/** In this order: the argument, --topic-file, RAFT_P2P_TOPIC, the topic file of the environment or --config, the default file. */
+function topicOf(
+  invocation: Invocation,
+  {
+    topicFile,
+    defaultTopicFile,
+  }: Readonly<Record<'topicFile' | 'defaultTopicFile', string | null>>,
+): string {
+  const [argument] = invocation.args
+  const fileFlag = textFlag(invocation, 'topic-file')
+  if (argument !== undefined && fileFlag !== null) {
+    throw new UsageError('the topic is given twice: as an argument and by --topic-file')
+  }
+  if (argument !== undefined) return argument
+  if (fileFlag !== null) return readTopicFile(fileFlag)
+  if (invocation.io.env.RAFT_P2P_TOPIC) return invocation.io.env.RAFT_P2P_TOPIC
+  if (topicFile !== null) return readTopicFile(topicFile)
+  if (defaultTopicFile !== null) return readOrMakeTopic(defaultTopicFile)
+  throw new UsageError(
+    'join needs a topic: raft-p2p join <topic>, RAFT_P2P_TOPIC or --topic-file. Make a random one with: raft-p2p topic',
+  )
+}
+
+function readConfig(path: string): string {
+  const bytes = nodeDisk.read(path)
+  if (bytes === null) throw new UsageError(`--config ${path}: there is no such file`)
+  return new TextDecoder().decode(bytes)
+}
+
+interface Prepared {
+  readonly options: NodeOptions
+  readonly parsed: ParsedTopic
+  readonly log: Log
+  /** Null when the node writes a log. */
+  readonly story: JoinStory | null
+}
+
+async function runNode(invocation: Invocation, prepared: Prepared): Promise<number> {
+  const { options, parsed, log, story } = prepared
+  surviveExhaustion(log)
+  const ending = new Ending(log)
+  if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {
+    const detail = 'a phrase can be guessed, and any machine that knows it can become a member'
+    log('warn', 'topic.phrase', { detail, advice: 'make a random topic with: raft-p2p topic' })
+  }
+  const { startNode } = await import('../../node/local-node.ts')
+  const starting = ownMachine(options, log).then((machine) => startNode(options, { log, machine }))
+  // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
+  const node = await Promise.race([starting, ending.ended])
+  if (!('stop' in node)) {
+    starting.catch(() => {})
+    return node.code
+  }
+  ending.attach(() => node.stop())
+  if (options.functions) {
+    const listen = options.functions === true ? { host: options.listen.host } : options.functions
+    node.beforeStop = serveBeside({ directory: node.directory, listen, log })
+  }
+  if (story !== null) {
+    node.once('ready', async () => {
+      const flags = await flagsToReach(node.directory, invocation.io)
+      const command = `raft-p2p put hello world${flags}`
+      const next = options.repl ? 'Try: PUT hello world' : `In another terminal: ${command}`
+      const hasKeys = options.machine === null && options.machineExec === null
+      story.ready(() => node.status(), hasKeys ? next : 'See: raft-p2p call --help', flags)
+    })
+  }
+  if (options.repl)
+    void shellOn(invocation, node.directory).then(() => ending.end('the shell was left'))
+  const { code, reason } = await Promise.race([node.stopped, ending.ended])
+  log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
+  return code
+}
+
+/** The data directory has the admin token, so the shell may do all that its help lists. */
+async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
+  const { attachShell } = await import('../shell/repl.ts')
+  const target = await findCluster({
+    flags: { data },
+    io: { env: { ...io.env, RAFT_P2P_TOKEN: '' } },
+  })
+  const client = await openClient({ ...target, role: 'admin', timeoutMs: SHELL_CALL_MS })
+  try {
+    await attachShell(io, client, { keepsHistory: true, json })
+  } finally {
+    client.close()
+  }
+}
+
+/** SIGTERM and SIGINT stop the node in order, within 5 s. A second signal ends the process at once, which is as safe as kill -9. */
+class Ending {
+  readonly ended: Promise<{ code: number; reason: string }>
+  readonly #log: Log
+  #resolve: (end: { code: number; reason: string }) => void = () => {}
+  #stop: (() => Promise<void>) | null = null
+  #reason: string | null = null
+
+  constructor(log: Log) {
+    this.#log = log
+    this.ended = new Promise((resolve) => {
+      this.#resolve = resolve
+    })
+    onEndingSignal((signal) => this.#signalled(signal))
+    onLifelineEnd((demoFolder) => {
+      this.end('the demo is gone')
+      void this.ended.then(() => removeDemoData(demoFolder))
+    })
+  }
+
+  /** `stop` runs when the node must end: at once if that was asked for before. */
+  attach(stop: () => Promise<void>): void {
+    this.#stop = stop
+    if (this.#reason !== null) this.#perform(stop, this.#reason)
+  }
+
+  /** Idempotent. Even if the start hangs, on a slow disk for example, the process ends within `stopMsMax`. */
+  end(reason: string): void {
+    if (this.#reason !== null) return
+    this.#reason = reason
+    setTimeout(() => this.#resolve({ code: 0, reason }), LIMITS.stopMsMax).unref()
+    if (this.#stop !== null) this.#perform(this.#stop, reason)
+  }
+
+  #signalled(signal: NodeJS.Signals): void {
+    if (this.#reason !== null) process.exit(1)
+    this.end(signal)
+  }
+
+  #perform(stop: () => Promise<void>, reason: string): void {
+    stop()
+      .catch((error) => this.#log('warn', 'node.stop-failed', { error }))
+      .finally(() => this.#resolve({ code: 0, reason }))
+  }
+}

@@ -1,0 +1,85 @@
+/** The state machine that `--machine FILE` or `--machine-exec CMD` names. */
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { machineOf } from '../../node/machines/define-machine.ts'
+import { Program, type ProgramParts } from '../../node/machines/program.ts'
+import { ProgramMachine } from '../../node/machines/program-machine.ts'
+import { watchMachine } from '../../node/machines/watchdog.ts'
+import { gatherOptions, type NodeOptions, resolveOptions } from '../../node/options/config.ts'
+import { type Log, logInto } from '../../node/options/log.ts'
+import type { ConfigurationRecord } from '../../node/raft/types.ts'
+import { KvMachine } from '../../node/state/kv.ts'
+import type { StateMachine } from '../../node/state/machine.ts'
+import { type Invocation, UsageError } from '../command.ts'
+
+/** Null: the key-value store. */
+export async function ownMachine(options: NodeOptions, log: Log): Promise<StateMachine | null> {
+  const { machineExec: command, machineTimeoutMs: timeoutMs } = options
+  if ([command, options.machine, options.functions].filter(Boolean).length > 1) {
+    throw new UsageError('a node takes only one of --machine, --machine-exec and --functions')
+  }
+  if (command !== null) return startProgram({ command, timeoutMs, log })
+  if (options.machine === null) return null
+  const machine = await loadMachine(options.machine)
+  watchMachine(machine, options)
+  return machine
+}
+
+/**
+ * For commands that read the data of the cluster with this configuration. Refuses another machine:
+ * it would make another state from the same log. A snapshot may go to another version.
+ */
+export async function machineFor(
+  { flags, io }: Invocation,
+  record: ConfigurationRecord | null,
+  version: 'same-version' | 'any-version',
+): Promise<StateMachine> {
+  const given = gatherOptions({ flags, env: io.env })
+  const ofMachine = new Map([...given].filter(([flag]) => flag.startsWith('machine')))
+  const options = resolveOptions(ofMachine, { topic: '', isPhrase: false, isTty: true })
+  const machine = await ownMachine(
+    options,
+    logInto(() => {}, 'error'),
+  )
+  const own = machine === null ? null : (machine.name ?? 'unnamed')
+  const theirs = record === null ? own : (record.settings.machine ?? null)
+  const compared = (name: unknown): unknown =>
+    version === 'any-version' && typeof name === 'string' ? name.replace(/(?!^)@[^@]*$/, '') : name
+  if (compared(theirs) === compared(own)) return machine ?? new KvMachine()
+  throw new UsageError(
+    theirs === null
+      ? 'this is data of the key-value store: leave out --machine and --machine-exec'
+      : `this is data of the state machine "${theirs}": name it with --machine or --machine-exec`,
+  )
+}
+
+function startProgram(parts: ProgramParts): StateMachine {
+  try {
+    const program = new Program(parts)
+    process.once('exit', () => program.close())
+    return new ProgramMachine(program)
+  } catch (error) {
+    throw new UsageError(
+      `--machine-exec '${parts.command}' does not start: ${(error as Error).message}. The program ` +
+        'prints {"name": "..."} first, and flushes stdout after each line: see docs/any-language.md',
+    )
+  }
+}
+
+async function loadMachine(path: string): Promise<StateMachine> {
+  let exported: unknown
+  try {
+    exported = ((await import(pathToFileURL(resolve(path)).href)) as { default?: unknown }).default
+  } catch (error) {
+    const { message } = error as Error
+    const isScript = /Unexpected token 'export'|outside a module/.test(message)
+    const advice = isScript ? '. Name it .mjs, or set "type": "module" in package.json' : ''
+    throw new UsageError(`--machine ${path} cannot be loaded: ${message}${advice}`)
+  }
+  const machine = machineOf(exported)
+  if (typeof machine !== 'string') return machine
+  throw new UsageError(
+    `--machine ${path} must export a state machine by default, such as ` +
+      `{ initial: {}, commands: { ... } }; what it exports has no ${machine}()`,
+  )
+}

@@ -1,0 +1,164 @@
+/** `stop`, `leave` and `rejoin`: what ends the node of this machine, or its place in the cluster. Data is archived, never deleted. */
+import { leaveCluster } from '../../client/admin.ts'
+import type { Client } from '../../client/client.ts'
+import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
+import {
+  archive,
+  hasLeft,
+  type NodeDirectory,
+  takeDirectory,
+} from '../../node/storage/directory.ts'
+import { isLocked } from '../../node/storage/lock.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { withHint } from '../cluster/changes.ts'
+import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { localNodes } from '../connect/find-cluster.ts'
+import { openNode, timeoutOf } from '../connect/with-client.ts'
+import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
+import { confirmOnTerminal } from '../output/confirm.ts'
+
+const ASK_MS_MAX = 3000
+const STATUS_MS_MAX = 1000
+/** A node that ends hands over, flushes and closes its links. Each step has a limit of its own. */
+const STOP_MS_MAX = 10_000
+const LEAVE_MS_MAX = 15_000
+const POLL_MS = 25
+
+/** Stops the node and waits until it has ended. Its data stays as it is. */
+export const stop: Run = async (invocation) => {
+  if (switchFlag(invocation, 'all') && invocation.args.length > 0) {
+    throw new UsageError('stop takes a name or --all')
+  }
+  const nodes = switchFlag(invocation, 'all')
+    ? (await localNodes(invocation)).filter((slot) => slot.live)
+    : [await theDirectory(invocation, 'running node', (slot) => slot.live)]
+  if (nodes.length === 0) {
+    throw new CommandError('no-data', 'there is no running node on this machine')
+  }
+  await Promise.all(nodes.map(stopNode))
+  const stopped = nodes.map((node) => node.path)
+  return report(
+    invocation,
+    { stopped },
+    stopped.map((path) => `stopped ${nameOf(path)}  (${path})`),
+  )
+}
+
+/** Asks the node itself: the process id in its directory may belong to another process by now, or to another container. */
+async function stopNode(node: NodeDirectory): Promise<void> {
+  const client = await openNode(node, ASK_MS_MAX)
+  try {
+    await client.admin('stop', {})
+  } finally {
+    client.close()
+  }
+  await ended(node, STOP_MS_MAX, `End it with: kill ${node.endpoint?.pid}`)
+}
+
+async function ended({ path }: NodeDirectory, timeoutMs: number, hint: string): Promise<void> {
+  const endMs = Date.now() + timeoutMs
+  while (await isLocked(nodeDisk, path)) {
+    if (Date.now() > endMs) {
+      const what = `the node of ${path} still runs after ${timeoutMs} ms`
+      throw new CommandError('timeout', what, hint)
+    }
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+  }
+}
+
+/** The cluster removes the node first. Then the node ends by itself, and its data is archived, so that the same `join` starts blank. */
+export const leave: Run = async (invocation) => {
+  const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
+  const { path } = node
+  await confirmOnTerminal(invocation, [
+    `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
+    'To stop it and keep it a member: raft-p2p stop',
+  ])
+  await askToLeave(node, timeoutOf(invocation))
+  const hint = 'It may have left. See whether it is a member with: raft-p2p members'
+  await ended(node, LEAVE_MS_MAX, hint)
+  const clusterId = identityOf(path)?.clusterId ?? null
+  const archived = await archiveLeft(node)
+  return report(invocation, { left: path, clusterId, archived }, [
+    `The node of ${path} has left${clusterId === null ? '' : ` ${clusterId}`}.`,
+    `Its data now lies in ${archived}; the same join starts blank.`,
+  ])
+}
+
+async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void> {
+  const client = await openNode(node, timeoutMs)
+  try {
+    await withHint(leaveCluster(client), 'leader')
+  } catch (error) {
+    // A node that leaves may close the connection before its answer arrives. Its directory tells whether it left.
+    const { code, maybeApplied } = error as { code?: unknown; maybeApplied?: unknown }
+    if (maybeApplied !== true) throw error
+    if (code === 'timeout' && (await leaderOf(client)) === null) {
+      throw new CommandError(
+        'no-leader',
+        `the node of ${node.path} cannot leave while its cluster has no leader; it may leave later, when there is one`,
+        'See which members are missing with: raft-p2p status',
+      )
+    }
+  } finally {
+    client.close()
+  }
+}
+
+/** Null when the node knows no leader; undefined when it does not answer, because it ends. */
+async function leaderOf(client: Client): Promise<number | null | undefined> {
+  try {
+    return (await client.status({ timeoutMs: STATUS_MS_MAX })).leaderId
+  } catch {
+    return undefined
+  }
+}
+
+async function archiveLeft({ path }: NodeDirectory): Promise<string> {
+  const directory = await takeDirectory(nodeDisk, { data: path })
+  try {
+    if (hasLeft(nodeDisk, path)) return archive(nodeDisk, path)
+    const what = `the node of ${path} stopped, but it did not leave its cluster`
+    throw new CommandError('internal', what, 'Start it again and see why in its log')
+  } finally {
+    await directory.lock.release()
+  }
+}
+
+/** Archives the data of a stopped node, so that its next start is blank and enters as a new member. */
+export const rejoin: Run = (invocation) =>
+  inStoppedNode(invocation, nothingArchived, async (path) => {
+    await confirmOnTerminal(invocation, [
+      `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, gives up its place in its cluster. Its data is archived in the same directory.`,
+      'Its next start enters as a new member, without that data.',
+    ])
+    const clusterId = identityOf(path)?.clusterId ?? null
+    const isPreview = isPreviewDirectory(nodeDisk, path)
+    const archived = archive(nodeDisk, path)
+    if (isPreview) {
+      return report(invocation, { data: path, archived, clusterId }, [
+        `The data of ${path}, written by the preview, now lies in ${archived}.`,
+        `Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
+        `If no node has imported it yet: ${importCommand(archived)}`,
+      ])
+    }
+    // An invite, because a blank node with the bare topic could help to found a second cluster.
+    const topic = clusterId === null ? '<topic>' : `<topic>.${clusterId}`
+    return report(invocation, { data: path, archived, clusterId }, [
+      `The data of ${path} now lies in ${archived}.`,
+      `Enter again as a new member with: ${joinCommand(path, topic)}`,
+      ...(clusterId === null
+        ? []
+        : [
+            'To enter another cluster, such as one that `recover` made, use what `raft-p2p invite` prints on its members.',
+          ]),
+    ])
+  })
+
+function nothingArchived(path: string): CommandError {
+  return new CommandError(
+    'no-data',
+    `there is no data of a node in ${path}: nothing was archived`,
+    'Its next start is blank: raft-p2p join <topic>; or name another directory with --data DIR',
+  )
+}

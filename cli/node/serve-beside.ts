@@ -1,0 +1,46 @@
+/**
+ * `raft-p2p join --functions`: `raft-p2p serve` beside the node, for as long as the node runs. It is a process of its own, so that what functions do
+ * cannot hold up heartbeats.
+ */
+import { spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Log } from '../../node/options/log.ts'
+import { ownCommand } from '../own-command.ts'
+
+const RESTART_MS = 1000
+
+export interface Beside {
+  /** The data directory of the node. */
+  readonly directory: string
+  readonly listen: { readonly host: string; readonly port?: number }
+  readonly log: Log
+}
+
+/** Returns what ends it. That resolves when another machine can do its work. */
+export function serveBeside({ directory, listen, log }: Beside): () => Promise<void> {
+  const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
+  const address = listen.port === undefined ? host : `${host}:${listen.port}`
+  let isOver = false
+  let end = async (): Promise<void> => {}
+  const start = (): void => {
+    if (isOver) return
+    const [file, args] = ownCommand('serve', '--data', directory, '--listen', address)
+    const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
+    for (const output of [child.stdout, child.stderr]) {
+      if (output === null) continue
+      createInterface({ input: output }).on('line', (text) => log('info', 'functions', { text }))
+    }
+    end = async () => {
+      child.kill()
+      await closed
+    }
+    child.on('error', ({ message }) => log('warn', 'functions', { text: message }))
+    child.once('close', () => setTimeout(start, RESTART_MS))
+  }
+  start()
+  return () => {
+    isOver = true
+    return end()
+  }
+}

@@ -1,0 +1,57 @@
+/** Asks for confirmation before a command that no other command can undo. */
+import { CommandError, type Invocation, type Io, switchFlag, textFlag } from '../command.ts'
+
+/**
+ * The user types `word`, or gives it as `--confirm <word>`. Throws CommandError `not-confirmed`, with what to type as the hint.
+ */
+export async function confirm(
+  invocation: Invocation,
+  { word, what }: { readonly word: string; readonly what: readonly string[] },
+): Promise<void> {
+  const given = textFlag(invocation, 'confirm')
+  if (given === word) return
+  const { io, json } = invocation
+  if (given === null && io.stdin.isTTY === true && !json) return ask(io, word, what)
+  throw new CommandError(
+    'not-confirmed',
+    given === null ? 'this needs a confirmation' : `${given} is not what must be confirmed`,
+    [...what, `Confirm with: --confirm ${word}`].join('\n'),
+  )
+}
+
+/**
+ * Asks the user before a node or a member is removed for good. Only a terminal can answer: a script has confirmed by naming the command.
+ * Throws CommandError `not-confirmed`.
+ */
+export async function confirmOnTerminal(
+  invocation: Invocation,
+  what: readonly string[],
+): Promise<void> {
+  const { io, json } = invocation
+  if (!isAsked(invocation)) return
+  if (!json) return ask(io, 'yes', what)
+  const hint = [...what, 'Confirm with: --yes'].join('\n')
+  throw new CommandError('not-confirmed', 'this needs a confirmation', hint)
+}
+
+export function isAsked(invocation: Invocation): boolean {
+  return invocation.io.stdin.isTTY === true && !switchFlag(invocation, 'yes')
+}
+
+/** Asks on stderr when stdout is a file or a pipe. */
+async function ask(io: Io, word: string, what: readonly string[]): Promise<void> {
+  const output = io.stdout.isTTY === true ? io.stdout : io.stderr
+  for (const line of what) output.write(`${line}\n`)
+  // Loaded late: most commands never ask.
+  const { createInterface } = await import('node:readline/promises')
+  const terminal = createInterface({ input: io.stdin, output })
+  try {
+    // Ctrl-C and Ctrl-D mean no.
+    const typed = await terminal.question(`Type ${word} to go on: `).catch(() => '\n')
+    if (typed === '\n') output.write('\n')
+    if (typed.trim() === word) return
+  } finally {
+    terminal.close()
+  }
+  throw new CommandError('not-confirmed', 'nothing was changed')
+}

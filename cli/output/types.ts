@@ -1,0 +1,75 @@
+/** What the shell is given, and what every command prints through. Types only. */
+
+import type { Client } from '../../client/client.ts'
+import type { KvOperation } from '../../protocol/protocol.ts'
+
+/** What commands need of a client (client/client.ts). */
+export type ShellClient = Pick<
+  Client,
+  | KvOperation['type']
+  | ('getItem' | 'listBytes' | 'watch' | 'cas' | 'txn' | 'deleteRange')
+  | ('grantLease' | 'keepLease' | 'revokeLease' | 'leases')
+  | ('elect' | 'elected')
+  | ('call' | 'ask')
+  | ('status' | 'leader' | 'admin')
+>
+
+/** A command that only this shell has, such as the demo's `.kill`. */
+export interface DotCommand {
+  readonly help: string
+  /** Default: its name. */
+  readonly usage?: string
+  /** Returns what is printed. What it throws is shown with its `hint`; `code` decides the exit code. */
+  // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing is meant.
+  run(args: readonly string[]): Promise<string | readonly string[] | void>
+  /** Completes the last of `words`, which are those after the command's name. */
+  complete?(words: readonly string[]): readonly string[] | Promise<readonly string[]>
+}
+
+export interface ShellOptions {
+  readonly client: ShellClient
+  readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean }
+  readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number }
+  readonly errorOutput: NodeJS.WritableStream
+  /** For the prompt: a phrase, or a masked topic. */
+  readonly topic: string
+  /** Lines typed before, with keys and values in them, so that only the user may read it. Null keeps none. */
+  readonly historyFile: string | null
+  readonly color: boolean
+  /** By name, with its dot. */
+  readonly dotCommands?: Readonly<Record<string, DotCommand>>
+  /** One JSON value for each command. */
+  readonly json?: boolean
+}
+
+/**
+ * Shows what cannot be undone and asks the user whether to go on. Null where no user can answer: a script has confirmed by naming the
+ * command.
+ */
+export type Confirm = ((what: readonly string[]) => Promise<boolean>) | null
+
+/** Where a command prints, asks and is cancelled. The command line and the shell each make one. */
+export interface View {
+  readonly json: boolean
+  /** The shell answers in sentences (`Success! Set "a" to: "1"`), the command line in short lines (`OK a = 1`). */
+  readonly isShell: boolean
+  /** Control characters of keys, values and names must not reach a terminal. */
+  readonly isTerminal: boolean
+  readonly color: boolean
+  /** Columns of the terminal. */
+  readonly width: () => number
+  /** Writes to the output and waits when it is slow. */
+  readonly print: (text: string | Uint8Array) => Promise<void>
+  /** A line for the user that is no part of the result. It goes where errors go. */
+  readonly remark: (line: string) => void
+  readonly confirm: Confirm
+  /** Cancels the calls of the command. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Does and prints what a command asks for. Resolves with the exit code, and throws what failed. */
+export type Action<Arguments> = (
+  client: ShellClient,
+  given: Arguments,
+  view: View,
+) => Promise<number>

@@ -1,0 +1,77 @@
+/** Completion by Tab: names of commands, and keys, for which the cluster is asked with a short timeout. */
+
+import type { DotCommand, ShellClient } from '../output/types.ts'
+import { textOf, unquote, wordFor } from '../output/words.ts'
+import { COMMANDS, commandOf } from './commands.ts'
+
+/** After a longer wait the terminal would seem to hang. */
+const TIMEOUT_MS = 500
+const KEYS_MAX = 20
+
+export interface Completion {
+  /** Each begins with `partial`. */
+  readonly hits: readonly string[]
+  /** The part of the line that a hit replaces. */
+  readonly partial: string
+}
+
+const NOTHING: Completion = { hits: [], partial: '' }
+
+/** `line` ends where the cursor stands. Never rejects. */
+export async function complete(
+  line: string,
+  {
+    client,
+    dotCommands,
+  }: {
+    readonly client: Pick<ShellClient, 'listBytes'>
+    readonly dotCommands: ReadonlyMap<string, DotCommand>
+  },
+): Promise<Completion> {
+  try {
+    const split = /^[ \t]*(\S+)[ \t]+(.*)$/s.exec(line)
+    if (split === null) return commandNames(line.trimStart(), dotCommands)
+    const [, first = '', rest = ''] = split
+    const dot = dotCommands.get(first.toLowerCase())
+    if (dot !== undefined) return await dotArguments(dot, rest)
+    if (commandOf(first)?.takesKey === true) return await keys(client, rest)
+  } catch {
+    // No leader, no answer in time, or a malformed line: nothing is offered.
+  }
+  return NOTHING
+}
+
+/** In upper or lower case, as the user began. */
+function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotCommand>): Completion {
+  const isDotted = partial.startsWith('.')
+  const isLower = partial !== '' && partial === partial.toLowerCase()
+  const names = Object.keys(COMMANDS).map((name) => {
+    const cased = isLower ? name.toLowerCase() : name
+    return isDotted ? `.${cased}` : cased
+  })
+  const all = [...names, ...dotCommands.keys()]
+  const hits = all.filter((name) => name.toLowerCase().startsWith(partial.toLowerCase()))
+  return { hits: hits.map((name) => `${partial}${name.slice(partial.length)} `), partial }
+}
+
+async function dotArguments(command: DotCommand, rest: string): Promise<Completion> {
+  const words = rest.split(/[ \t]+/)
+  const partial = words.at(-1) ?? ''
+  const offered = (await command.complete?.(words)) ?? []
+  return { hits: offered.filter((word) => word.startsWith(partial)), partial }
+}
+
+async function keys(client: Pick<ShellClient, 'listBytes'>, rest: string): Promise<Completion> {
+  const isQuoted = rest.startsWith('"')
+  const word = isQuoted ? unquote(rest, 0) : null
+  // Only the first argument is a key.
+  if (word?.closed === true || (!isQuoted && /[ \t]/.test(rest))) return NOTHING
+  const prefix = word?.bytes ?? new TextEncoder().encode(rest)
+  const options = { limit: KEYS_MAX, keysOnly: true, timeoutMs: TIMEOUT_MS }
+  const page = await client.listBytes(prefix, options)
+  const hits = page.items
+    .map(({ key }) => wordFor(key, isQuoted && textOf(key) !== null ? 'always' : 'if needed'))
+    // The typed text does not change, so a key that needs quotes fits only when the user began with a quote.
+    .filter((hit) => hit.startsWith(rest))
+  return { hits, partial: rest }
+}

@@ -1,0 +1,52 @@
+/** Runs one line of the shell and shows its result or its failure. Never throws. */
+import pc from 'picocolors'
+import { EXIT, failureOf, failureText } from '../../protocol/command-error.ts'
+import { jsonLine } from '../keys/keys.ts'
+import type { DotCommand, ShellClient, View } from '../output/types.ts'
+import { harmless } from '../output/words.ts'
+import { findCommand } from './commands.ts'
+
+/** Hints name commands of the command line. These are commands of the shell as well. */
+const OWN_COMMAND = /raft-p2p (status|members|leader)\b(?! -)/g
+
+/** What stays the same from line to line. */
+export interface Session {
+  readonly client: ShellClient
+  readonly view: View
+  readonly printError: (text: string) => Promise<void>
+  readonly dotCommands: ReadonlyMap<string, DotCommand>
+}
+
+export interface LineEnd {
+  readonly exitCode: number
+  /** The line asked to leave the shell. */
+  readonly leave: boolean
+}
+
+export async function execute(
+  session: Session,
+  line: string,
+  signal: AbortSignal,
+): Promise<LineEnd> {
+  const { client, view, dotCommands } = session
+  try {
+    const found = findCommand(line, dotCommands)
+    if (found.type !== 'run') return { exitCode: EXIT.ok, leave: found.type === 'leave' }
+    return { exitCode: await found.run(client, { ...view, signal }), leave: false }
+  } catch (error) {
+    return { exitCode: await showFailure(session, error), leave: false }
+  }
+}
+
+async function showFailure({ view, printError }: Session, error: unknown): Promise<number> {
+  const failure = failureOf(error)
+  const { exitCode, ...shown } = failure
+  if (view.json) await view.print(jsonLine(shown))
+  else {
+    const { red, yellow } = pc.createColors(view.color)
+    const text = failureText(failure).replace(OWN_COMMAND, (_, name) => name.toUpperCase())
+    const [first = '', ...more] = harmless(text, 'layout').split('\n')
+    await printError([(exitCode === EXIT.absent ? yellow : red)(first), ...more].join('\n'))
+  }
+  return exitCode
+}

@@ -1,0 +1,44 @@
+/** `raft-p2p repl`: the interactive shell on a cluster. Without a terminal it runs the commands from stdin. */
+import { join } from 'node:path'
+import type { Client } from '../../client/client.ts'
+import { dataRoot } from '../../node/storage/directory.ts'
+import type { Io, Run } from '../command.ts'
+import { findCluster } from '../connect/find-cluster.ts'
+import { openClient, timeoutOf } from '../connect/with-client.ts'
+import type { DotCommand } from './shell.ts'
+
+export const repl: Run = async (invocation) => {
+  const { io, json } = invocation
+  const target = await findCluster(invocation)
+  const client = await openClient({ ...target, role: 'admin', timeoutMs: timeoutOf(invocation) })
+  try {
+    return await attachShell(io, client, { keepsHistory: true, json })
+  } finally {
+    client.close()
+  }
+}
+
+export interface Attachment {
+  /** What the prompt calls the cluster; never a topic that is a secret. Default: as the node masks it. */
+  readonly topic?: string
+  /** False: what the user types is not saved in a file. */
+  readonly keepsHistory: boolean
+  readonly dotCommands?: Readonly<Record<string, DotCommand>>
+  readonly json: boolean
+}
+
+/** Runs the shell on this process's terminal or stdin; resolves with the exit code. */
+export async function attachShell(io: Io, client: Client, how: Attachment): Promise<number> {
+  const { runShell } = await import('./shell.ts')
+  return runShell({
+    client,
+    input: io.stdin,
+    output: io.stdout,
+    errorOutput: io.stderr,
+    topic: how.topic ?? (await client.status()).topic,
+    historyFile: how.keepsHistory ? join(dataRoot(io.env), 'raft-p2p', 'shell-history') : null,
+    color: io.stdout.isTTY === true && !io.env.NO_COLOR,
+    dotCommands: how.dotCommands ?? {},
+    json: how.json,
+  })
+}

@@ -1,0 +1,91 @@
+/**
+ * The shell: a client's calls as typed commands. On a terminal it is interactive. Otherwise it runs the commands that it reads, and
+ * ends. It knows the cluster only through the client it is given, and never ends the process.
+ */
+import { EXIT } from '../../protocol/command-error.ts'
+import type { ShellOptions, View } from '../output/types.ts'
+import { execute, type Session } from './execute.ts'
+import { runInteractive } from './interactive.ts'
+
+export type { DotCommand, ShellClient, ShellOptions } from '../output/types.ts'
+
+const WIDTH_DEFAULT = 80
+/** More than a key, a value and their quotes: a longer line is an error. */
+const LINE_CHARS_MAX = 16 * 1024 * 1024
+
+/** Resolves with the exit code: without a terminal the first failed command's. The client stays open. */
+export async function runShell(options: ShellOptions): Promise<number> {
+  const { input, output, errorOutput } = options
+  const isTerminal = input.isTTY === true && output.isTTY === true
+  const view: View = {
+    json: options.json === true,
+    isShell: true,
+    isTerminal,
+    width: () => output.columns ?? WIDTH_DEFAULT,
+    color: options.color,
+    print: (text) => write(output, text),
+    remark: (line: string) => void options.errorOutput.write(`${line}\n`),
+    confirm: null,
+  }
+  const session: Session = {
+    client: options.client,
+    view,
+    printError: (text) => write(errorOutput, text),
+    dotCommands: new Map(
+      Object.entries(options.dotCommands ?? {}).map(([name, command]) => [
+        `.${name.replace(/^\./, '').toLowerCase()}`,
+        command,
+      ]),
+    ),
+  }
+  // The reader of the output may end early, as `head` does. The remaining commands still run.
+  const ignore = (): void => {}
+  output.on('error', ignore)
+  errorOutput.on('error', ignore)
+  try {
+    if (isTerminal) return await runInteractive(session, options)
+    return await runLines(session, input as unknown as AsyncIterable<string | Uint8Array>)
+  } finally {
+    output.off('error', ignore)
+    errorOutput.off('error', ignore)
+  }
+}
+
+/** One command a line, one after the other. The exit code is the first failed command's. */
+async function runLines(
+  session: Session,
+  input: AsyncIterable<string | Uint8Array>,
+): Promise<number> {
+  let first: number = EXIT.ok
+  for await (const line of linesOf(input)) {
+    const end = await execute(session, line, new AbortController().signal)
+    if (first === EXIT.ok) first = end.exitCode
+    if (end.leave) break
+  }
+  return first
+}
+
+/**
+ * Lines end with \n or \r\n and nothing else: readline would also end them at a bare \r or at U+2028, and then part of a value
+ * would be run as a command.
+ */
+export async function* linesOf(input: AsyncIterable<string | Uint8Array>): AsyncGenerator<string> {
+  const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+  let partial = ''
+  for await (const chunk of input) {
+    partial += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true })
+    const lines = partial.split('\n')
+    partial = lines.pop() ?? ''
+    if (partial.length > LINE_CHARS_MAX) throw new Error('a line is longer than 16 MiB')
+    for (const line of lines) yield line.replace(/\r$/, '')
+  }
+  partial += decoder.decode()
+  if (partial !== '') yield partial.replace(/\r$/, '')
+}
+
+/** Waits while the reader is slow. A reader that has gone is no failure of the command. */
+function write(stream: NodeJS.WritableStream, text: string | Uint8Array): Promise<void> {
+  return new Promise((resolve) => {
+    stream.write(text, () => resolve())
+  })
+}

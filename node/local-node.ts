@@ -32,7 +32,7 @@ import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
 import type { Gauges } from './runtime/member-reports.ts'
 import { REMOVED, Runtime } from './runtime/runtime.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
-import { KvMachine } from './state/kv.ts'
+import { KvMachine } from './state/kv/kv.ts'
 import { MachineError, type StateMachine } from './state/machine.ts'
 import {
   archive,

@@ -21,7 +21,7 @@ export { defineMachine } from './machines/define-machine.ts'
 export type { ProgramOptions } from './options/config.ts'
 export type { LogFields, LogFunction } from './options/log.ts'
 export type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
-export type { MachineDefinition } from './state/defined-machine.ts'
+export type { MachineDefinition } from './state/defined/defined-machine.ts'
 export type { Restorer, StateMachine } from './state/machine.ts'
 export { UsageError }
 

@@ -1,5 +1,5 @@
 /**
- * Calls of the functions of a state machine that was made with `defineMachine` (node/state/defined-machine.ts). A call is
+ * Calls of the functions of a state machine that was made with `defineMachine` (node/state/defined/defined-machine.ts). A call is
  * `["name", ...arguments]`, the result `{"value": ...}` or `{"error": "message"}`, as JSON in ASCII: state machines have no decoder for
  * other text.
  */

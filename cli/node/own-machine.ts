@@ -8,7 +8,7 @@ import { watchMachine } from '../../node/machines/watchdog.ts'
 import { gatherOptions, type NodeOptions, resolveOptions } from '../../node/options/config.ts'
 import { type Log, logInto } from '../../node/options/log.ts'
 import type { ConfigurationRecord } from '../../node/raft/types.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { type Invocation, UsageError } from '../command.ts'
 

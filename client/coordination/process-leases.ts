@@ -1,6 +1,6 @@
 /**
  * The leases that end with this process. The client tells them to the node, so that a node on the same machine ends them at once when the
- * process is gone (node/gateway/lease-holders.ts). Otherwise they end with their time to live.
+ * process is gone (node/gateway/access/lease-holders.ts). Otherwise they end with their time to live.
  */
 import { encodeJson } from '../../protocol/json.ts'
 import { HOLD_LEASES } from '../../protocol/protocol.ts'

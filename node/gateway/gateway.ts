@@ -36,25 +36,25 @@ import {
   isLoopbackHost,
   subprotocolsOf,
   TOKEN_EXPIRED,
-} from './access.ts'
-import { Clients } from './clients.ts'
+} from './access/access.ts'
+import { LeaseHolders } from './access/lease-holders.ts'
+import { createFindPeerSocket } from './access/peer-socket.ts'
+import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
+import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
-import { Exchange } from './exchange.ts'
-import { LeaseHolders } from './lease-holders.ts'
+import { Exchange } from './http/exchange.ts'
+import { checkCluster, createDispatch, type Dispatch } from './http/routes.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
-import { localWebSocket } from './local-socket.ts'
-import { createFindPeerSocket } from './peer-socket.ts'
 import { errorBody, Refusal, refuse, refuseOverloaded, TOO_MANY_CLIENTS } from './problem.ts'
-import { type Processes, SYSTEM_PROCESSES } from './processes.ts'
-import { ReadTurns } from './read-turns.ts'
-import { refuseUpgrade } from './refuse-upgrade.ts'
-import { KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './request-checks.ts'
-import { checkCluster, createDispatch, type Dispatch } from './routes.ts'
-import { createSameUser, type IsSameUser } from './same-user.ts'
-import { SessionWriter } from './session-writer.ts'
+import { ReadTurns } from './requests/read-turns.ts'
+import { KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './requests/request-checks.ts'
+import { SessionWriter } from './requests/session-writer.ts'
+import { Clients } from './ws/clients.ts'
+import { localWebSocket } from './ws/local-socket.ts'
+import { refuseUpgrade } from './ws/refuse-upgrade.ts'
 
 export { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
-export { SessionWriter, type WriteAnswer } from './session-writer.ts'
+export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service

@@ -1,8 +1,8 @@
 /** The gateway's limits, each with its reason. A client that exceeds one gets an error, and the node keeps its memory. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/protocol.ts'
 import { LIMITS } from '../options/config.ts'
-import { READ_LIMITS } from './read-turns.ts'
-import { OPENING_LIMITS } from './session-openings.ts'
+import { READ_LIMITS } from './requests/read-turns.ts'
+import { OPENING_LIMITS } from './requests/session-openings.ts'
 
 export const GATEWAY_LIMITS = {
   ...READ_LIMITS,

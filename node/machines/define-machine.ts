@@ -1,5 +1,5 @@
 /** `defineMachine`: the pure machine of node/machines/define-machine.ts, with functions that cannot see the host. */
-import { DefinedMachine, type MachineDefinition } from '../state/defined-machine.ts'
+import { DefinedMachine, type MachineDefinition } from '../state/defined/defined-machine.ts'
 import type { StateMachine } from '../state/machine.ts'
 import { withFixedGlobals } from './fixed-globals.ts'
 

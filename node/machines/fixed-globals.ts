@@ -4,9 +4,9 @@
  *
  * This catches mistakes and is no sandbox. What it does decides results, so any change of it needs a new feature level.
  */
-import type { Isolate } from '../state/defined-machine.ts'
-import { draftOf } from '../state/draft.ts'
-import { isPlain } from '../state/json-state.ts'
+import type { Isolate } from '../state/defined/defined-machine.ts'
+import { draftOf } from '../state/defined/draft.ts'
+import { isPlain } from '../state/defined/json-state.ts'
 import { parseDate, UTC_METHODS, UtcDate } from './utc-date.ts'
 
 type Owner = Record<string, unknown>

@@ -6,7 +6,7 @@
 import { MalformedError } from '../../protocol/bytes.ts'
 import { decodeJsonObject } from '../../protocol/json.ts'
 import { encodeAsciiJson } from '../raft/ascii-json.ts'
-import { callIn } from '../state/defined-machine.ts'
+import { callIn } from '../state/defined/defined-machine.ts'
 import { hashItem, lanesOfHex, MultisetHash } from '../state/hash.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 import type { Journal, Program } from './program.ts'

@@ -5,7 +5,7 @@
 import { decodeJsonObject } from '../../protocol/json.ts'
 import type { Log } from '../options/log.ts'
 import { encodeAsciiJson } from '../raft/ascii-json.ts'
-import { versionedName } from '../state/defined-machine.ts'
+import { versionedName } from '../state/defined/defined-machine.ts'
 import { MachineError } from '../state/machine.ts'
 import { LineProcess } from './line-process.ts'
 

@@ -9,9 +9,9 @@ import {
   type KvOperation,
   writeItem,
 } from '../../protocol/protocol.ts'
-import { HISTORY_BYTES_MAX } from '../state/history.ts'
-import { KvMachine } from '../state/kv.ts'
-import { Leases } from '../state/leases.ts'
+import { HISTORY_BYTES_MAX } from '../state/kv/history.ts'
+import { KvMachine } from '../state/kv/kv.ts'
+import { Leases } from '../state/kv/leases.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 
 /** A method throws when the data belongs to another machine. */

@@ -5,9 +5,9 @@
  */
 import { ByteWriter, startsWith } from '../../protocol/bytes.ts'
 import { encodeChanges, type WatchCursor, type WatchPlace } from '../../protocol/protocol.ts'
-import type { Change } from '../state/history.ts'
-import { packBytes } from '../state/kept-reply.ts'
+import type { Change } from '../state/kv/history.ts'
 import type { ChangeHistory } from '../state/machine.ts'
+import { packBytes } from '../state/sessions/kept-reply.ts'
 
 /** An answer ends with the event that passes this. */
 const ANSWER_BYTES = 256 * 1024

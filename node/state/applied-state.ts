@@ -17,11 +17,11 @@ import { type Checked, hex, integer, listOf, objectOf, optional } from '../raft/
 import type { Entry, Index } from '../raft/types.ts'
 import { readRun } from './command-run.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
-import { IdempotencyKeys, KEY_TTL_MS } from './idempotency-keys.ts'
 import { decodeLogTime } from './log-clock.ts'
 import type { ChangeHistory, Restorer, StateMachine } from './machine.ts'
 import { cutIntoPieces, PieceJoiner } from './pieces.ts'
-import { SESSION_BYTES, SESSION_TTL_MS, Sessions } from './sessions.ts'
+import { IdempotencyKeys, KEY_TTL_MS } from './sessions/idempotency-keys.ts'
+import { SESSION_BYTES, SESSION_TTL_MS, Sessions } from './sessions/sessions.ts'
 import { MAX_STATE_BYTES, maxStateOf, stateLimits } from './state-limits.ts'
 
 export interface AppliedStateOptions {

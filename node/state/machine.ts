@@ -2,7 +2,7 @@
  * The contract of a replicated application. Pure and deterministic: the same commands in the same order give the same
  * state, results and hash on every member. No clock, no randomness, no I/O.
  */
-import type { Change } from './history.ts'
+import type { Change } from './kv/history.ts'
 
 /** What watches read. Nothing may be applied while they do. */
 export interface ChangeHistory {

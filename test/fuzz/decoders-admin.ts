@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { parseArguments } from '../../node/gateway/admin.ts'
+import { parseArguments } from '../../node/gateway/http/admin.ts'
 import { Refusal } from '../../node/gateway/problem.ts'
 import { UsageError } from '../../node/options/config.ts'
 import { readSettings } from '../../node/options/settings.ts'
@@ -43,7 +43,7 @@ const settings = fc
 export const ADMIN_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, Record<string, unknown>>({
     name: 'arguments of a privileged verb',
-    covers: ['node/gateway/admin.ts#parseArguments'],
+    covers: ['node/gateway/http/admin.ts#parseArguments'],
     kind: 'bytes',
     inner: 'json',
     values: replaceArguments,

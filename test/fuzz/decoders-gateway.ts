@@ -4,22 +4,26 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import type { WebSocket } from 'ws'
-import { type Caller, createClaims } from '../../node/gateway/access.ts'
-import { Clients } from '../../node/gateway/clients.ts'
-import { etagOf, readStatus, writeCondition } from '../../node/gateway/conditions.ts'
-import { readHeldLeases } from '../../node/gateway/lease-holders.ts'
-import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
-import { problemOf, Refusal } from '../../node/gateway/problem.ts'
-import { ReadTurns } from '../../node/gateway/read-turns.ts'
-import { checkCommand, checkQuery, KEY_VALUE_CHECKS } from '../../node/gateway/request-checks.ts'
+import { type Caller, createClaims } from '../../node/gateway/access/access.ts'
+import { readHeldLeases } from '../../node/gateway/access/lease-holders.ts'
+import { etagOf, readStatus, writeCondition } from '../../node/gateway/http/conditions.ts'
 import {
   decodePercent,
   parseTarget,
   type Target,
   wordOf,
-} from '../../node/gateway/request-target.ts'
+} from '../../node/gateway/http/request-target.ts'
+import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
+import { problemOf, Refusal } from '../../node/gateway/problem.ts'
+import { ReadTurns } from '../../node/gateway/requests/read-turns.ts'
+import {
+  checkCommand,
+  checkQuery,
+  KEY_VALUE_CHECKS,
+} from '../../node/gateway/requests/request-checks.ts'
+import { Clients } from '../../node/gateway/ws/clients.ts'
 import { readCommand } from '../../node/state/applied-state.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { parseTransaction } from '../../protocol/kv/kv-json.ts'
 import { toTransaction } from '../../protocol/kv/transaction.ts'
@@ -130,7 +134,7 @@ function callerOf(value: unknown) {
 const HTTP: readonly AnyRow[] = [
   row<string, Target>({
     name: 'request target',
-    covers: ['node/gateway/request-target.ts#parseTarget'],
+    covers: ['node/gateway/http/request-target.ts#parseTarget'],
     kind: 'text',
     values: fc
       .record({
@@ -158,7 +162,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<string, Uint8Array>({
     name: 'percent-encoded bytes',
-    covers: ['node/gateway/request-target.ts#decodePercent'],
+    covers: ['node/gateway/http/request-target.ts#decodePercent'],
     kind: 'text',
     values: bytes,
     encode: percent,
@@ -171,7 +175,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<unknown, Condition>({
     name: 'condition of a write',
-    covers: ['node/gateway/conditions.ts#writeCondition'],
+    covers: ['node/gateway/http/conditions.ts#writeCondition'],
     kind: 'json',
     values: writeHeaders,
     encode: headersFor,
@@ -180,7 +184,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<unknown, number>({
     name: 'condition of a read',
-    covers: ['node/gateway/conditions.ts#readStatus'],
+    covers: ['node/gateway/http/conditions.ts#readStatus'],
     kind: 'json',
     values: fc.constant(304),
     encode: () => ({ 'if-none-match': 'W/"3", "17"' }),
@@ -191,7 +195,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<unknown, Caller>({
     name: 'caller of a request',
-    covers: ['node/gateway/access.ts#createClaims'],
+    covers: ['node/gateway/access/access.ts#createClaims'],
     kind: 'json',
     values: fc
       .constantFrom('read' as const, 'write' as const)
@@ -332,7 +336,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Uint8Array>({
     name: 'command at the boundary',
-    covers: ['node/gateway/request-checks.ts#checkCommand'],
+    covers: ['node/gateway/requests/request-checks.ts#checkCommand'],
     kind: 'bytes',
     values: command
       .filter(({ kind }) => kind === 'openSession' || kind === 'closeSession')
@@ -349,7 +353,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Uint8Array>({
     name: 'query at the boundary',
-    covers: ['node/gateway/request-checks.ts#checkQuery'],
+    covers: ['node/gateway/requests/request-checks.ts#checkQuery'],
     kind: 'bytes',
     values: fc.constant(encodeKvQuery({ type: 'get', key: new Uint8Array(3) })),
     encode: (all) => all,
@@ -371,7 +375,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<Uint8Array, KvOperation | null>({
     name: 'operation of the machine',
-    covers: ['node/state/kv.ts'],
+    covers: ['node/state/kv/kv.ts'],
     kind: 'bytes',
     values: kvOperation,
     encode: (operation) => encodeKvOperation(operation as KvOperation),
@@ -386,7 +390,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<Uint8Array, KvQuery | null>({
     name: 'query of the machine',
-    covers: ['node/state/kv.ts'],
+    covers: ['node/state/kv/kv.ts'],
     kind: 'bytes',
     values: kvQuery,
     encode: (query) => encodeKvQuery(query as KvQuery),
@@ -399,7 +403,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<unknown, HeldLeases>({
     name: 'leases that end with a process',
-    covers: ['node/gateway/lease-holders.ts#readHeldLeases'],
+    covers: ['node/gateway/access/lease-holders.ts#readHeldLeases'],
     kind: 'json',
     values: fc.record({ pid: count, held: fc.array(heldLease, { maxLength: 3 }) }),
     encode: ({ pid, held }) => ({
@@ -410,7 +414,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<Uint8Array, unknown>({
     name: 'frame of a client',
-    covers: ['node/gateway/clients.ts'],
+    covers: ['node/gateway/ws/clients.ts'],
     kind: 'bytes',
     values: frames,
     // Node's own sockets and timers ask for some.

@@ -4,11 +4,11 @@ import fc from 'fast-check'
 import { defineMachine } from '../../node/machines/define-machine.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun, readRun } from '../../node/state/command-run.ts'
-import { IdempotencyKeys } from '../../node/state/idempotency-keys.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeLogTime, encodeLogTime } from '../../node/state/log-clock.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+import { IdempotencyKeys } from '../../node/state/sessions/idempotency-keys.ts'
+import { Sessions } from '../../node/state/sessions/sessions.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { encodeCommand, encodeKvQuery } from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
@@ -97,7 +97,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, KvMachine>({
     name: "the key-value machine's part of a snapshot",
-    covers: ['node/state/kv.ts#KvMachine'],
+    covers: ['node/state/kv/kv.ts#KvMachine'],
     kind: 'bytes',
     values: machine,
     encode: (value) => framed(value.pieces()),
@@ -106,7 +106,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, StateMachine>({
     name: "a defined machine's part of a snapshot",
-    covers: ['node/state/defined-machine.ts#DefinedMachine'],
+    covers: ['node/state/defined/defined-machine.ts#DefinedMachine'],
     kind: 'bytes',
     inner: 'json',
     values: fc.jsonValue().map((initial) => defineMachine({ initial, commands: {} })()),
@@ -120,7 +120,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Sessions>({
     name: "the sessions' part of a snapshot",
-    covers: ['node/state/sessions.ts#Sessions'],
+    covers: ['node/state/sessions/sessions.ts#Sessions'],
     kind: 'bytes',
     values: fc.array(command, { maxLength: 12 }).map((commands) => {
       const made = new Sessions()
@@ -137,7 +137,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, IdempotencyKeys>({
     name: "the idempotency keys' part of a snapshot",
-    covers: ['node/state/idempotency-keys.ts#IdempotencyKeys'],
+    covers: ['node/state/sessions/idempotency-keys.ts#IdempotencyKeys'],
     kind: 'bytes',
     values: fc.array(fc.oneof(command, fc.nat(9000)), { maxLength: 16 }).map((steps) => {
       const made = new IdempotencyKeys()

@@ -16,7 +16,7 @@ import { type Entry, type PeerId, peerIdOf } from '../../node/raft/types.ts'
 import { Replica } from '../../node/replica/replica.ts'
 import type { Pending, ServiceRequest } from '../../node/replica/request-table.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeBatch, encodeBatch } from '../../node/transport/codec.ts'
 import {
   ERROR_CODES,

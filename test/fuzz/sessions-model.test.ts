@@ -10,8 +10,8 @@ import { RaftLog } from '../../node/raft/log.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
+import { Sessions } from '../../node/state/sessions/sessions.ts'
 import {
   type Command,
   decodeKvResult,

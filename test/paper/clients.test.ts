@@ -6,7 +6,7 @@ import { Random } from '../../node/raft/random.ts'
 import { Replica } from '../../node/replica/replica.ts'
 import type { ServiceAnswer } from '../../node/replica/request-table.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeKvResult, decodeOutcome } from '../../protocol/protocol.ts'
 import { Cluster } from '../support/raft-cluster.ts'
 import {

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeLogTime } from '../../node/state/log-clock.ts'
 import {
   get,

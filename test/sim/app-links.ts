@@ -3,10 +3,10 @@
  * the gateway is given on the other. Frames come in order or not at all.
  */
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
-import { type ClientSocket, Clients } from '../../node/gateway/clients.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../../node/gateway/limits.ts'
-import { ReadTurns } from '../../node/gateway/read-turns.ts'
-import { KEY_VALUE_CHECKS } from '../../node/gateway/request-checks.ts'
+import { ReadTurns } from '../../node/gateway/requests/read-turns.ts'
+import { KEY_VALUE_CHECKS } from '../../node/gateway/requests/request-checks.ts'
+import { type ClientSocket, Clients } from '../../node/gateway/ws/clients.ts'
 import type { Service } from '../../node/service.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimMachine, SimProcess } from '../../node/testing/sim-machine.ts'

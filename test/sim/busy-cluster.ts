@@ -4,7 +4,7 @@
  */
 
 import type { ServiceRequest } from '../../node/service.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import { type MachineHooks, SimMachine, type SimProcess } from '../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'

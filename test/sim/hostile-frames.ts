@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto'
 import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
-import { KEY_VALUE_CHECKS } from '../../node/gateway/request-checks.ts'
+import { KEY_VALUE_CHECKS } from '../../node/gateway/requests/request-checks.ts'
 import type { ServiceRequest } from '../../node/service.ts'
-import { REPLIES_MAX } from '../../node/state/sessions.ts'
+import { REPLIES_MAX } from '../../node/state/sessions/sessions.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {

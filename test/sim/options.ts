@@ -6,8 +6,8 @@
 
 import type { AutopilotDefaults } from '../../node/replica/autopilot-driver.ts'
 import type { RuntimeLimits } from '../../node/runtime/runtime.ts'
-import { KEY_TTL_MS } from '../../node/state/idempotency-keys.ts'
-import { SESSION_TTL_MS } from '../../node/state/sessions.ts'
+import { KEY_TTL_MS } from '../../node/state/sessions/idempotency-keys.ts'
+import { SESSION_TTL_MS } from '../../node/state/sessions/sessions.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import type { Weather } from '../../node/testing/sim-network.ts'
 import type { ModelLives } from './model.ts'

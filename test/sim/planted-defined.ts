@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bugs.ts'
 export const DEFINED_BUGS: readonly PlantedBug[] = [
   {
     name: "a defined machine replays immer's patches at every level",
-    file: 'node/state/defined-machine.ts',
+    file: 'node/state/defined/defined-machine.ts',
     find: 'const isTree = level >= TREE_LEVEL',
     replace: 'const isTree = false',
     breaks: 'docs/applications.md',
@@ -12,14 +12,14 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'an object at two places of a defined state stays one object',
-    file: 'node/state/tree-state.ts',
+    file: 'node/state/defined/tree-state.ts',
     find: '    this.#placed.add(draft)\n',
     replace: '',
     breaks: 'docs/applications.md',
   },
   {
     name: 'the hash of a defined state keeps an element that was shifted out',
-    file: 'node/state/overlays.ts',
+    file: 'node/state/defined/overlays.ts',
     find: 'let slot = branch.start; slot < Math.min(start, keptEnd)',
     replace: 'let slot = branch.start + 1; slot < Math.min(start, keptEnd)',
     breaks: 'rule 13',

@@ -1,5 +1,5 @@
 /** The state machine of the simulated worlds: the key-value machine of production, whose state and snapshots can be made wrong. */
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import type { ChangeHistory, Restorer, StateMachine } from '../../node/state/machine.ts'
 import type { DefinedPassenger } from './defined-passenger.ts'
 

@@ -4,7 +4,7 @@ import type { RaftOptions } from '../../node/raft/raft.ts'
 import { Random } from '../../node/raft/random.ts'
 import { peerIdOf } from '../../node/raft/types.ts'
 import { Replica } from '../../node/replica/replica.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 
 export function fixtureReplica(
   { publicKey, storageId }: { readonly publicKey: string; readonly storageId: string },

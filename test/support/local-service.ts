@@ -14,9 +14,9 @@ import type {
   ServiceRequest,
   WatchRead,
 } from '../../node/service.ts'
-import { IdempotencyKeys } from '../../node/state/idempotency-keys.ts'
-import { KvMachine } from '../../node/state/kv.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
+import { IdempotencyKeys } from '../../node/state/sessions/idempotency-keys.ts'
+import { Sessions } from '../../node/state/sessions/sessions.ts'
 import {
   compacted,
   decodeCommand,

@@ -12,7 +12,7 @@ import { type Member, type PeerId, peerIdOf } from '../../node/raft/types.ts'
 import { Replica, type ReplicaOptions } from '../../node/replica/replica.ts'
 import type { ReplicaEvent } from '../../node/replica/replica-effects.ts'
 import type { ServiceAnswer, ServiceRequest } from '../../node/replica/request-table.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import {
   decodeKvGot,
   decodeKvResult,

@@ -5,8 +5,8 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { type WebSocket, WebSocketServer } from 'ws'
-import { KvMachine } from '../../node/state/kv.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
+import { Sessions } from '../../node/state/sessions/sessions.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import {

@@ -5,7 +5,7 @@ import type { ReplicaOptions } from '../../node/replica/replica.ts'
 import type { ServiceAnswer } from '../../node/replica/request-table.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun, RUN_BYTES_MAX, readRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import {
   decodeKvResult,
   decodeOutcome,

@@ -13,7 +13,7 @@ import {
   encodeConfigurationRecord,
 } from '../../node/raft/configuration.ts'
 import { readState } from '../../node/snapshots/reseed.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { noteFeatureLevel, openIdentity, readIdentity } from '../../node/storage/identity.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { openSnapshots } from '../../node/storage/snapshot-folder.ts'

@@ -10,7 +10,7 @@ import { decodeAsciiJson, encodeAsciiJson } from '../../node/raft/ascii-json.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import type { MachineDefinition } from '../../node/state/defined-machine.ts'
+import type { MachineDefinition } from '../../node/state/defined/defined-machine.ts'
 import { encodeCall, readResult } from '../../protocol/calls.ts'
 import { decodeOutcome, encodeCommand, SESSION_KEY_BYTES } from '../../protocol/protocol.ts'
 

@@ -1,8 +1,8 @@
 /** The gateway's own session: writes without one are exactly once, and every doubt is told. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SessionWriter, type WriteAnswer } from '../../node/gateway/session-writer.ts'
-import { Sessions } from '../../node/state/sessions.ts'
+import { SessionWriter, type WriteAnswer } from '../../node/gateway/requests/session-writer.ts'
+import { Sessions } from '../../node/state/sessions/sessions.ts'
 import {
   type Command,
   decodeCommand,

@@ -5,9 +5,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { IdempotencyKeys, KEYS_MAX } from '../../node/state/idempotency-keys.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { encodeLogTime } from '../../node/state/log-clock.ts'
+import { IdempotencyKeys, KEYS_MAX } from '../../node/state/sessions/idempotency-keys.ts'
 import { SimulatedCluster, SimulatedRequestError } from '../../node/testing/testing.ts'
 import {
   decodeKvGot,

@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashBytes, hashViewed, viewOf } from '../../node/state/hash.ts'
-import { KeyPlaces } from '../../node/state/key-places.ts'
+import { KeyPlaces } from '../../node/state/kv/key-places.ts'
 
 function hashOf(number: number): number {
   const key = new TextEncoder().encode(`key ${number}`)

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashItem, lanesOfHex, MultisetHash } from '../../node/state/hash.ts'
-import { ITEM_OVERHEAD_BYTES, KvMachine, LIST_BYTES_MAX } from '../../node/state/kv.ts'
+import { ITEM_OVERHEAD_BYTES, KvMachine, LIST_BYTES_MAX } from '../../node/state/kv/kv.ts'
 import {
   APPENDED_BYTES_MAX,
   type Condition,

@@ -1,7 +1,7 @@
 /** What the key-value machine does beyond one key: numbers of items, counters, transactions, range deletes, leases, and the history of it all. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import {
   type Comparison,
   DELETED_KEYS_MAX,

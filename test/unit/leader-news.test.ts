@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { LeaderInfo } from '../../node/service.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { SimMachine } from '../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../client/node.ts'
-import { type Processes, SYSTEM_PROCESSES } from '../../node/gateway/processes.ts'
+import { type Processes, SYSTEM_PROCESSES } from '../../node/gateway/access/processes.ts'
 import { HOLD_LEASES } from '../../protocol/protocol.ts'
 import {
   bytes,

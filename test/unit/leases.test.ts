@@ -1,7 +1,7 @@
 /** Leases by themselves: when they end, what belongs to them, clones and snapshots. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Leases } from '../../node/state/leases.ts'
+import { Leases } from '../../node/state/kv/leases.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 
 const KEY = Uint8Array.of(200)

@@ -7,14 +7,14 @@ import type { Entry, EntryKind } from '../../node/raft/types.ts'
 import type { ServiceRequest } from '../../node/replica/request-table.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeLogTime, encodeLogTime, LogClock } from '../../node/state/log-clock.ts'
 import {
   SESSION_TTL_MS,
   SESSIONS_GIVEN_UP,
   SESSIONS_MAX,
   Sessions,
-} from '../../node/state/sessions.ts'
+} from '../../node/state/sessions/sessions.ts'
 import {
   type Command,
   decodeLeaseList,

@@ -1,7 +1,7 @@
 /** Members come, change their part and go, in a whole simulated cluster: the production node, its founding, its log and its links. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { SimulatedCluster, SimulatedRequestError } from '../../node/testing/testing.ts'
 import { encodeKvOperation } from '../../protocol/protocol.ts'
 

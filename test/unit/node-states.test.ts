@@ -1,7 +1,7 @@
 /** What a node says of itself: it is ready as soon as it can serve, and names a disk that keeps it from that. In virtual time. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { SimMachine } from '../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { bytesInRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import {
   COMMAND_HEADER_BYTES,
   COMPARE_TARGETS,

@@ -1,7 +1,7 @@
 /** When reads may run: a budget for each turn, room for each client and for all, and turns that are fair. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Reader, ReadTurns } from '../../node/gateway/read-turns.ts'
+import { type Reader, ReadTurns } from '../../node/gateway/requests/read-turns.ts'
 
 const LIMITS = {
   turnBytesMax: 10_000,

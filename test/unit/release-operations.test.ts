@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import type { Condition } from '../../protocol/protocol.ts'
 import { encodedOperations } from '../support/kv-codecs.ts'
 import { haveRelease, importRelease } from '../support/release.ts'

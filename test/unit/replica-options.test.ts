@@ -5,7 +5,7 @@ import { LIMITS } from '../../node/options/config.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { ConfigurationRecord, Entry } from '../../node/raft/types.ts'
 import { type ReplicaSettings, replicaOptions } from '../../node/runtime/runtime.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { configurationOf, memberIdentity } from '../support/raft-cluster.ts'
 
 const FLAGS: ReplicaSettings = {

@@ -9,7 +9,7 @@ import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { INDEX_GAP, type OldState, readState } from '../../node/snapshots/reseed.ts'
 import { finishReseed, isReseedOpen, reseed } from '../../node/snapshots/reseed-directory.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { archive } from '../../node/storage/directory.ts'
 import type { HostDisk } from '../../node/storage/disk.ts'
 import {

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createFindPeerSocket } from '../../node/gateway/peer-socket.ts'
-import { createSameUser } from '../../node/gateway/same-user.ts'
+import { createFindPeerSocket } from '../../node/gateway/access/peer-socket.ts'
+import { createSameUser } from '../../node/gateway/access/same-user.ts'
 import { eventually } from '../support/gateway-lab.ts'
 
 const UID = process.geteuid?.() ?? 0

@@ -7,7 +7,7 @@ import {
   SESSIONS_GIVEN_UP,
   SESSIONS_MAX,
   Sessions,
-} from '../../node/state/sessions.ts'
+} from '../../node/state/sessions/sessions.ts'
 import {
   type Command,
   decodeOutcome,

@@ -1,7 +1,7 @@
 /** When a snapshot is due: by how much the log has grown, beside what the last snapshot has cost. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { StorageError } from '../../node/storage/storage.ts'
 import { settled } from '../support/snapshot-node.ts'
 

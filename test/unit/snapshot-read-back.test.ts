@@ -1,7 +1,7 @@
 /** Nothing is thrown away before its replacement was read back: no log behind a snapshot, no old snapshot behind a new one. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { decodeKvList, encodeKvOperation, encodeKvQuery } from '../../protocol/protocol.ts'
 import { follower, limits, settled } from '../support/snapshot-node.ts'

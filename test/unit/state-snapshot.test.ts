@@ -7,11 +7,11 @@ import { Random } from '../../node/raft/random.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { KvMachine } from '../../node/state/kv.ts'
+import { KvMachine } from '../../node/state/kv/kv.ts'
 import { encodeLogTime } from '../../node/state/log-clock.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { PIECE_BYTES_MAX } from '../../node/state/pieces.ts'
-import { REPLIES_MAX, Sessions } from '../../node/state/sessions.ts'
+import { REPLIES_MAX, Sessions } from '../../node/state/sessions/sessions.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
   type Command,

@@ -9,7 +9,7 @@ import {
   peerIdOf,
   type Term,
 } from '../../raft/types.ts'
-import { KvMachine } from '../../state/kv.ts'
+import { KvMachine } from '../../state/kv/kv.ts'
 import type { Dice } from '../dice.ts'
 import { type MachineOptions, SimMachine, type World } from '../sim-machine.ts'
 import { counterIn, READ } from './counter.ts'

@@ -1,0 +1,208 @@
+/**
+ * Decides which callers may use the node, and in which role. A program needs no token when it runs on this machine as the same user as
+ * the node. Only the kernel can tell that. The request itself can only speak against its caller: a web page in a local browser shows by
+ * its Origin and Sec-Fetch-Site, a rebound DNS name by its Host, a proxy by its headers. Nothing here may look at the path or log a token.
+ */
+import { createHash, timingSafeEqual } from 'node:crypto'
+import type { IncomingMessage } from 'node:http'
+import { TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
+import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
+import type { TokenEpochs, Tokens } from '../../options/client-tokens.ts'
+import { Refusal, refuse } from '../problem.ts'
+import type { IsSameUser } from './same-user.ts'
+
+export interface AccessOptions extends TokenEpochs {
+  /** Ask programs of the node's own user for a token too. */
+  readonly requireToken: boolean
+  /** Names under which this node is addressed besides the loopback ones: its bound and advertised hosts. */
+  readonly hosts?: readonly string[]
+}
+
+export interface Caller {
+  readonly role: ClientRole
+  /** The Origin to name in CORS headers, or null when the request has none. */
+  readonly origin: string | null
+  /** Of the token, if one was shown and the node knows epochs. */
+  readonly epoch?: number
+  /** It has shown no token, and runs as the same user as the node. So it could read the admin token in the data directory. */
+  readonly isSameUser?: true
+}
+
+/** Resolves with the caller, or with the refusal to answer with. */
+export type Access = (request: IncomingMessage) => Promise<Caller | Refusal>
+
+/** What the request alone shows. A caller that is not `proved` may call only if it runs as the same user as the node. */
+export type Claim = { readonly caller: Caller; readonly proved: boolean }
+
+export const TOKEN_EXPIRED =
+  'this token is not valid any more: the secret of the cluster was renewed'
+
+/** A token of `epoch` let a caller in, and does so no more. */
+export function isExpired(epoch: number | undefined, valid: TokenEpochs): boolean {
+  if (epoch === undefined || valid.epoch === undefined) return false
+  return epoch !== valid.epoch && epoch !== valid.earlier?.epoch
+}
+
+export function permits(role: ClientRole, wanted: ClientRole): boolean {
+  return CLIENT_ROLES.indexOf(role) >= CLIENT_ROLES.indexOf(wanted)
+}
+
+export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {
+  const claimOf = createClaims(options)
+  return async (request) => {
+    const claim = claimOf(request)
+    if (claim instanceof Refusal) return claim
+    if (claim.proved) return claim.caller
+    if (await isSameUser(request.socket)) return { ...claim.caller, isSameUser: true }
+    return tokenNeeded('the caller is not known to run as the same user as the node')
+  }
+}
+
+export function createClaims(
+  options: AccessOptions,
+): (request: IncomingMessage) => Claim | Refusal {
+  const { tokens, epoch, earlier = null } = options
+  const known = knownTokens(tokens, epoch)
+  if (earlier !== null) {
+    for (const { role, ...more } of knownTokens(earlier.tokens, earlier.epoch)) {
+      known.push({ role: withoutAdmin(role), ...more })
+    }
+  }
+  const hosts = new Set((options.hosts ?? []).map((host) => hostnameOf(host) ?? host))
+
+  const find = (token: string): KnownToken | null => {
+    const digest = sha256(token)
+    let found: KnownToken | null = null
+    // Every token is compared, whichever matches, and digests have one length.
+    for (const one of known) if (timingSafeEqual(one.digest, digest)) found = one
+    return found
+  }
+
+  return (request) => {
+    const origin = request.headers.origin ?? null
+    const token = tokenOf(request)
+    if (token !== null) {
+      const found = find(token)
+      if (found === null) return refuse('unauthorised', 'this token is not valid here')
+      const { role, epoch } = found
+      return { caller: { role, origin, ...(epoch === undefined ? {} : { epoch }) }, proved: true }
+    }
+    const reason = options.requireToken
+      ? 'this node demands one of every caller'
+      : whyNotLocal(request)
+    if (reason !== null) return tokenNeeded(reason)
+    const foreign = whyForeignPage(request, hosts)
+    if (foreign !== null) return refuse('forbidden-origin', foreign)
+    return { caller: { role: 'write', origin }, proved: false }
+  }
+}
+
+interface KnownToken {
+  readonly role: ClientRole
+  readonly epoch: number | undefined
+  readonly digest: Buffer
+}
+
+function knownTokens(tokens: Tokens, epoch: number | undefined): KnownToken[] {
+  const given = CLIENT_ROLES.filter((role) => tokens[role] !== '')
+  return given.map((role) => ({ role, epoch, digest: sha256(tokens[role]) }))
+}
+
+/** What the token of an earlier epoch still allows. */
+export function withoutAdmin(role: ClientRole): ClientRole {
+  return role === 'admin' ? 'write' : role
+}
+
+function tokenNeeded(reason: string): Refusal {
+  const advice = 'send "Authorization: Bearer <token>"; `raft-p2p token` prints it'
+  return refuse('unauthorised', `a token is needed, because ${reason}: ${advice}`)
+}
+
+/** The token a request carries, or null. A malformed Authorization header counts as a token that is wrong. */
+function tokenOf(request: IncomingMessage): string | null {
+  const { authorization } = request.headers
+  if (authorization !== undefined) return /^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? ''
+  if (request.headers.upgrade === undefined) return null
+  const token = subprotocolsOf(request).find((one) => one.startsWith(TOKEN_SUBPROTOCOL_PREFIX))
+  return token === undefined ? null : token.slice(TOKEN_SUBPROTOCOL_PREFIX.length)
+}
+
+export function subprotocolsOf(request: IncomingMessage): string[] {
+  return (request.headers['sec-websocket-protocol'] ?? '').split(',').map((one) => one.trim())
+}
+
+/** Why a request is not taken for one that a program on this machine has sent itself, or null. */
+function whyNotLocal(request: IncomingMessage): string | null {
+  if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
+  // What nginx speaks by default, and hardly any client: this also stops a proxy that runs as the same user as the node.
+  if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
+  const isPassedOn = Object.keys(request.headers).some((name) =>
+    /^(forwarded|x-forwarded-.*|x-real-ip|via)$/.test(name),
+  )
+  return isPassedOn ? 'a proxy has passed the request on' : null
+}
+
+export function isLoopbackAddress(address: string | undefined): boolean {
+  return address !== undefined && /^(::ffff:)?127\.\d+\.\d+\.\d+$|^::1$/i.test(address)
+}
+
+/** True for a name or literal that can only mean this machine. */
+export function isLoopbackHost(hostname: string): boolean {
+  return /^(localhost|\[::1\]|::1|127\.\d+\.\d+\.\d+)$/.test(hostname)
+}
+
+const FOREIGN_PAGE = 'a web page of another origin may not call this node without a token'
+
+/** Why a request without a token is a web page's and not a program's, or null. */
+function whyForeignPage(request: IncomingMessage, hosts: ReadonlySet<string>): string | null {
+  const isOwn = (url: URL): boolean => isLoopbackHost(nameIn(url)) || hosts.has(nameIn(url))
+  const host = urlOfHost(request.headers.host ?? '')
+  if (host === null || !isOwn(host)) {
+    return 'the Host header names another machine: use localhost or 127.0.0.1, or send a token'
+  }
+  // Sent by browsers only, also where they leave out the Origin. `none`: a person typed the address.
+  const from = request.headers['sec-fetch-site'] ?? 'none'
+  const { origin } = request.headers
+  if (from !== 'none' && from !== 'same-origin') return FOREIGN_PAGE
+  if (origin === undefined) return null
+  const page = urlOfOrigin(origin)
+  const encrypted = 'encrypted' in request.socket
+  if (page === null || !isOwn(page) || portOf(page) !== portOf(host, encrypted)) {
+    return FOREIGN_PAGE
+  }
+  return null
+}
+
+function hostnameOf(host: string): string | null {
+  const url = urlOfHost(host.includes(':') && !/^\[|^[^:]*:\d*$/.test(host) ? `[${host}]` : host)
+  return url === null ? null : nameIn(url)
+}
+
+function urlOfHost(host: string): URL | null {
+  return /^[\w.-]+(:\d{1,5})?$|^\[[\da-f:.]+\](:\d{1,5})?$/i.test(host)
+    ? urlOf(`http://${host}`)
+    : null
+}
+
+function urlOfOrigin(origin: string): URL | null {
+  const url = urlOf(origin)
+  return url !== null && url.origin === origin.toLowerCase() && /^https?:$/.test(url.protocol)
+    ? url
+    : null
+}
+
+function urlOf(text: string): URL | null {
+  return URL.canParse(text) ? new URL(text) : null
+}
+
+function nameIn(url: URL): string {
+  return url.hostname.replace(/\.$/, '')
+}
+
+function portOf(url: URL, encrypted = url.protocol === 'https:'): string {
+  return url.port === '' ? (encrypted ? '443' : '80') : url.port
+}
+
+function sha256(text: string): Buffer {
+  return createHash('sha256').update(text).digest()
+}

@@ -1,0 +1,343 @@
+/**
+ * One HTTP request and its answer. It is answered exactly once, whatever happens: by its handler, by a refusal, or by
+ * `interrupt` when the node closes. Knows nothing of keys or of Raft.
+ */
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { ErrorBody } from '../../../protocol/protocol.ts'
+import type { Ask, Effect, ServiceAnswer, Traces } from '../../service.ts'
+import type { Caller } from '../access/access.ts'
+import { errorBody, problemOf, Refusal, refuse, tooLarge } from '../problem.ts'
+import type { Reader } from '../requests/read-turns.ts'
+import type { Target } from './request-target.ts'
+
+/** After an early answer the rest of the body is thrown away. Beyond this many bytes the connection is cut. */
+const LINGER_BYTES_MAX = 8 * 1024 * 1024
+
+const SMALL_BODY_BYTES = 64 * 1024
+const CROWDED = 'too many reads wait for their answers'
+
+export interface Reply {
+  readonly status: number
+  readonly headers?: OutgoingHttpHeaders
+  /** Sent before `body`, without the copy that would join them. */
+  readonly parts?: readonly Uint8Array[]
+  readonly body?: Uint8Array | string
+}
+
+export interface StreamSource {
+  readonly headers: OutgoingHttpHeaders
+  /** Null: the stream ends with an empty part. */
+  readonly sizeBytes: number | null
+  /** Gives the next part in a later turn; null when there is none because of a failure. */
+  next(give: (bytes: Uint8Array | null) => void): void
+  /**
+   * The node closes, or the caller's token has expired. A stream without this may go on: for a moment when the node closes, and to its end
+   * when the token has expired.
+   */
+  interrupt?(error: ErrorBody): void
+  /** Called once, when the answer has left or the client is gone. */
+  close(): void
+}
+
+interface ExchangeParts {
+  readonly lingerMs: number
+  readonly reader: Reader
+  readonly traces: Traces | undefined
+}
+
+export class Exchange {
+  readonly request: IncomingMessage
+  readonly #response: ServerResponse
+  readonly #lingerMs: number
+  readonly #traces: Traces | undefined
+  /** The account of this exchange. */
+  readonly reader: Reader
+  target: Target = { path: '', query: new Map() }
+  /** Null for requests that are open to every caller. */
+  caller: Caller | null = null
+  #headers: OutgoingHttpHeaders = {
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+  }
+  #answered = false
+  /** Ends what the handler waits for, with this error. */
+  #abandon: ((refusal: Refusal) => void) | null = null
+  #continued = false
+  #source: StreamSource | null = null
+  #expired: ErrorBody | null = null
+
+  constructor(
+    request: IncomingMessage,
+    response: ServerResponse,
+    { lingerMs, reader, traces }: ExchangeParts,
+  ) {
+    this.request = request
+    this.#response = response
+    this.#lingerMs = lingerMs
+    this.#traces = traces
+    this.reader = reader
+    // A client may go in the middle of a request. Without a listener Bun would end the process.
+    request.on('error', () => {})
+    response.on('error', () => {})
+    response.on('close', () => {
+      this.#answered = true
+      reader.end()
+      this.#abandon?.(refuse('closing', 'the client has gone'))
+    })
+  }
+
+  get answered(): boolean {
+    return this.#answered
+  }
+
+  /** Headers of every answer, errors included. */
+  header(headers: OutgoingHttpHeaders): void {
+    this.#headers = { ...this.#headers, ...headers }
+  }
+
+  /** Waits for one answer of the service; given up when the client goes or the node closes. */
+  ask<T>(effect: Effect, start: (answer: (answer: T) => void) => () => void): Promise<T> {
+    return this.#wait((resolve, _reject, onAbandon) => {
+      const cancel = start(resolve)
+      onAbandon(cancel)
+    }, effect === 'write')
+  }
+
+  /** `ask` for a request to the state machine, which may have a span. */
+  askMachine(effect: Effect, ask: Ask): Promise<ServiceAnswer> {
+    return this.ask(effect, this.#traces?.ofHttp(effect, this.request.headers, ask) ?? ask)
+  }
+
+  /** Calls `read` when there is room for its answer, whose size is `sizeOf`. `write`: the request has taken effect already. */
+  whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
+    const maybeApplied = effect === 'write'
+    return this.#wait((resolve, reject) => {
+      const isTaken = this.reader.ask(0, () => {
+        try {
+          const answer = read()
+          resolve(answer)
+          return sizeOf(answer)
+        } catch (error) {
+          reject(error)
+          return 0
+        }
+      })
+      if (!isTaken) reject(new Refusal(errorBody('overloaded', CROWDED, maybeApplied)))
+    }, maybeApplied)
+  }
+
+  /** Runs a long read in slices (read-turns.ts). */
+  inSlices(work: Generator<number, void>): Promise<void> {
+    return this.#wait((resolve, reject, onAbandon) => {
+      function* guarded(): Generator<number, void> {
+        try {
+          resolve(yield* work)
+        } catch (error) {
+          reject(error)
+        }
+      }
+      const slices = guarded()
+      onAbandon(() => slices.return())
+      this.reader.askInSlices(slices)
+    }, false)
+  }
+
+  /** The whole body, which is `what`. Refuses before it holds more than `bytesMax`. */
+  body(what: string, bytesMax: number): Promise<Uint8Array> {
+    const { request } = this
+    const announced = Number(request.headers['content-length'] ?? 0)
+    if (announced > bytesMax) throw tooLarge(what, announced, bytesMax)
+    return this.#wait((resolve, reject, onAbandon) => {
+      const chunks: Uint8Array[] = []
+      let length = 0
+      let resuming: ReturnType<typeof setImmediate> | undefined
+      const onData = (chunk: Uint8Array): void => {
+        length += chunk.length
+        chunks.push(chunk)
+        if (length > bytesMax) {
+          stop()
+          reject(tooLarge(what, length, bytesMax))
+        } else if (length > SMALL_BODY_BYTES && !this.reader.received(chunk.length)) {
+          // Node would read up to 2 MiB of each connection in one turn.
+          request.pause()
+          resuming = setImmediate(() => request.resume())
+        }
+      }
+      const onEnd = (): void => {
+        stop()
+        resolve(Buffer.concat(chunks, length))
+      }
+      const onBroken = (): void => {
+        stop()
+        reject(refuse('bad-request', 'the body ended early'))
+      }
+      const stop = (): void => {
+        clearImmediate(resuming)
+        request.pause()
+        request.off('data', onData).off('end', onEnd).off('close', onBroken).off('error', onBroken)
+      }
+      onAbandon(stop)
+      this.#continue()
+      request.on('data', onData).on('end', onEnd).on('close', onBroken).on('error', onBroken)
+    }, false)
+  }
+
+  reply(reply: Reply): void {
+    if (this.#answered) return
+    this.#answered = true
+    const { parts = [], body = '' } = reply
+    const partBytes = parts.reduce((sum, { length }) => sum + length, 0)
+    const headers: OutgoingHttpHeaders = { ...this.#headers, ...reply.headers }
+    // These two have no body, and a length would be wrong for the one and is forbidden for the other.
+    if (reply.status !== 204 && reply.status !== 304) {
+      headers['content-length'] = partBytes + Buffer.byteLength(body)
+    }
+    this.reader.sent(partBytes + body.length)
+    const unread = hasBody(this.request) && !this.request.complete
+    if (unread) headers.connection = 'close'
+    this.#response.writeHead(reply.status, headers)
+    for (const part of parts) this.#response.write(part)
+    if (unread && this.#expectsMore()) this.#linger(body)
+    else this.#response.end(body)
+  }
+
+  /** A body in parts, each made when the one before has left. It is cut off when a part cannot be made. */
+  stream(source: StreamSource): void {
+    if (this.#answered) return source.close()
+    this.#answered = true
+    const response = this.#response
+    const { sizeBytes } = source
+    const headers = {
+      ...this.#headers,
+      ...source.headers,
+      ...(sizeBytes !== null && { 'content-length': sizeBytes }),
+    }
+    response.writeHead(200, headers)
+    response.once('close', () => source.close())
+    this.#abandon = ({ body }) => source.interrupt?.(body)
+    this.#source = source
+    if (this.#expired !== null) source.interrupt?.(this.#expired)
+    let left = this.request.method === 'HEAD' ? 0 : (sizeBytes ?? Number.POSITIVE_INFINITY)
+    const step = (): void => {
+      if (response.destroyed) return
+      if (left === 0) return void response.end()
+      source.next((bytes) => {
+        if (response.destroyed) return
+        if (bytes?.length === 0 && sizeBytes === null) return void response.end()
+        if (bytes === null || bytes.length === 0) return void response.destroy()
+        left -= bytes.length
+        if (sizeBytes === null) this.reader.sent(bytes.length)
+        const taken = () => sizeBytes === null && this.reader.taken(bytes.length)
+        if (response.write(bytes, taken)) step()
+        else response.once('drain', step)
+      })
+    }
+    step()
+  }
+
+  json(value: unknown, more: { readonly headers?: OutgoingHttpHeaders } = {}): void {
+    const headers = { 'content-type': 'application/json', ...more.headers }
+    this.reply({ status: 200, headers, body: `${JSON.stringify(value)}\n` })
+  }
+
+  /** As `json`, from pieces of the text. Each piece is a slice. */
+  *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
+    const parts: Uint8Array[] = []
+    for (const piece of pieces) {
+      const part = Buffer.from(piece)
+      parts.push(part)
+      yield part.length
+    }
+    const headers = { 'content-type': 'application/json' }
+    this.reply({ status: 200, headers, parts, body: '\n' })
+  }
+
+  refuse(refusal: Refusal): void {
+    const { status, headers, text } = problemOf(refusal)
+    this.reply({ status, headers, body: text })
+  }
+
+  /** The node closes: answers now, and gives up what the handler waits for. */
+  interrupt(): void {
+    this.header({ connection: 'close' })
+    const refusal = new Refusal(errorBody('closing', 'the node is stopping'))
+    if (this.#abandon === null) this.refuse(refusal)
+    else this.#abandon(refusal)
+  }
+
+  /** The caller's token is not valid any more. What it has asked for is still answered, but a stream that has no end of its own ends. */
+  expire(error: ErrorBody): void {
+    this.#expired = error
+    this.#source?.interrupt?.(error)
+  }
+
+  #wait<T>(
+    start: (
+      resolve: (value: T) => void,
+      reject: (error: unknown) => void,
+      onAbandon: (release: () => void) => void,
+    ) => void,
+    maybeApplied: boolean,
+  ): Promise<T> {
+    if (this.#answered) throw refuse('closing', 'the client has gone')
+    return new Promise((resolve, reject) => {
+      let release = (): void => {}
+      let settled = false
+      const settle = (): boolean => {
+        if (settled) return false
+        settled = true
+        this.#abandon = null
+        return true
+      }
+      this.#abandon = (refusal) => {
+        if (!settle()) return
+        release()
+        reject(new Refusal({ ...refusal.body, maybeApplied }))
+      }
+      start(
+        (value) => settle() && resolve(value),
+        (error) => settle() && reject(error),
+        (given) => {
+          release = given
+        },
+      )
+    })
+  }
+
+  /** True unless the client waits for `100 Continue`, which it will not get any more. */
+  #expectsMore(): boolean {
+    return this.request.headers.expect === undefined || this.#continued
+  }
+
+  #continue(): void {
+    if (this.request.headers.expect === undefined || this.#continued) return
+    this.#continued = true
+    this.#response.writeContinue()
+  }
+
+  /**
+   * Closing a socket with unread bytes in it resets the connection, and the client would lose the answer. So the rest of the
+   * body is thrown away for a while before the connection ends.
+   */
+  #linger(body: Uint8Array | string): void {
+    const { request } = this
+    let left = LINGER_BYTES_MAX
+    const end = (): void => {
+      clearTimeout(timer)
+      this.#response.end()
+    }
+    const timer = setTimeout(end, this.#lingerMs)
+    this.#response.write(body)
+    this.#response.once('close', () => clearTimeout(timer))
+    request.once('end', end)
+    request.on('data', (chunk: Uint8Array) => {
+      left -= chunk.length
+      if (left < 0) request.socket.destroy()
+    })
+  }
+}
+
+function hasBody(request: IncomingMessage): boolean {
+  const { headers } = request
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
+}

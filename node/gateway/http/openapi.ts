@@ -1,0 +1,578 @@
+/**
+ * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths, methods and roles come from the router, and the
+ * rest from the tables of the gateway. What no table has stands here: the form of each answer.
+ */
+import {
+  ERROR_CODES,
+  type ErrorCode,
+  KV_OPERATION_TYPES,
+  KV_OPERATIONS,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+  RELATIONS,
+} from '../../../protocol/protocol.ts'
+import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import type { MemberReport, MemberStatus, NodeStatus } from '../../service.ts'
+import type { GatewayLimits } from '../limits.ts'
+import { MEANINGS } from '../problem.ts'
+import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
+import { IDEMPOTENCY_KEY_CHARS_MAX } from './idempotent-writes.ts'
+
+export interface RouteRow {
+  readonly method: string
+  /** With `{key}` for the key of `/v1/kv/{key}`. */
+  readonly path: string
+  readonly role: ClientRole | null
+}
+
+type Json = Readonly<Record<string, unknown>>
+
+interface Operation {
+  readonly summary: string
+  readonly parameters?: readonly Json[]
+  /** The content of the request's body by media type. */
+  readonly body?: Json
+  readonly isBodyOptional?: boolean
+  /** The content of the answer with status 200. */
+  readonly answer: Json
+  readonly headers?: readonly HeaderName[]
+  /** What 304 means, if the request may have that answer. */
+  readonly unchanged?: string
+  readonly errors?: readonly ErrorCode[]
+}
+
+// --- schemas --------------------------------------------------------------------------------------------------------
+
+const TEXT = { type: 'string' }
+const FLAG = { type: 'boolean' }
+const WHOLE = { type: 'integer', minimum: 0 }
+const COUNT = { type: 'integer', minimum: 1 }
+const ANY_WHOLE = { type: 'integer' }
+const BASE64 = { type: 'string', contentEncoding: 'base64' }
+
+function oneOfWords(...words: readonly string[]): Json {
+  return { type: 'string', enum: words }
+}
+
+function orNull(schema: Json): Json {
+  return { anyOf: [schema, { type: 'null' }] }
+}
+
+function list(items: Json): Json {
+  return { type: 'array', items }
+}
+
+function object(properties: Json, optional: Json = {}): Json {
+  const all = { ...properties, ...optional }
+  return { type: 'object', properties: all, required: Object.keys(properties) }
+}
+
+/** The node refuses fields that it does not know. */
+function request(properties: Json, optional: Json = {}): Json {
+  return { ...object(properties, optional), additionalProperties: false }
+}
+
+function ref(name: string): Json {
+  return { $ref: `#/components/schemas/${name}` }
+}
+
+/** Bytes that are not UTF-8 stand under the second name. */
+function bytes(name: string): Json {
+  return { [name]: TEXT, [`${name}Base64`]: BASE64 }
+}
+
+const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
+const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
+const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
+
+const KEY_STEPS = KV_OPERATION_TYPES.map((type): [string, Json] => [
+  type,
+  { ...bytes('key'), ...(KV_OPERATIONS[type].hasValue && bytes('value')) },
+])
+const STEPS: Readonly<Record<string, Json>> = {
+  ...Object.fromEntries(KEY_STEPS),
+  // These two have other fields than key and value.
+  put: { ...bytes('key'), ...bytes('value'), lease: WHOLE, mediaType: TEXT },
+  increment: { ...bytes('key'), by: ANY_WHOLE },
+  deleteRange: { ...bytes('prefix'), ...bytes('from'), ...bytes('to') },
+  get: bytes('key'),
+  list: { ...bytes('prefix'), ...bytes('after'), limit: COUNT },
+}
+
+const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
+const DURATIONS = object({ count: COUNT, meanMs: { type: 'number' }, p99Ms: { type: 'number' } })
+const STATE_HASH = object({ index: WHOLE, hash: TEXT })
+
+const SCHEMAS: Readonly<Record<string, Json>> = {
+  Item: ITEM,
+  Comparison: request(
+    { target: oneOfWords('value', 'exists', 'revision', 'createRevision', 'version', 'lease') },
+    {
+      ...bytes('key'),
+      op: { ...oneOfWords(...RELATIONS), default: '=' },
+      value: { type: ['string', 'integer', 'boolean'] },
+      valueBase64: BASE64,
+    },
+  ),
+  Step: {
+    oneOf: Object.entries(STEPS).map(([op, fields]) => request({ op: { const: op } }, fields)),
+  },
+  Member: object({
+    memberId: COUNT,
+    nodeId: TEXT,
+    name: TEXT,
+    url: orNull(TEXT),
+    role: oneOfWords('voter', 'learner'),
+    isLeader: FLAG,
+    matchIndex: orNull(WHOLE),
+    lag: orNull(WHOLE),
+    link: oneOfWords('direct', 'down', 'self'),
+    rttMs: orNull({ type: 'number' }),
+  } satisfies Record<keyof MemberStatus, Json>),
+  Report: object({
+    memberId: COUNT,
+    clockOffsetMs: orNull(ANY_WHOLE),
+    leaderId: orNull(COUNT),
+    appliedIndex: WHOLE,
+    stalledMs: WHOLE,
+    missingLinks: list(
+      object({
+        memberId: COUNT,
+        forMs: WHOLE,
+        dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
+      }),
+    ),
+    alarms: ALARMS,
+    directory: TEXT,
+    freeBytes: orNull(WHOLE),
+    clients: WHOLE,
+    writesPerSecond: WHOLE,
+    readsPerSecond: WHOLE,
+    fsync: orNull(DURATIONS),
+    commit: orNull(DURATIONS),
+  } satisfies Record<keyof MemberReport, Json>),
+  Status: object({
+    version: TEXT,
+    clusterId: orNull(TEXT),
+    topic: { ...TEXT, description: 'masked' },
+    nodeId: TEXT,
+    memberId: orNull(COUNT),
+    name: TEXT,
+    runtime: TEXT,
+    machine: { ...orNull(TEXT), description: 'null: the key-value store' },
+    role: oneOfWords('follower', 'preCandidate', 'candidate', 'leader', 'learner', 'blank'),
+    term: WHOLE,
+    leaderId: orNull(COUNT),
+    leaderUrl: orNull(TEXT),
+    commitIndex: WHOLE,
+    appliedIndex: WHOLE,
+    firstIndex: WHOLE,
+    lastIndex: WHOLE,
+    snapshotIndex: WHOLE,
+    featureLevel: WHOLE,
+    snapshot: orNull(
+      object({
+        state: oneOfWords('idle', 'writing', 'receiving', 'loading', 'sending'),
+        index: orNull(WHOLE),
+        bytes: WHOLE,
+        sizeBytes: orNull(WHOLE),
+      }),
+    ),
+    state: orNull(object({ bytes: WHOLE, bytesMax: WHOLE })),
+    stateHash: orNull(STATE_HASH),
+    stateHashes: list(STATE_HASH),
+    quorum: object({ needed: WHOLE, alive: WHOLE }),
+    founding: orNull(object({ have: WHOLE, need: WHOLE, missing: list(TEXT) })),
+    members: list(ref('Member')),
+    applicants: list(object({ nodeId: TEXT, name: TEXT, url: orNull(TEXT) })),
+    alarms: ALARMS,
+    reports: list(ref('Report')),
+    uptimeMs: { type: 'number' },
+  } satisfies Record<keyof NodeStatus, Json>),
+  Change: object({
+    configIndex: WHOLE,
+    changes: { ...list(TEXT), description: 'one sentence each' },
+    dryRun: FLAG,
+    voters: list(COUNT),
+    learners: list(COUNT),
+  }),
+  Problem: object({
+    type: TEXT,
+    title: TEXT,
+    status: COUNT,
+    code: oneOfWords(...ERROR_CODES),
+    detail: TEXT,
+    retriable: { ...FLAG, description: 'the same request may succeed later' },
+    maybeApplied: { ...FLAG, description: 'the write may have run, or may still run' },
+  }),
+}
+
+// --- parameters and headers -----------------------------------------------------------------------------------------
+
+function inQuery(name: string, schema: Json, description: string): Json {
+  return { name, in: 'query', schema, description }
+}
+
+function inHeader(name: string, schema: Json, description: string): Json {
+  return { name, in: 'header', schema, description }
+}
+
+const ETAG = { type: 'string', pattern: '^"\\d+"$' }
+const CLUSTER = inHeader('Raft-Cluster-Id', TEXT, 'refuse this if the node is in another cluster')
+const CONSISTENCY = inQuery(
+  'consistency',
+  { ...oneOfWords('linearizable', 'stale'), default: 'linearizable' },
+  'stale reads what this node has, also without a leader',
+)
+const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
+const MATCH = inHeader('If-Match', TEXT, 'only at this ETag; *: only if the key exists')
+const NONE_MATCH = inHeader('If-None-Match', TEXT, 'a write takes * only: if the key is absent')
+const KEPT = inHeader(
+  'Idempotency-Key',
+  { type: 'string', minLength: 1, maxLength: IDEMPOTENCY_KEY_CHARS_MAX },
+  'the write may be sent again with it for ten minutes, and runs once',
+)
+
+const HEADERS = {
+  ETag: { schema: ETAG, description: 'the revision of the key' },
+  'Raft-Lag-Ms': { schema: { type: 'integer' }, description: 'how old a stale answer may be' },
+  'Raft-Role': { schema: TEXT, description: 'the role of the caller' },
+  'Raft-Cluster-Id': { schema: TEXT, description: 'of the backup' },
+  'Raft-Index': { schema: { type: 'integer' }, description: 'what the backup covers of the log' },
+  'Raft-Snapshot-Sha256': { schema: TEXT, description: 'of the backup, in hex' },
+  'Retry-After': { schema: { type: 'integer' }, description: 'in seconds' },
+  'WWW-Authenticate': { schema: TEXT, description: 'asks for a token' },
+} as const satisfies Record<string, Json>
+
+type HeaderName = keyof typeof HEADERS
+
+/** The status when an `Idempotency-Key` came with another request. */
+const OTHER_REQUEST = 422
+/** A refused write names the present revision of its key, if there is one. */
+const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
+  400: ['ETag'],
+  401: ['WWW-Authenticate'],
+  404: ['ETag'],
+  412: ['ETag'],
+  413: ['ETag'],
+  429: ['Retry-After'],
+  503: ['Retry-After'],
+}
+
+// --- operations -----------------------------------------------------------------------------------------------------
+
+function json(schema: Json): Json {
+  return { 'application/json': { schema } }
+}
+
+const PLAIN = { 'text/plain': { schema: TEXT } }
+const BYTES = { '*/*': {} }
+const REVISION = { revision: WHOLE }
+
+/** Of every request that needs a role. */
+const COMMON_ERRORS: readonly ErrorCode[] = [
+  ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
+  ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
+]
+const WRITE_ERRORS: readonly ErrorCode[] = [
+  ...(['session-expired', 'too-large', 'disk-full', 'quota'] as const),
+]
+
+const KEY_WRITES = Object.fromEntries(
+  KV_OPERATION_TYPES.flatMap((type): [string, Operation][] => {
+    const { help, hasValue } = KV_OPERATIONS[type]
+    const method: string | null = KV_OPERATIONS[type].method
+    if (method === null) return []
+    const isCounter = type === 'increment'
+    const step = { 'text/plain': { schema: { type: 'string', pattern: '^-?\\d+$' } } }
+    const lease = inQuery('lease', COUNT, 'the key is deleted when this lease ends')
+    const result = {
+      ...REVISION,
+      ...(isCounter && { value: ANY_WHOLE }),
+      ...(type === 'delete' && { deleted: FLAG }),
+    }
+    const operation: Operation = {
+      summary: help,
+      parameters: [MATCH, NONE_MATCH, KEPT, ...(type === 'put' ? [lease] : [])],
+      ...(hasValue && { body: isCounter ? step : BYTES }),
+      answer: json(object(result)),
+      headers: type === 'delete' ? [] : ['ETag'],
+      errors: [...WRITE_ERRORS, 'compare-failed', 'not-found'],
+    }
+    return [[`${method} /v1/kv/{key}`, operation]]
+  }),
+)
+
+const FIELDS: Readonly<Record<Field, Json>> = {
+  id: { type: ['string', 'integer'], description: 'a member: its id, name, or start of its key' },
+  with: { type: ['string', 'integer'], description: 'the stand-by that votes instead' },
+  to: { type: ['string', 'integer'], description: 'the next leader' },
+  dryRun: { ...FLAG, description: 'change nothing' },
+  ifConfig: { ...COUNT, description: 'only if the configuration is still the one at this index' },
+  settings: { type: 'object' },
+  revoke: { ...FLAG, description: 'renew the secret, and give it to no client' },
+  once: { ...FLAG, description: 'for one machine only' },
+  graceMs: { ...WHOLE, description: 'how long the old tokens stay valid' },
+  validMs: { ...WHOLE, description: 'how long the invitation is valid' },
+  role: oneOfWords('read', 'write', 'admin'),
+}
+
+const CHANGE = ref('Change')
+const VERB_ANSWERS: Readonly<Record<AdminVerb, readonly [summary: string, answer: Json]>> = {
+  'members.add': ['admit a node that waits, as a stand-by', CHANGE],
+  'members.remove': ['a member leaves for good', CHANGE],
+  'members.promote': ['a stand-by becomes a voter', CHANGE],
+  'members.replace': ['a stand-by votes in place of a voter', CHANGE],
+  'leader.transfer': ['hand leadership over', CHANGE],
+  leave: ['this node leaves the cluster and stops', CHANGE],
+  token: ['a client token', object({ role: TEXT, epoch: WHOLE, token: TEXT })],
+  'token.rotate': ['renew the secret, and with it all tokens', CHANGE],
+  invite: ['an invitation for new machines', object({ clusterId: TEXT, key: orNull(TEXT) })],
+  'config.set': ['change the settings that all nodes share', CHANGE],
+}
+
+const VERB_OPERATIONS = Object.fromEntries(
+  ADMIN_VERBS.map((verb): [string, Operation] => {
+    const [summary, answer] = VERB_ANSWERS[verb]
+    const fields: readonly Field[] = VERBS[verb]
+    const [needed = {}, optional = {}] = [true, false].map((isNeeded) =>
+      Object.fromEntries(
+        fields
+          .filter((field) => REQUIRED.includes(field) === isNeeded)
+          .map((field) => [field, FIELDS[field]]),
+      ),
+    )
+    const operation: Operation = {
+      summary,
+      body: json(request(needed, optional)),
+      isBodyOptional: Object.keys(needed).length === 0,
+      answer: json(answer),
+      errors: ['not-found', 'unsafe', 'too-large', 'disk-full'],
+    }
+    return [verb === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfVerb(verb)}`, operation]
+  }),
+)
+
+function lease(summary: string, body: Json): Operation {
+  const answer = json(object({ lease: COUNT, ttlMs: WHOLE }))
+  const errors = [...WRITE_ERRORS, 'not-found'] as const
+  return { summary, parameters: [KEPT], body: json(request(body)), answer, errors }
+}
+
+function operationsWith({
+  listItemsDefault,
+  listItemsMax,
+  stepsMax,
+}: GatewayLimits): Readonly<Record<string, Operation>> {
+  const limit = inQuery(
+    'limit',
+    { ...COUNT, default: listItemsDefault },
+    `a page has at most ${listItemsMax}`,
+  )
+  const steps = { ...list(ref('Step')), maxItems: stepsMax }
+  const comparisons = { ...list(ref('Comparison')), maxItems: stepsMax }
+  const transaction = Object.fromEntries([
+    ['compare', comparisons],
+    ['then', steps],
+    ['else', steps],
+  ])
+  return {
+    ...KEY_WRITES,
+    ...VERB_OPERATIONS,
+    'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
+    'GET /healthz': { summary: 'the process lives', answer: PLAIN },
+    'GET /readyz': {
+      summary: 'the node knows a leader and has caught up',
+      answer: PLAIN,
+      errors: ['no-leader', 'not-founded'],
+    },
+    'GET /metrics': { summary: 'metrics in the text format of Prometheus', answer: PLAIN },
+    'GET /v1/openapi.json': { summary: 'this document', answer: json({ type: 'object' }) },
+    'GET /v1/status': {
+      summary: 'how the node sees the cluster',
+      answer: json(ref('Status')),
+      headers: ['Raft-Role'],
+    },
+    'GET /v1/members': { summary: 'the members', answer: json(list(ref('Member'))) },
+    'GET /v1/leader': {
+      summary: 'the leader; null while none is known',
+      answer: json(object({ leaderId: orNull(COUNT), leaderUrl: orNull(TEXT), term: WHOLE })),
+    },
+    'GET /v1/snapshot': {
+      summary: 'a backup of the whole state',
+      answer: { 'application/octet-stream': {} },
+      headers: ['Raft-Cluster-Id', 'Raft-Index', 'Raft-Snapshot-Sha256'],
+      errors: ['disk-full'],
+    },
+    'GET /v1/config': {
+      summary: 'the settings that all nodes share',
+      answer: json(object({ configIndex: WHOLE, settings: { type: 'object' } })),
+    },
+    'GET /v1/kv/{key}': {
+      summary: 'the value, as it was put, with its Content-Type',
+      parameters: [CONSISTENCY, MATCH, NONE_MATCH],
+      answer: BYTES,
+      headers: ['ETag', 'Raft-Lag-Ms'],
+      unchanged: 'the key is at the revision of If-None-Match',
+      errors: ['not-found', 'compare-failed', 'too-large'],
+    },
+    'GET /v1/kv': {
+      summary: 'keys and values, ordered by the bytes of the key',
+      parameters: [PREFIX, limit, inQuery('after', TEXT, 'the last key before'), CONSISTENCY],
+      answer: json(ITEMS),
+      headers: ['Raft-Lag-Ms'],
+      errors: ['too-large'],
+    },
+    'DELETE /v1/kv': {
+      summary: 'delete all keys that begin with the prefix; more: ask again',
+      parameters: [{ ...PREFIX, required: true }, KEPT],
+      answer: json(object({ ...REVISION, deleted: WHOLE, more: FLAG })),
+      errors: WRITE_ERRORS,
+    },
+    'POST /v1/txn': {
+      summary: 'several keys change together, or none does',
+      parameters: [KEPT],
+      body: json(request({}, transaction)),
+      answer: json(
+        object({
+          succeeded: { ...FLAG, description: 'true: `then` ran; false: `else` ran' },
+          ...REVISION,
+          results: {
+            ...list({ type: ['object', 'null'] }),
+            description: 'of each step that ran',
+          },
+        }),
+      ),
+      errors: [...WRITE_ERRORS, 'not-found'],
+    },
+    'POST /v1/leases/grant': lease('begin a lease', { ttlMs: LEASE_TIME }),
+    'POST /v1/leases/keepalive': lease('its time begins anew', { lease: COUNT }),
+    'POST /v1/leases/revoke': lease('end it now', { lease: COUNT }),
+    'GET /v1/leases': {
+      summary: 'all leases',
+      parameters: [inQuery('after', COUNT, 'the last lease before'), limit, CONSISTENCY],
+      answer: json(
+        object({
+          leases: list(object({ lease: COUNT, ttlMs: WHOLE, remainingMs: WHOLE, keys: WHOLE })),
+          more: FLAG,
+        }),
+      ),
+      headers: ['Raft-Lag-Ms'],
+    },
+    'GET /v1/watch': {
+      summary: 'server-sent events: {type, key, value, revision} for each change; no end',
+      parameters: [
+        PREFIX,
+        inQuery('key', TEXT, 'one key only'),
+        inQuery('from', WHOLE, 'the first revision of interest'),
+        inQuery('previous', oneOfWords('true', 'false'), 'with what the key held before'),
+        inHeader('Last-Event-ID', { type: 'string', pattern: '^\\d+$' }, 'go on behind this one'),
+      ],
+      answer: { 'text/event-stream': {} },
+      errors: ['compacted', 'too-large'],
+    },
+  }
+}
+
+// --- the document ---------------------------------------------------------------------------------------------------
+
+/** Throws when a route is not described here. */
+export function openApiOf(routes: readonly RouteRow[], limits: GatewayLimits): Json {
+  const operations = operationsWith(limits)
+  const paths: Record<string, Record<string, Json>> = {}
+  // HEAD is GET without the body.
+  for (const route of routes.filter(({ method }) => method !== 'HEAD')) {
+    const operation = operations[`${route.method} ${route.path}`]
+    if (operation === undefined) throw new Error(`${route.method} ${route.path} is not described`)
+    const method = route.method.toLowerCase()
+    paths[route.path] = { ...paths[route.path], [method]: operationJson(route, operation) }
+  }
+  return {
+    openapi: '3.1.0',
+    info: {
+      title: 'raft-p2p',
+      version: '1',
+      description:
+        'Any node answers. A program of the same user on the machine of the node needs no token for the roles read and write.',
+    },
+    paths,
+    components: {
+      schemas: SCHEMAS,
+      responses: {
+        ...PROBLEMS,
+        [OTHER_REQUEST]: {
+          ...problem(['bad-request']),
+          description: 'the Idempotency-Key came with another request before',
+        },
+      },
+      parameters: { cluster: CLUSTER },
+      securitySchemes: {
+        token: { type: 'http', scheme: 'bearer', description: 'what `raft-p2p token` prints' },
+      },
+    },
+  }
+}
+
+function operationJson({ method, path, role }: RouteRow, operation: Operation): Json {
+  const { summary, parameters = [], body, isBodyOptional = false, answer } = operation
+  const { headers = [], unchanged, errors = [] } = operation
+  const key = { name: 'key', in: 'path', required: true, schema: TEXT }
+  const all = [...(path.includes('{key}') ? [key] : []), ...parameters]
+  const needsToken = { token: role === null ? [] : [role] }
+  return {
+    operationId: nameOf(method, path),
+    summary,
+    // The empty one: a caller on the same machine needs no token.
+    security: role === null ? [] : role === 'admin' ? [needsToken] : [needsToken, {}],
+    parameters: role === null ? all : [...all, { $ref: '#/components/parameters/cluster' }],
+    ...(body !== undefined && { requestBody: { required: !isBodyOptional, content: body } }),
+    responses: {
+      200: {
+        description: 'done',
+        ...(headers.length > 0 && { headers: headersJson(headers) }),
+        content: answer,
+      },
+      ...(unchanged !== undefined && {
+        304: { description: unchanged, headers: headersJson(['ETag']) },
+      }),
+      ...problemsOf([...(role === null ? [] : COMMON_ERRORS), ...errors], all),
+    },
+  }
+}
+
+/** `POST /v1/members/add` is postMembersAdd. */
+function nameOf(method: string, path: string): string {
+  const words = path.replace(/^\/v1/, '').match(/[a-z]+/g) ?? ['root']
+  const capitals = words.map((word) => word.charAt(0).toUpperCase() + word.slice(1))
+  return method.toLowerCase() + capitals.join('')
+}
+
+function headersJson(names: readonly HeaderName[]): Json {
+  return Object.fromEntries(names.map((name) => [name, HEADERS[name]]))
+}
+
+/** One answer for each status, with the codes that it may have. */
+const PROBLEMS = Object.fromEntries(
+  [...new Set(ERROR_CODES.map((code) => MEANINGS[code].status))].map((status) => {
+    const codes = ERROR_CODES.filter((code) => MEANINGS[code].status === status)
+    return [status, problem(codes, PROBLEM_HEADERS[status])]
+  }),
+)
+
+function problem(codes: readonly ErrorCode[], headers: readonly HeaderName[] = []): Json {
+  return {
+    description: codes.map((code) => `${code}: ${MEANINGS[code].title}`).join('; '),
+    ...(headers.length > 0 && { headers: headersJson(headers) }),
+    content: { 'application/problem+json': { schema: ref('Problem') } },
+  }
+}
+
+function problemsOf(codes: readonly ErrorCode[], parameters: readonly Json[]): Json {
+  const statuses = [
+    ...codes.map((code) => MEANINGS[code].status),
+    ...(parameters.includes(KEPT) ? [OTHER_REQUEST] : []),
+  ]
+  return Object.fromEntries(
+    statuses.map((status) => [status, { $ref: `#/components/responses/${status}` }]),
+  )
+}

@@ -1,0 +1,189 @@
+/**
+ * The check of a client's bytes at the boundary, before they are kept or replicated: shape, and the limits on keys and values.
+ * The state machine must never be the first to see that a command is malformed or too large.
+ */
+import { createHash } from 'node:crypto'
+import { equalBytes, MalformedError } from '../../../protocol/bytes.ts'
+import {
+  type Command,
+  decodeCommand,
+  decodeKvOperation,
+  decodeKvQuery,
+  decodeWideOperation,
+  type ErrorBody,
+  hasWideCode,
+  type ItemQuery,
+  KEYED_HEADER_BYTES,
+  type KvOperation,
+  operationOf,
+  type Transaction,
+  type WideOperation,
+} from '../../../protocol/protocol.ts'
+import type { GatewayLimits } from '../limits.ts'
+import { Refusal, refuse, tooLarge } from '../problem.ts'
+
+export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | 'stepsMax'>
+
+/** Behind the hash of the name. */
+const REQUEST_HASH_START = 32
+
+/** What the gateway asks of the bytes for the state machine. Without an error they may go on. */
+export interface Checks {
+  readonly command: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | Command
+  readonly query: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | null
+}
+
+/** Of the key-value machine. */
+export const KEY_VALUE_CHECKS: Checks = { command: checkCommand, query: checkQuery }
+
+/** For the state machine of an embedding program. Only that machine knows what its bytes mean, so the gateway checks their size alone. */
+export const OPAQUE_CHECKS: Checks = {
+  command: (bytes, limits) => checkCommand(bytes, limits, requireOpaque),
+  query: (bytes, limits) => refusalOf(() => requireSize('a query', bytes, limits.valueBytesMax)),
+}
+
+/** The decoded command, when it may go on. */
+export function checkCommand(
+  bytes: Uint8Array,
+  limits: SizeLimits,
+  requireFit = requireEncoded,
+): ErrorBody | Command {
+  try {
+    const command = decodeCommand(bytes)
+    const encoded = operationOf(command)
+    if (encoded !== null) requireFit(encoded, limits)
+    requireHash(command)
+    return command
+  } catch (error) {
+    return asRefusal(error).body
+  }
+}
+
+/** Null when the query may go on. */
+export function checkQuery(bytes: Uint8Array, limits: SizeLimits): ErrorBody | null {
+  return refusalOf(() => {
+    const query = decodeKvQuery(bytes)
+    if (query.type !== 'leases') requireQueried(query, limits)
+  })
+}
+
+/** The error of a check, or null. */
+export function refusalOf(check: () => void): ErrorBody | null {
+  try {
+    check()
+    return null
+  } catch (error) {
+    return asRefusal(error).body
+  }
+}
+
+/** What `make` returns. Throws a Refusal when that finds the request malformed. */
+export function wellFormed<T>(make: () => T): T {
+  try {
+    return make()
+  } catch (error) {
+    throw asRefusal(error)
+  }
+}
+
+/** Throws an error again that is not the client's fault. */
+function asRefusal(error: unknown): Refusal {
+  if (error instanceof MalformedError) return refuse('bad-request', error.message)
+  if (error instanceof Refusal) return error
+  throw error
+}
+
+// --- each of these throws a Refusal -----------------------------------------------------------------------------------
+
+/** What `encode` returns, for the log. */
+export function checkedOperation(encode: () => Uint8Array, limits: SizeLimits): Uint8Array {
+  return wellFormed(() => {
+    const encoded = encode()
+    requireEncoded(encoded, limits)
+    return encoded
+  })
+}
+
+function requireOpaque(encoded: Uint8Array, limits: SizeLimits): void {
+  requireSize('an operation', encoded, limits.valueBytesMax)
+}
+
+function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
+  const isWide = hasWideCode(encoded)
+  requireOperation(isWide ? decodeWideOperation(encoded) : decodeKvOperation(encoded), limits)
+}
+
+function requireOperation(operation: KvOperation | WideOperation, limits: SizeLimits): void {
+  switch (operation.type) {
+    case 'deleteRange':
+      requireBound(operation.from, limits)
+      return requireBound(operation.to, limits)
+    case 'transaction':
+      return requireTransaction(operation, limits)
+    case 'grantLease':
+    case 'keepLease':
+    case 'revokeLease':
+      return
+    default: {
+      const { key, condition } = operation
+      requireKey(key, limits)
+      if ('value' in operation) requireValue(operation.value, limits)
+      if (condition.type === 'value') requireValue(condition.value, limits)
+    }
+  }
+}
+
+export function requireSteps(lists: readonly unknown[], { stepsMax }: SizeLimits): void {
+  if (lists.some((list) => Array.isArray(list) && list.length > stepsMax)) {
+    throw refuse('too-large', `a transaction has at most ${stepsMax} comparisons and steps`)
+  }
+}
+
+function requireTransaction(transaction: Transaction, limits: SizeLimits): void {
+  const { if: comparisons, do: steps, else: otherSteps } = transaction
+  requireSteps([comparisons, steps, otherSteps], limits)
+  for (const { key, target, operand } of comparisons) {
+    requireKey(key, limits)
+    if (target === 'value') requireValue(operand, limits)
+  }
+  for (const step of [...steps, ...otherSteps]) {
+    if (step.type === 'get' || step.type === 'list') requireQueried(step, limits)
+    else requireOperation(step, limits)
+  }
+}
+
+/**
+ * The second hash of a keyed operation is that of the operation. Otherwise a client could run an operation of its own under the name and
+ * the hash of another client's request, and that request would count as a repeat: answered `done`, and never run.
+ */
+function requireHash({ kind, operation }: Command): void {
+  if (kind !== 'keyed') return
+  const claimed = operation.subarray(REQUEST_HASH_START, KEYED_HEADER_BYTES)
+  const actual = createHash('sha256').update(operation.subarray(KEYED_HEADER_BYTES)).digest()
+  if (equalBytes(claimed, actual)) return
+  throw refuse('bad-request', 'the hash in a keyed command is not that of its operation')
+}
+
+function requireQueried(query: ItemQuery, limits: SizeLimits): void {
+  if (query.type === 'get') return requireKey(query.key, limits)
+  requireBound(query.prefix, limits)
+  requireBound(query.after, limits)
+}
+
+export function requireKey(key: Uint8Array, limits: SizeLimits): void {
+  if (key.length === 0) throw refuse('bad-request', 'a key has at least one byte')
+  requireBound(key, limits)
+}
+
+function requireValue(value: Uint8Array, limits: SizeLimits): void {
+  requireSize('a value', value, limits.valueBytesMax)
+}
+
+/** A prefix or a bound of a range: like a key, but it may be empty. */
+export function requireBound(bound: Uint8Array | null, limits: SizeLimits): void {
+  requireSize('a key', bound, limits.keyBytesMax)
+}
+
+function requireSize(what: string, bytes: Uint8Array | null, bytesMax: number): void {
+  if (bytes !== null && bytes.length > bytesMax) throw tooLarge(what, bytes.length, bytesMax)
+}

@@ -1,0 +1,74 @@
+/**
+ * Bounds the sessions that one connection opens, on the way of its commands to the service. A client needs one session, and another one after
+ * an idle minute. An opening that goes on says from where it comes: when the cluster has too many sessions, it takes them from the
+ * callers that opened the most (node/state/sessions/sessions.ts).
+ */
+import { createHash } from 'node:crypto'
+import { COMMAND_HEADER_BYTES, decodeCommand, encodeCommand } from '../../../protocol/protocol.ts'
+import type { Service, ServiceAnswer } from '../../service.ts'
+import { errorBody } from '../problem.ts'
+
+export const OPENING_LIMITS = {
+  /** Sessions that a new connection may open at once. */
+  sessionsAtOnce: 8,
+  /** A connection may open another one after this time. A client without a leader asks again every 4 s, and each time may open one. */
+  sessionEveryMs: 5000,
+}
+
+type OpeningLimits = Readonly<typeof OPENING_LIMITS>
+
+/** The numbers of addresses and connections have 48 bits, which every JavaScript number holds exactly. */
+const NUMBER_BYTES = 6
+
+export class SessionOpenings {
+  readonly #service: Pick<Service, 'request'>
+  readonly #limits: OpeningLimits
+  readonly #address: number
+  /** It enters the state. So it comes from the global `crypto`, which the simulator replaces. */
+  readonly #connection = Number.parseInt(crypto.randomUUID().slice(-2 * NUMBER_BYTES), 16)
+  /** Sessions that may be opened now. */
+  #left: number
+  #countedMs = performance.now()
+
+  /** `origin`: the machine of the caller, the same text at every node. */
+  constructor(service: Pick<Service, 'request'>, origin: string, limits: OpeningLimits) {
+    this.#service = service
+    this.#limits = limits
+    this.#address = createHash('sha256').update(origin).digest().readUIntBE(0, NUMBER_BYTES)
+    this.#left = limits.sessionsAtOnce
+  }
+
+  /** `Service.request` for the openings of this connection (`isOpening`). Answers in a later turn. */
+  request(
+    { command, timeoutMs }: { readonly command: Uint8Array; readonly timeoutMs: number },
+    answer: (answer: ServiceAnswer) => void,
+  ): () => void {
+    this.#count()
+    if (this.#left < 1) {
+      const message = 'this connection has opened too many sessions: use one of them, or wait'
+      queueMicrotask(() => answer({ ok: false, error: errorBody('overloaded', message) }))
+      return () => {}
+    }
+    this.#left--
+    const from = { session: this.#address, sequence: this.#connection }
+    const opening = encodeCommand({ ...decodeCommand(command), ...from })
+    return this.#service.request({ type: 'command', command: opening, timeoutMs }, (given) => {
+      // No session was opened, so this attempt does not count. Without a leader a client may ask again at any rate.
+      if (!given.ok && !given.error.maybeApplied) this.#left++
+      answer(given)
+    })
+  }
+
+  #count(): void {
+    const { sessionsAtOnce, sessionEveryMs } = this.#limits
+    const nowMs = performance.now()
+    const earned = (nowMs - this.#countedMs) / sessionEveryMs
+    this.#left = Math.min(sessionsAtOnce, this.#left + earned)
+    this.#countedMs = nowMs
+  }
+}
+
+/** Of a well-formed command. */
+export function isOpening(command: Uint8Array): boolean {
+  return command.length === COMMAND_HEADER_BYTES && decodeCommand(command).kind === 'openSession'
+}

@@ -1,0 +1,92 @@
+/**
+ * Answers watches of WebSocket and HTTP clients: reads the changes behind a cursor when there is room for them, and waits when there are
+ * none. Between two answers a watch costs nothing but its cursor.
+ */
+import { cursorAt, type ErrorBody, type WatchCursor } from '../../../protocol/protocol.ts'
+import type { Service, WatchRead } from '../../service.ts'
+import { errorBody } from '../problem.ts'
+import type { Reader } from './read-turns.ts'
+
+const NO_QUERY = new Uint8Array(0)
+
+export interface WatchParts {
+  readonly service: Service
+  readonly reader: Pick<Reader, 'ask'>
+  readonly timeoutMs: number
+}
+
+/**
+ * Answers once, in this turn or in a later one: with changes, with a cursor that has moved on, or with an error. The cursor's bytes are
+ * kept. Returns a function that cancels.
+ */
+export function answerWatch(
+  { service, reader, timeoutMs }: WatchParts,
+  cursor: WatchCursor,
+  answer: (given: WatchRead | ErrorBody) => void,
+): () => void {
+  let isWanted = true
+  let cancel = (): void => {}
+  const settle = (given: WatchRead | ErrorBody): void => {
+    if (!isWanted) return
+    isWanted = false
+    answer(given)
+  }
+  const read = (at: WatchCursor, mayWait: boolean): void => {
+    const isTaken = reader.ask(at.target.length, () => {
+      if (!isWanted) return 0
+      const given = service.readChanges(at)
+      if ('code' in given || !given.isIdle || !mayWait) {
+        settle(given)
+        return 'code' in given ? 0 : given.scannedBytes + given.body.length
+      }
+      const idle = cursorAt(at, { from: given.from, skip: at.skip })
+      const waiting = service.awaitChange(idle, (from) => {
+        read(cursorAt(at, { from, skip: from === at.from ? at.skip : 0 }), false)
+      })
+      if (waiting === null) settle(errorBody('overloaded', 'too many watches on this node'))
+      else cancel = waiting
+      return given.scannedBytes
+    })
+    if (!isTaken) settle(errorBody('overloaded', 'too many reads wait for their answers'))
+  }
+  if (cursor.from > 0) read(cursor, !cursor.isBrief)
+  else {
+    cancel = catchUp({ service, timeoutMs }, cursor, (error) => {
+      if (error === null) read(cursor, false)
+      else settle(error)
+    })
+  }
+  return () => {
+    isWanted = false
+    cancel()
+  }
+}
+
+/**
+ * Calls `done` once: when all that was acknowledged before is applied here, or with an error. Like a waiting watch it is sent away by a node
+ * that is cut off, and does not wait for its timeout there. Returns a function that cancels.
+ */
+function catchUp(
+  { service, timeoutMs }: Omit<WatchParts, 'reader'>,
+  cursor: WatchCursor,
+  done: (error: ErrorBody | null) => void,
+): () => void {
+  const cancel = (): void => {
+    cancelRead()
+    cancelWait?.()
+  }
+  // Only the index of the read matters.
+  const query = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
+  const cancelRead = service.request({ ...query, timeoutMs, isDeferred: true }, (given) => {
+    cancelWait?.()
+    done(given.ok ? null : given.error)
+  })
+  const never = cursorAt(cursor, { from: Number.MAX_SAFE_INTEGER, skip: 0 })
+  const cancelWait = service.awaitChange(never, () => {
+    const given = service.readChanges(never)
+    if (!('code' in given)) return
+    cancel()
+    done(given)
+  })
+  return cancel
+}

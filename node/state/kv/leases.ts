@@ -1,0 +1,226 @@
+/**
+ * Leases: a key that belongs to one is deleted when it ends. Part of the replicated state; they end by log time, at the same index on
+ * every member. Pure.
+ *
+ * A lease never ends before its time to live is over, by true time. Log time never runs ahead of true time (log-clock.ts), and the leader
+ * puts the present log time in front of each command that grants a lease or keeps it alive.
+ */
+import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
+import type { LeaseInfo, LeaseList } from '../../../protocol/protocol.ts'
+import { mark } from '../../raft/marks.ts'
+import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
+import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
+
+/** What a lease takes besides its keys, and each of its keys besides its bytes. */
+export const LEASE_BYTES = 256
+const LEASED_KEY_BYTES = 64
+/** Copying the table for a snapshot takes a few milliseconds with so many. */
+export const LEASES_MAX = 131_072
+/** Log time moves in ticks, and the one under way when a lease began must not count. No tick is longer (options/limits.ts). */
+const TICK_MS_MAX = 100
+/** id, ttl, end. */
+const RECORD_BYTES = 8 + 4 + 8
+
+interface Lease {
+  readonly ttlMs: number
+  readonly endsMs: number
+  readonly keys: Set<string>
+  /** Only the table with this token changes the keys in place; others copy them first. */
+  readonly owner: object
+}
+
+export class Leases {
+  /** In the order of their ids. */
+  readonly #leases: Map<number, Lease>
+  readonly #hash: MultisetHash
+  #owner: object = {}
+  #lastId: number
+  /** Of all keys that belong to leases. */
+  #keyBytes: number
+  /** Log time. */
+  #nowMs: number
+  /** When the first lease ends; null: it must be looked for. */
+  #nextEndMs: number | null = null
+  /** No lease ends before this. It spares the time entry in front of each keep-alive a walk over all leases. */
+  #noEndBeforeMs = 0
+
+  /** No leases, or the copy-on-write clone of others. */
+  constructor(from?: Leases) {
+    this.#leases = new Map(from === undefined ? [] : from.#leases)
+    this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
+    this.#lastId = from === undefined ? 0 : from.#lastId
+    this.#keyBytes = from === undefined ? 0 : from.#keyBytes
+    this.#nowMs = from === undefined ? 0 : from.#nowMs
+    // Both sides now copy shared keys before a change.
+    if (from !== undefined) from.#owner = {}
+  }
+
+  get count(): number {
+    return this.#leases.size
+  }
+
+  /** What the limit on the state counts. */
+  get bytes(): number {
+    return this.#leases.size * LEASE_BYTES + this.#keyBytes
+  }
+
+  /** Over every lease, the last id and log time; zero at first. Their keys stand in the items. */
+  get lanes(): Lanes {
+    const sum = new MultisetHash(this.#hash.lanes)
+    if (this.#lastId + this.#nowMs > 0)
+      sum.add(hashItem(NOTHING, numbers(this.#lastId), this.#nowMs))
+    return sum.lanes
+  }
+
+  /** The log time at which the first lease ends; null: there are none. */
+  get dueMs(): number | null {
+    if (this.#leases.size === 0) return null
+    if (this.#nextEndMs === null) {
+      this.#nextEndMs = Number.POSITIVE_INFINITY
+      for (const { endsMs } of this.#leases.values()) {
+        if (endsMs < this.#nextEndMs) this.#nextEndMs = endsMs
+      }
+      this.#noEndBeforeMs = this.#nextEndMs
+    }
+    return this.#nextEndMs
+  }
+
+  /** Gives out none of the next `count` ids. */
+  skip(count: number): void {
+    this.#lastId += count
+  }
+
+  /** Returns the id. Null: there are too many. */
+  grant(ttlMs: number): number | null {
+    if (this.#leases.size >= LEASES_MAX) return null
+    const id = ++this.#lastId
+    this.#set(id, { ttlMs, endsMs: this.#endOf(ttlMs), keys: new Set(), owner: this.#owner })
+    return id
+  }
+
+  /** The lease begins its whole life anew. Returns this life; null: there is no such lease. */
+  keep(id: number): number | null {
+    const lease = this.#leases.get(id)
+    if (lease === undefined) return null
+    this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs) })
+    return lease.ttlMs
+  }
+
+  has(id: number): boolean {
+    return this.#leases.has(id)
+  }
+
+  /** How many keys belong to the lease. */
+  keysOf(id: number): number {
+    return this.#leases.get(id)?.keys.size ?? 0
+  }
+
+  /** The lease is there, and the key does not belong to it yet. */
+  attach(id: number, key: Uint8Array): void {
+    this.#own(id)?.keys.add(packBytes(key))
+    this.#keyBytes += leasedKeyBytes(key)
+  }
+
+  /** The key belongs to the lease, unless that has just ended. */
+  detach(id: number, key: Uint8Array): void {
+    const keys = this.#own(id)?.keys
+    if (keys?.delete(packBytes(key)) === true) this.#keyBytes -= leasedKeyBytes(key)
+  }
+
+  /** Takes the lease out, and returns its keys in ascending order. */
+  end(id: number): Uint8Array[] {
+    const lease = this.#leases.get(id)
+    if (lease === undefined) return []
+    this.#hash.remove(hashOf(id, lease))
+    this.#leases.delete(id)
+    this.#nextEndMs = null
+    // A restored lease has got its keys in another order.
+    const keys = [...lease.keys].sort().map(unpackBytes)
+    for (const key of keys) this.#keyBytes -= leasedKeyBytes(key)
+    return keys
+  }
+
+  /** Log time is `timeMs` now. Returns the leases that are over, which the caller ends. */
+  advance(timeMs: number): number[] {
+    this.#nowMs = timeMs
+    if (timeMs < this.#noEndBeforeMs) return []
+    if ((this.dueMs ?? Number.POSITIVE_INFINITY) > timeMs) return []
+    mark('leases: one ends')
+    return [...this.#leases].flatMap(([id, { endsMs }]) => (endsMs <= timeMs ? [id] : []))
+  }
+
+  /** `nowMs`: the best estimate of log time, at least that of the last time entry. */
+  list(after: number, limit: number, nowMs: number): LeaseList {
+    const leases: LeaseInfo[] = []
+    for (const [lease, { ttlMs, endsMs, keys }] of this.#leases) {
+      if (lease <= after) continue
+      if (leases.length >= limit) return { leases, more: true }
+      const remainingMs = Math.min(ttlMs, Math.max(0, endsMs - TICK_MS_MAX - nowMs))
+      leases.push({ lease, ttlMs, remainingMs, keys: keys.size })
+    }
+    return { leases, more: false }
+  }
+
+  #endOf(ttlMs: number): number {
+    return this.#nowMs + ttlMs + TICK_MS_MAX
+  }
+
+  #set(id: number, lease: Lease): void {
+    const before = this.#leases.get(id)
+    if (before !== undefined) this.#hash.remove(hashOf(id, before))
+    this.#leases.set(id, lease)
+    this.#hash.add(hashOf(id, lease))
+    this.#noEndBeforeMs = Math.min(this.#noEndBeforeMs, lease.endsMs)
+    this.#nextEndMs = null
+  }
+
+  #own(id: number): Lease | undefined {
+    const lease = this.#leases.get(id)
+    if (lease === undefined || lease.owner === this.#owner) return lease
+    const copy = { ...lease, keys: new Set(lease.keys), owner: this.#owner }
+    this.#leases.set(id, copy)
+    return copy
+  }
+
+  // --- snapshots ------------------------------------------------------------------------------------------------
+
+  /** u64 last id, u64 log time, then each lease: u64 id, u32 time to live, u64 end. Their keys come with the items. */
+  encode(): Uint8Array {
+    const writer = new ByteWriter(16 + this.#leases.size * RECORD_BYTES)
+    writer.u64(this.#lastId).u64(this.#nowMs)
+    for (const [id, { ttlMs, endsMs }] of this.#leases) writer.u64(id).u32(ttlMs).u64(endsMs)
+    return writer.finish()
+  }
+
+  /** Throws MalformedError. */
+  static decode(bytes: Uint8Array): Leases {
+    const reader = new ByteReader(bytes)
+    const leases = new Leases()
+    leases.#lastId = reader.u64()
+    leases.#nowMs = reader.u64()
+    let last = 0
+    while (reader.remaining > 0) {
+      const id = reader.u64()
+      if (id <= last || id > leases.#lastId) throw new MalformedError('leases are out of order')
+      last = id
+      const ttlMs = reader.u32()
+      leases.#set(id, { ttlMs, endsMs: reader.u64(), keys: new Set(), owner: leases.#owner })
+    }
+    return leases
+  }
+}
+
+const NOTHING = new Uint8Array(0)
+
+/** What a key takes for its lease, besides what its item takes. */
+export function leasedKeyBytes(key: Uint8Array): number {
+  return LEASED_KEY_BYTES + key.length
+}
+
+function hashOf(id: number, { ttlMs, endsMs }: Lease): Lanes {
+  return hashItem(numbers(id), numbers(ttlMs), endsMs)
+}
+
+function numbers(value: number): Uint8Array {
+  return new ByteWriter(8).u64(value).finish()
+}

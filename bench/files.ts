@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
-import { StoreMachine } from '../test/process/file-store.ts'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../test/process/harness.ts'
+import { StoreMachine } from '../test/process/machines/file-store.ts'
 import { median } from './figures.ts'
 
 const FILE_MB = 48

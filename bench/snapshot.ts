@@ -26,7 +26,7 @@ import { nodeDisk } from '../node/storage/node-disk.ts'
 import { openSnapshots } from '../node/storage/snapshot-folder.ts'
 import type { SnapshotInfo } from '../node/storage/snapshots.ts'
 import { encodeCommand, encodeKvOperation } from '../protocol/protocol.ts'
-import { configurationOf } from '../test/support/raft-cluster.ts'
+import { configurationOf } from '../test/support/raft/raft-cluster.ts'
 import { SESSION_KEY } from '../test/support/session-key.ts'
 import { memoryMb } from './machine.ts'
 

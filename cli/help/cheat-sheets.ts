@@ -1,6 +1,6 @@
 /**
  * The examples of `raft-p2p cheat`. Each sheet is a script for sh. `# =>` shows a part of what the
- * command above prints: test/process/cli-tools.test.ts runs each sheet and compares that.
+ * command above prints: test/process/cli/cli-tools.test.ts runs each sheet and compares that.
  */
 export interface CheatSheet {
   readonly help: string

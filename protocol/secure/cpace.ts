@@ -4,7 +4,7 @@
  * thing: whether the one word that he tried is right.
  *
  * No maintained package offers this exchange for Node, Bun and Deno, so it is built here from X25519, SHA-512 and HMAC of
- * `node:crypto`. `test/unit/cpace.test.ts` holds it to the vectors of the draft. This file must never return the point that both ends
+ * `node:crypto`. `test/unit/protocol/cpace.test.ts` holds it to the vectors of the draft. This file must never return the point that both ends
  * compute: with it, words could be tested.
  */
 import {

@@ -8,7 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, temporaryDirectory } from '../process/harness.ts'
 import { createLab, type Lab, namespacesAllowed } from '../process/netns.ts'
-import { Finder, freeUdpPort, type Kind, type Orders } from '../support/discovery-orders.ts'
+import { Finder, freeUdpPort, type Kind, type Orders } from '../support/network/discovery-orders.ts'
 import { patience } from '../support/patience.ts'
 
 const TOPIC = `contract ${process.pid}`

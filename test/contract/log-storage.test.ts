@@ -5,7 +5,7 @@ import type { Entry } from '../../node/raft/types.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { type LogStorage, type Save, StorageError } from '../../node/storage/storage.ts'
 import { openWal } from '../../node/storage/wal.ts'
-import { MemoryLog } from '../support/memory-log.ts'
+import { MemoryLog } from '../support/storage/memory-log.ts'
 import {
   close,
   contents,
@@ -16,7 +16,7 @@ import {
   STORAGE_ID,
   saved,
   temporaryDirectory,
-} from '../support/storage.ts'
+} from '../support/storage/storage.ts'
 
 /** A place that outlives the logs opened on it one after the other. */
 interface Place {

@@ -14,8 +14,8 @@ import {
   snapshotFor,
 } from '../../node/storage/snapshots.ts'
 import type { StorageError } from '../../node/storage/storage.ts'
-import { type MemoryFiles, MemorySnapshots } from '../support/memory-snapshots.ts'
-import { temporaryDirectory } from '../support/storage.ts'
+import { type MemoryFiles, MemorySnapshots } from '../support/storage/memory-snapshots.ts'
+import { temporaryDirectory } from '../support/storage/storage.ts'
 
 const CLUSTER = 'c'.repeat(32)
 

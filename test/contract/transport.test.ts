@@ -14,7 +14,7 @@ import {
   type TestPeer,
   type TransportLab,
   text,
-} from '../support/transport-lab.ts'
+} from '../support/network/transport-lab.ts'
 
 const CLUSTER_A = 'a'.repeat(32)
 const CLUSTER_B = 'b'.repeat(32)

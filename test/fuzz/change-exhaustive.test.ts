@@ -21,8 +21,8 @@ import {
   type MemberId,
   peerIdOf,
 } from '../../node/raft/types.ts'
-import { wrongStep } from '../support/membership-judge.ts'
-import { configurationOf, memberIdentity } from '../support/raft-cluster.ts'
+import { wrongStep } from '../support/raft/membership-judge.ts'
+import { configurationOf, memberIdentity } from '../support/raft/raft-cluster.ts'
 import { holds } from './runs.ts'
 
 const IDS = [1, 2, 3, 4]

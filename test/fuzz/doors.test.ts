@@ -18,8 +18,8 @@ import { openIdentity, readIdentity } from '../../node/storage/identity.ts'
 import { decodeHello, encodeHello } from '../../node/transport/hello.ts'
 import { printable } from '../support/code-point.ts'
 import { clusterId, url } from './arbitraries.ts'
+import { anyText } from './decoders/mutations.ts'
 import { MemoryDisk } from './memory-disk.ts'
-import { anyText } from './mutations.ts'
 import { holds } from './runs.ts'
 
 const RUNS = 500

@@ -24,7 +24,7 @@ import {
   joinedRecord,
   messageFrom,
   offerAmong,
-} from '../support/founding-lab.ts'
+} from '../support/founding/founding-lab.ts'
 import { Judge, type Terms } from './founding-judge.ts'
 import { holds } from './runs.ts'
 

@@ -16,8 +16,8 @@ import {
   sameDisk,
 } from '../../node/founding/record.ts'
 import type { Member } from '../../node/raft/types.ts'
-import type { Disk } from '../support/founding-lab.ts'
-import { comparable } from './laws.ts'
+import type { Disk } from '../support/founding/founding-lab.ts'
+import { comparable } from './decoders/laws.ts'
 
 export interface Terms {
   readonly expect: number

@@ -9,7 +9,7 @@ import { Raft } from '../../node/raft/raft.ts'
 import { Random } from '../../node/raft/random.ts'
 import type { Save } from '../../node/raft/ready.ts'
 import { type Entry, type Index, type PeerId, peerIdOf, type Term } from '../../node/raft/types.ts'
-import { configurationOf, type DiskImage, writeTo } from '../support/raft-cluster.ts'
+import { configurationOf, type DiskImage, writeTo } from '../support/raft/raft-cluster.ts'
 import { Ghost } from './ghosts.ts'
 
 /** Messages that are remembered for late and repeated delivery. */

@@ -18,7 +18,7 @@ import {
   type DiskImage,
   memberIdentity,
   writeTo,
-} from '../support/raft-cluster.ts'
+} from '../support/raft/raft-cluster.ts'
 
 export const MESSAGES = [
   'preVote',

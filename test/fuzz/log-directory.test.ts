@@ -15,10 +15,10 @@ import {
   lastOf,
   withBatch,
   withCompact,
-} from '../support/log-image.ts'
-import { comparable } from './laws.ts'
+} from '../support/storage/log-image.ts'
+import { comparable } from './decoders/laws.ts'
+import { damaged, damages } from './decoders/mutations.ts'
 import { MemoryDisk } from './memory-disk.ts'
-import { damaged, damages } from './mutations.ts'
 import { holds } from './runs.ts'
 import { DIRECTORY, open, type Step, WalWorld } from './wal-world.ts'
 

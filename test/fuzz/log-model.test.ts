@@ -12,8 +12,8 @@ import {
 } from '../../node/raft/configuration.ts'
 import { type ConfigurationAt, RaftLog } from '../../node/raft/log.ts'
 import type { Entry, EntryId, Index, Term } from '../../node/raft/types.ts'
-import { configurationOf } from '../support/raft-cluster.ts'
-import { comparable } from './laws.ts'
+import { configurationOf } from '../support/raft/raft-cluster.ts'
+import { comparable } from './decoders/laws.ts'
 import { holds } from './runs.ts'
 
 const CONFIGURATIONS = [1, 3, 4].map((size) =>

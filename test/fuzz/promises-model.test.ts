@@ -12,7 +12,7 @@ import type { Outgoing } from '../../node/raft/messages.ts'
 import { ReadRounds } from '../../node/raft/read-rounds.ts'
 import type { Save } from '../../node/raft/ready.ts'
 import type { Entry, Index, PeerId, Term } from '../../node/raft/types.ts'
-import { type DiskImage, writeTo } from '../support/raft-cluster.ts'
+import { type DiskImage, writeTo } from '../support/raft/raft-cluster.ts'
 import { holds } from './runs.ts'
 
 // --- reads ------------------------------------------------------------------------------------------------------------

@@ -24,7 +24,7 @@ import {
   encodeKvOperation,
   encodeKvQuery,
 } from '../../protocol/protocol.ts'
-import { configurationOf, type DiskImage, writeTo } from '../support/raft-cluster.ts'
+import { configurationOf, type DiskImage, writeTo } from '../support/raft/raft-cluster.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import { requestFrame } from './arbitraries.ts'
 import { holds } from './runs.ts'

@@ -14,7 +14,7 @@ import {
   lastOf,
   withBatch,
   withCompact,
-} from '../support/log-image.ts'
+} from '../support/storage/log-image.ts'
 import { MemoryDisk } from './memory-disk.ts'
 
 export const DIRECTORY = '/d/wal'

@@ -12,8 +12,8 @@ import { Replica, type ReplicaOptions } from '../../node/replica/replica.ts'
 import type { ServiceRequest } from '../../node/replica/request-table.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeKvGot } from '../../protocol/protocol.ts'
-import { textOf } from '../support/raft-cluster.ts'
-import { TICK_MS } from '../support/raft-replicas.ts'
+import { textOf } from '../support/raft/raft-cluster.ts'
+import { TICK_MS } from '../support/raft/raft-replicas.ts'
 import { eventText, outcomeText, type Words } from './format.ts'
 
 /** What a node hands out at the end of a turn. */

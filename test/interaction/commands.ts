@@ -25,7 +25,7 @@
  *   quietly <command>                            without traffic: only what the nodes decide
  *   silently <command>                           with nothing at all: for long waits
  */
-import { bytesOf } from '../support/raft-cluster.ts'
+import { bytesOf } from '../support/raft/raft-cluster.ts'
 import { Arguments, TraceError } from './arguments.ts'
 import type { Choice, Environment, Flight } from './environment.ts'
 import { aloneLine, FRAME_TYPES, frameText, sentLine } from './format.ts'

@@ -7,7 +7,7 @@ import type { PeerFrame } from '../../node/frames.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
 import type { SnapshotAt } from '../../node/raft/snapshots.ts'
 import type { PeerId, Term } from '../../node/raft/types.ts'
-import { textOf, writeTo } from '../support/raft-cluster.ts'
+import { textOf, writeTo } from '../support/raft/raft-cluster.ts'
 import type { Turn } from './actors.ts'
 import { TraceError } from './arguments.ts'
 import {

@@ -32,7 +32,7 @@ import {
   decodeSessionId,
   KEYED_HEADER_BYTES,
 } from '../../protocol/protocol.ts'
-import { textOf } from '../support/raft-cluster.ts'
+import { textOf } from '../support/raft/raft-cluster.ts'
 
 /** What the forms need to know of the world they speak of. */
 export interface Words {

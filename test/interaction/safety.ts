@@ -12,7 +12,7 @@ import {
   peerIdOf,
   type Term,
 } from '../../node/raft/types.ts'
-import { type DiskImage, holds } from '../support/raft-cluster.ts'
+import { type DiskImage, holds } from '../support/raft/raft-cluster.ts'
 
 /** A node, as far as the checks look at it. */
 export interface Watched {

@@ -4,7 +4,7 @@ import { Random } from '../../node/raft/random.ts'
 import type { Save } from '../../node/raft/ready.ts'
 import type { SnapshotOffer } from '../../node/raft/snapshots.ts'
 import { type Entry, type Index, type PeerId, peerIdOf, type Term } from '../../node/raft/types.ts'
-import { bytesOf, type DiskImage, memberIdentity, startOf } from '../support/raft-cluster.ts'
+import { bytesOf, type DiskImage, memberIdentity, startOf } from '../support/raft/raft-cluster.ts'
 import { type Actor, coreActor, type Lives, replicaActor } from './actors.ts'
 import type { Words } from './format.ts'
 

@@ -8,7 +8,7 @@ import type { ServiceAnswer } from '../../node/replica/request-table.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeKvResult, decodeOutcome } from '../../protocol/protocol.ts'
-import { Cluster } from '../support/raft-cluster.ts'
+import { Cluster } from '../support/raft/raft-cluster.ts'
 import {
   type FrameFlight,
   get,
@@ -18,7 +18,7 @@ import {
   start,
   TICK_MS,
   valueIn,
-} from '../support/raft-replicas.ts'
+} from '../support/raft/raft-replicas.ts'
 
 /** The bytes of a command's outcome, and the revision that the write got. */
 function resultOf(answer: ServiceAnswer | null): { body: Uint8Array; revision: number } {

@@ -13,9 +13,9 @@ import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { type LogStorage, type Save, StorageError } from '../../node/storage/storage.ts'
 import { openWal } from '../../node/storage/wal.ts'
 import type { Link, Transport } from '../../node/transport/transport.ts'
-import { MemorySnapshots } from '../support/memory-snapshots.ts'
-import { configurationOf, memberIdentity } from '../support/raft-cluster.ts'
-import { openSession } from '../support/raft-replicas.ts'
+import { configurationOf, memberIdentity } from '../support/raft/raft-cluster.ts'
+import { openSession } from '../support/raft/raft-replicas.ts'
+import { MemorySnapshots } from '../support/storage/memory-snapshots.ts'
 import {
   close,
   contents,
@@ -28,7 +28,7 @@ import {
   save,
   saved,
   temporaryDirectory,
-} from '../support/storage.ts'
+} from '../support/storage/storage.ts'
 
 const log = suite('rule 12: the log on disk')
 

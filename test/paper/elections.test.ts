@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { RaftMessage } from '../../node/raft/messages.ts'
-import { Cluster, type ClusterNode } from '../support/raft-cluster.ts'
+import { Cluster, type ClusterNode } from '../support/raft/raft-cluster.ts'
 
 /** What a node wants to send now, by receiver's name; its save is not finished. */
 function outbox(cluster: Cluster, node: ClusterNode): { to: string; message: RaftMessage }[] {

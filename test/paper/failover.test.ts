@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Cluster, type ClusterNode } from '../support/raft-cluster.ts'
+import { Cluster, type ClusterNode } from '../support/raft/raft-cluster.ts'
 
 const failover = suite('rules 17 to 22: fast failover')
 

@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Term } from '../../node/raft/types.ts'
-import { append, leadAtLast, propose, said } from '../support/paper.ts'
-import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft-cluster.ts'
+import { append, leadAtLast, propose, said } from '../support/raft/paper.ts'
+import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft/raft-cluster.ts'
 
 const leaders = suite('figure 2, leaders')
 

@@ -6,8 +6,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { RaftMessage } from '../../node/raft/messages.ts'
 import type { Role, Term } from '../../node/raft/types.ts'
-import { append, entriesOf, said, saidWhenSaved } from '../support/paper.ts'
-import { Cluster, type ClusterNode, termsOf } from '../support/raft-cluster.ts'
+import { append, entriesOf, said, saidWhenSaved } from '../support/raft/paper.ts'
+import { Cluster, type ClusterNode, termsOf } from '../support/raft/raft-cluster.ts'
 
 /** One of every kind, as a replica of `term` would send it. */
 function everyMessage(term: Term): RaftMessage[] {

@@ -11,9 +11,9 @@ import {
   promote,
   remove,
   shapeOf,
-} from '../support/membership.ts'
-import { propose } from '../support/paper.ts'
-import { Cluster, type ClusterNode, memberIdentity } from '../support/raft-cluster.ts'
+} from '../support/raft/membership.ts'
+import { propose } from '../support/raft/paper.ts'
+import { Cluster, type ClusterNode, memberIdentity } from '../support/raft/raft-cluster.ts'
 
 function codeOf(result: ReturnType<typeof ask>): string | null {
   return result === null ? null : result.ok ? 'ok' : result.code

@@ -10,9 +10,9 @@ import {
   promote,
   remove,
   shapeOf,
-} from '../support/membership.ts'
-import { propose } from '../support/paper.ts'
-import { Cluster, type ClusterNode, termsOf } from '../support/raft-cluster.ts'
+} from '../support/raft/membership.ts'
+import { propose } from '../support/raft/paper.ts'
+import { Cluster, type ClusterNode, termsOf } from '../support/raft/raft-cluster.ts'
 
 /** Five nodes, of which n4 and n5 are learners; n1 leads. */
 function start(): { cluster: Cluster; leader: ClusterNode } {

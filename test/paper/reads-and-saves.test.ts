@@ -8,9 +8,24 @@ import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../node/frames.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
 import { encodeRun } from '../../node/state/command-run.ts'
-import { append, entriesOf, leadAtLast, propose, said, saidWhenSaved } from '../support/paper.ts'
-import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft-cluster.ts'
-import { errorOf, get, outcomeOf, put, start, TICK_MS, valueIn } from '../support/raft-replicas.ts'
+import {
+  append,
+  entriesOf,
+  leadAtLast,
+  propose,
+  said,
+  saidWhenSaved,
+} from '../support/raft/paper.ts'
+import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft/raft-cluster.ts'
+import {
+  errorOf,
+  get,
+  outcomeOf,
+  put,
+  start,
+  TICK_MS,
+  valueIn,
+} from '../support/raft/raft-replicas.ts'
 
 const answered = (node: ClusterNode) => node.reads.map(({ requestId }) => requestId)
 

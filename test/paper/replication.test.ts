@@ -10,7 +10,7 @@ import {
   type ClusterNode,
   type Flight,
   termsOf,
-} from '../support/raft-cluster.ts'
+} from '../support/raft/raft-cluster.ts'
 
 function propose(node: ClusterNode, text: string): number {
   const result = node.raft.propose('command', bytesOf(text))

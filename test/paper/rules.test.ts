@@ -3,14 +3,14 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Append, RaftMessage } from '../../node/raft/messages.ts'
 import type { Entry } from '../../node/raft/types.ts'
-import { leadAtLast } from '../support/paper.ts'
+import { leadAtLast } from '../support/raft/paper.ts'
 import {
   bytesOf,
   Cluster,
   type ClusterNode,
   type Flight,
   termsOf,
-} from '../support/raft-cluster.ts'
+} from '../support/raft/raft-cluster.ts'
 import {
   get,
   openSession,
@@ -19,7 +19,7 @@ import {
   ReplicaCluster,
   sessionIn,
   valueIn,
-} from '../support/raft-replicas.ts'
+} from '../support/raft/raft-replicas.ts'
 
 /** The messages a node hands out now. */
 function sent(cluster: Cluster, node: ClusterNode): RaftMessage[] {

@@ -5,8 +5,21 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Entry } from '../../node/raft/types.ts'
-import { append, entriesOf, leadAtLast, propose, said, saidWhenSaved } from '../support/paper.ts'
-import { bytesOf, Cluster, type ClusterNode, termsOf, textOf } from '../support/raft-cluster.ts'
+import {
+  append,
+  entriesOf,
+  leadAtLast,
+  propose,
+  said,
+  saidWhenSaved,
+} from '../support/raft/paper.ts'
+import {
+  bytesOf,
+  Cluster,
+  type ClusterNode,
+  termsOf,
+  textOf,
+} from '../support/raft/raft-cluster.ts'
 
 function textOfEntry({ term, index, kind, payload }: Entry): string {
   return `${term}/${index}/${kind}/${kind === 'command' ? textOf(payload) : ''}`

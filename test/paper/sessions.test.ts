@@ -15,7 +15,7 @@ import {
   sessionIn,
   TICK_MS,
   valueIn,
-} from '../support/raft-replicas.ts'
+} from '../support/raft/raft-replicas.ts'
 import { OTHER_KEY } from '../support/session-key.ts'
 
 const LIFE_MS = 1000

@@ -4,8 +4,8 @@ import * as assert from 'uvu/assert'
 import type { InstallSnapshot } from '../../node/raft/messages.ts'
 import type { SnapshotAt } from '../../node/raft/snapshots.ts'
 import type { Index, Term } from '../../node/raft/types.ts'
-import { append, entriesOf, propose, said, saidWhenSaved } from '../support/paper.ts'
-import { Cluster, type ClusterNode, type ClusterOptions } from '../support/raft-cluster.ts'
+import { append, entriesOf, propose, said, saidWhenSaved } from '../support/raft/paper.ts'
+import { Cluster, type ClusterNode, type ClusterOptions } from '../support/raft/raft-cluster.ts'
 
 /** Of what the node has applied. Durable at once, and the core is told. */
 function snapshot(node: ClusterNode): SnapshotAt {

@@ -1,7 +1,7 @@
 /** Ongaro's thesis where it goes beyond the paper: 3.10, 4.2.3, 6.2, 6.4, 9.6 and 10.2.1. Each test quotes what it checks. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft-cluster.ts'
+import { bytesOf, Cluster, type ClusterNode, termsOf } from '../support/raft/raft-cluster.ts'
 
 function indexOf(result: ReturnType<ClusterNode['raft']['propose']>): number {
   assert.ok(result.ok)

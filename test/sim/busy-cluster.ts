@@ -16,7 +16,7 @@ import {
   encodeWideOperation,
 } from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
-import type { AppHost } from './app.ts'
+import type { AppHost } from './apps/app.ts'
 import { SimFailure, wrong } from './failure.ts'
 import { describeFrame } from './story.ts'
 import { StreamPrograms } from './stream-programs.ts'

@@ -1,5 +1,5 @@
 /**
- * Walks every interleaving of founding to its end, for the worlds of test/support/founding-worlds.ts and the planted bugs:
+ * Walks every interleaving of founding to its end, for the worlds of test/support/founding/founding-worlds.ts and the planted bugs:
  *
  *   npx tsx test/sim/founding-exhaustive.ts [--world TEXT] [--minutes M] [--list]
  *
@@ -7,10 +7,15 @@
  * a violation, with its shortest trace, or when a planted bug is not found; 0 also when a world was cut short.
  */
 import { parseArgs } from 'node:util'
-import { plantedBugs, plantedInFour } from '../support/founding-bugs.ts'
-import { walkFolded } from '../support/founding-folded.ts'
-import type { Verdict } from '../support/founding-model.ts'
-import { isAsExpected, type NamedWorld, walkWorld, worlds } from '../support/founding-worlds.ts'
+import { plantedBugs, plantedInFour } from '../support/founding/founding-bugs.ts'
+import { walkFolded } from '../support/founding/founding-folded.ts'
+import type { Verdict } from '../support/founding/founding-model.ts'
+import {
+  isAsExpected,
+  type NamedWorld,
+  walkWorld,
+  worlds,
+} from '../support/founding/founding-worlds.ts'
 
 const { values } = parseArgs({
   options: {

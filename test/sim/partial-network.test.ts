@@ -11,10 +11,11 @@ import { Timeline } from '../../node/testing/timeline.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { WatchCursor } from '../../protocol/protocol.ts'
 import { rounds } from '../support/short-run.ts'
-import { App } from './app.ts'
-import { pause } from './app-context.ts'
-import { AppLinks } from './app-links.ts'
-import { ProgressCheck, type ProgressWorld } from './app-progress.ts'
+import { App } from './apps/app.ts'
+import { pause } from './apps/app-context.ts'
+import { AppLinks } from './apps/app-links.ts'
+import { ProgressCheck, type ProgressWorld } from './apps/app-progress.ts'
+import { VirtualGlobals } from './apps/virtual-globals.ts'
 import {
   MANNERS,
   type MinorityFault,
@@ -22,8 +23,7 @@ import {
   raftOf,
   strikeMinority,
   VICTIMS,
-} from './minority-faults.ts'
-import { VirtualGlobals } from './virtual-globals.ts'
+} from './faults/minority-faults.ts'
 
 const ELECTION_MS = 1000
 const SEEDS = rounds('seeds of each partial fault', { short: 1, long: 4 })

@@ -8,8 +8,8 @@ import type { Dice } from '../../node/testing/dice.ts'
 import type { SimProcess } from '../../node/testing/sim-machine.ts'
 import type { SimTransport } from '../../node/testing/sim-transport.ts'
 import { MemberStreams, WINDOW_BYTES } from '../../node/transport/member-streams.ts'
-import { App, type AppHost } from './app.ts'
-import { pause } from './app-context.ts'
+import { App, type AppHost } from './apps/app.ts'
+import { pause } from './apps/app-context.ts'
 import { wrong } from './failure.ts'
 
 /** Each transfer sends other parts of it. Its period is prime, so that a piece in the wrong place shows. */

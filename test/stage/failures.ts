@@ -9,7 +9,7 @@ import { diagnose, type Finding } from '../../protocol/diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { putUntilAcknowledged, Running } from '../process/harness.ts'
 import { createLab } from '../process/netns.ts'
-import { EXPIRED_CERTIFICATE, LOCAL_CERTIFICATE } from '../support/certificate.ts'
+import { EXPIRED_CERTIFICATE, LOCAL_CERTIFICATE } from '../support/network/certificate.ts'
 import type { Scene } from './scene.ts'
 
 type Mend = (finding: Finding) => Promise<void>

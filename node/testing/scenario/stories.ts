@@ -1,6 +1,6 @@
 /**
  * All stories, by their name in a link. Figures 14 and 15 of the paper show a user study, and
- * have none. test/unit/scenario-stories.test.ts checks each scene against the nodes.
+ * have none. test/unit/node/testing/scenario-stories.test.ts checks each scene against the nodes.
  */
 import { failover, overlap, roles, splitBrain, terms } from './stories-of-elections.ts'
 import {

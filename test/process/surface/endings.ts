@@ -2,6 +2,7 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
+import { onTerminal } from '../cli/terminal.ts'
 import {
   agreed,
   eventually,
@@ -11,7 +12,6 @@ import {
   type NodeProcess,
   temporaryDirectory,
 } from '../harness.ts'
-import { onTerminal } from '../terminal.ts'
 import {
   ask,
   bearer,

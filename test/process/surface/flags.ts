@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/certificate.ts'
+import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
   agreed,
   eventually,

@@ -1,0 +1,22 @@
+/** Runs a command on a terminal, and answers its question as a person would. */
+import { CLI, eventually, Running } from '../harness.ts'
+
+/** Resolves when the command has ended. `word`: what the question must ask for. */
+export async function onTerminal(
+  args: readonly string[],
+  answer: string,
+  word = 'yes',
+): Promise<Running> {
+  const line = [process.execPath, CLI, ...args].map((part) => `'${part}'`).join(' ')
+  const terminal = new Running({
+    command: ['script', '--quiet', '--return', '--command', line, '/dev/null'],
+    stdin: true,
+  })
+  await eventually(
+    () => `the question\n${terminal.tail()}`,
+    () => terminal.stdout.includes(`Type ${word} to go on: `),
+  )
+  terminal.write(`${answer}\r`)
+  await terminal.ended()
+  return terminal
+}

@@ -1,0 +1,214 @@
+// timeout: 400 s
+// long
+/**
+ * The real 0.1.0 beside this build: they form one cluster, serve both client libraries whichever of them leads, and are upgraded one by
+ * one under writes.
+ */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Client } from '../../../client/node.ts'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
+import { haveRelease } from '../../support/release.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  get,
+  leaderOf,
+  type NodeOptions,
+  type NodeProcess,
+  putUntilAcknowledged,
+  temporaryDirectory,
+} from '../harness.ts'
+import { clientOf, commandOf, nodeOf, outputOf, VERSIONS, type Version } from './versions.ts'
+
+const mixed = suite('mixed versions')
+mixed.after.each(cleanUp)
+const test = haveRelease() ? mixed : mixed.skip
+
+async function clusterOf(
+  versions: readonly Version[],
+  args: readonly string[] = [],
+): Promise<NodeProcess[]> {
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const common = { env, args: ['--no-lan', '--snapshot-entries', '500', ...args] }
+  const nodes = versions.map((one) => nodeOf(one, { ...common, data: temporaryDirectory() }))
+  await agreed(nodes)
+  return nodes
+}
+
+const dataOf = ({ options }: { options: NodeOptions }) => ['--data', options.data as string]
+
+async function lead(nodes: readonly NodeProcess[], wanted: NodeProcess): Promise<void> {
+  const { memberId } = await wanted.status()
+  await eventually(`member ${memberId} leads`, async () => {
+    const leader = await leaderOf(nodes)
+    if (leader === wanted) return true
+    await commandOf('present', ['leader', 'transfer', String(memberId), ...dataOf(leader)])
+    return false
+  })
+}
+
+/** Each part of the library once, on keys that begin with `at`. */
+async function useEverything(db: Client, at: string): Promise<void> {
+  const { revision } = await db.put(`${at}/a`, 'one')
+  await db.append(`${at}/a`, ' two')
+  const { lease } = await db.grantLease(60_000)
+  await db.keepLease(lease)
+  const { succeeded, results } = await db.txn({
+    if: [[`${at}/a`, 'value', '=', 'one two']],
+    do: [
+      ['increment', `${at}/n`, 7],
+      ['put', `${at}/leased`, '', { lease }],
+      ['deleteRange', { prefix: `${at}/a` }],
+    ],
+  })
+  assert.equal([succeeded, (results[0] as { value: number }).value], [true, 7])
+  await db.revokeLease(lease)
+  const seen: string[] = []
+  for await (const event of db.watch(`${at}/`, { from: revision })) {
+    if (seen.push(event.type) === 6) break
+  }
+  assert.equal(seen.sort(), ['delete', 'delete', 'put', 'put', 'put', 'put'])
+  const { items } = await db.list(`${at}/`)
+  assert.equal(
+    items.map(({ key, value }) => [key, value]),
+    [[`${at}/n`, '7']],
+  )
+  assert.is(await db.lock(at, () => db.once(at, () => 'first')), 'first')
+  assert.is(await db.once(at, () => 'second'), 'first')
+}
+
+/** Every node has the same state, no node has an alarm, and none has sent a frame that its peer could not read. */
+async function checkInStep(nodes: readonly NodeProcess[]): Promise<void> {
+  await eventually('one state hash on all nodes', async () => {
+    const hashes = (await agreed(nodes)).map(({ stateHash }) => JSON.stringify(stateHash))
+    return new Set(hashes).size === 1
+  })
+  for (const { running } of nodes) {
+    const isFault = ({ event, reason }: Record<string, unknown>) =>
+      event === 'state.diverged' || (event === 'link.refused' && reason === 'malformed')
+    assert.equal(running.events.filter(isFault), [])
+  }
+}
+
+test('each version leads, and both libraries work through every node', async () => {
+  const nodes = await clusterOf(['present', '0.1.0', '0.1.0'])
+  for (const [led, leader] of nodes.slice(0, 2).entries()) {
+    await lead(nodes, leader)
+    for (const version of VERSIONS) {
+      for (const [at, node] of nodes.entries()) {
+        const topic = at === led ? { topic: 'demo' } : {}
+        const db = await clientOf(version, [node], { followLeader: false, ...topic })
+        await useEverything(db, `${led} ${version} ${at}`).finally(() => db.close())
+      }
+    }
+    await checkInStep(nodes)
+  }
+  for (const { featureLevel } of await agreed(nodes)) assert.is(featureLevel, 1)
+})
+
+test('a node of either version catches up from a snapshot of the other', async () => {
+  const nodes = await clusterOf(['present', '0.1.0', '0.1.0'])
+  const [present, old] = nodes as [NodeProcess, NodeProcess]
+  for (const [leader, away] of [
+    [present, old],
+    [old, present],
+  ] as const) {
+    await lead(nodes, leader)
+    await away.kill()
+    const url = await leader.url()
+    const { lastIndex } = await leader.status()
+    const db = await clientOf('present', [leader])
+    // More than the tail of the log that stays after a snapshot.
+    for (let i = 0; i < 20; i++) await db.put('large', 'x'.repeat(1024 * 1024))
+    await eventually('the log is compacted', async () => {
+      for (let i = 0; i < 100; i++) await db.increment('small')
+      return (await leader.status()).firstIndex > lastIndex + 3
+    }).finally(() => db.close())
+    await putUntilAcknowledged(url, 'last', url)
+    away.restart()
+    assert.is(await get(await away.ready(), 'last'), url)
+    await away.running.waitForEvent('snapshot.installed')
+    await checkInStep(nodes)
+  }
+})
+
+test('0.1.0 is upgraded node by node under writes, and no call fails', async () => {
+  const nodes = await clusterOf(['0.1.0', '0.1.0', '0.1.0'])
+  const [first] = nodes as [NodeProcess]
+  await outputOf('0.1.0', ['token', 'rotate', '--revoke', ...dataOf(first)])
+  const token = await outputOf('0.1.0', ['token', ...dataOf(first)])
+  const clients = await Promise.all(VERSIONS.map((one) => clientOf(one, nodes, { token })))
+  const counts = [0, 0, 0, 0, 0, 0, 0, 0]
+  let isOver = false
+  const load = Promise.all(
+    counts.map(async (_, at) => {
+      const db = clients[at % 2] as Client
+      for (let count = 1; !isOver; counts[at] = count++) {
+        assert.is((await db.increment(`count ${at}`)).value, count)
+        assert.is(await db.get(`count ${at}`), String(count))
+      }
+    }),
+  )
+  const writesGoOn = () => {
+    const before = [...counts]
+    const moved = () => counts.every((count, at) => count > (before[at] as number) + 20)
+    return Promise.race([load, eventually('every writer goes on', moved)])
+  }
+  try {
+    for (const [at, node] of [...nodes].entries()) {
+      // Each is stopped while it leads, the worst moment.
+      await lead(nodes, node)
+      await writesGoOn()
+      assert.is((await node.status()).featureLevel, 1)
+      const listen = new URL(await node.url()).host
+      assert.equal(await node.stop(), { code: 0, signal: null })
+      nodes[at] = nodeOf('present', { ...node.options, listen })
+      await agreed(nodes)
+      await writesGoOn()
+    }
+    await eventually('the level rises', async () => {
+      return (await agreed(nodes)).every(({ featureLevel }) => featureLevel === FEATURE_LEVEL)
+    })
+    await writesGoOn()
+    for (const [at, db] of clients.entries()) await useEverything(db, `upgraded ${at}`)
+  } finally {
+    isOver = true
+    await load.finally(() => {
+      for (const db of clients) db.close()
+    })
+  }
+  await checkInStep(nodes)
+  assert.is(await outputOf('present', ['token', ...dataOf(first)]), token)
+  assert.is(await outputOf('0.1.0', ['get', 'count 0', ...dataOf(first)]), String(counts[0]))
+})
+
+test('0.1.0 is turned away by a cluster at a higher level, and both say why', async () => {
+  const [present] = (await clusterOf(['present'], ['--expect', '1'])) as [NodeProcess]
+  const peer = (await present.url()).replace('http', 'ws')
+  const late = nodeOf('0.1.0', { data: temporaryDirectory(), args: ['--no-lan', '--peer', peer] })
+  const isVersion = ({ reason }: Record<string, unknown>) => reason === 'version'
+  await late.running.waitForEvent('link.refused', isVersion)
+  const { detail } = await present.running.waitForEvent('link.refused', isVersion)
+  assert.match(String(detail), `supports feature level 1, the cluster uses ${FEATURE_LEVEL}`)
+  assert.is((await late.status()).clusterId, null)
+})
+
+test('beside 0.1.0 a node refuses to revoke itself, and another one does it', async () => {
+  const nodes = await clusterOf(['present', 'present', '0.1.0'])
+  const [stolen, other, old] = nodes as [NodeProcess, NodeProcess, NodeProcess]
+  await lead(nodes, old)
+  const token = await outputOf('present', ['token', ...dataOf(other)])
+  const remove = ['members', 'remove', String((await stolen.status()).memberId), '--revoke']
+  const refused = await commandOf('present', [...remove, ...dataOf(stolen)])
+  assert.is(refused.code, 1)
+  assert.match(refused.said, /ask another member; nothing was changed/)
+  assert.is((await old.status()).members.length, 3)
+  await outputOf('present', [...remove, ...dataOf(other)])
+  assert.is((await old.status()).members.length, 2)
+  const url = await old.url()
+  assert.is((await commandOf('present', ['list', '--connect', url, '--token', token])).code, 5)
+})
+
+mixed.run()

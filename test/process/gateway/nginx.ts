@@ -1,0 +1,117 @@
+/**
+ * A real nginx with a configuration of its own, that listens on unix sockets: it takes no port and needs no rights. It is never a
+ * service of the system.
+ */
+import { execFileSync } from 'node:child_process'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { request } from 'node:http'
+import { join } from 'node:path'
+import { WebSocket } from 'ws'
+import { DEADLINE_MS, eventually, Running, temporaryDirectory } from '../harness.ts'
+
+/** Debian keeps it where only root looks. */
+const PATH = `${process.env.PATH}:/usr/sbin:/usr/local/sbin`
+
+/** Print `SKIP nginx is not installed here` and skip when this is false. */
+export function nginxInstalled(): boolean {
+  try {
+    execFileSync('nginx', ['-v'], { env: { PATH }, stdio: 'ignore' })
+    return true
+  } catch {
+    return false
+  }
+}
+
+export interface Nginx {
+  /** The unix socket of a server of the configuration. */
+  socketOf(server: string): string
+  stop(): Promise<void>
+}
+
+/** `servers`: by name, the directives of its one location. `main`: directives of the top, such as `user`. */
+export async function startNginx(options: {
+  readonly servers: Readonly<Record<string, string>>
+  /** Directives of the `http` block, such as an `upstream`. */
+  readonly http?: string
+  readonly main?: string
+}): Promise<Nginx> {
+  const place = temporaryDirectory()
+  // The workers are another user and open their sockets here.
+  chmodSync(place, 0o755)
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => {
+    mkdirSync(join(place, name))
+    return `${name}_temp_path ${join(place, name)};`
+  })
+  const socketOf = (server: string): string => join(place, `${server}.sock`)
+  const servers = Object.entries(options.servers).map(
+    ([name, directives]) =>
+      `server { listen unix:${socketOf(name)}; location / { ${directives} } }`,
+  )
+  const configuration = join(place, 'nginx.conf')
+  writeFileSync(
+    configuration,
+    [
+      `daemon off; pid ${join(place, 'nginx.pid')}; error_log stderr;`,
+      options.main ?? '',
+      'events {}',
+      `http { access_log off; ${temporary.join(' ')} ${options.http ?? ''}`,
+      ...servers,
+      '}',
+    ].join('\n'),
+  )
+  const command = ['nginx', '-e', 'stderr', '-p', place, '-c', configuration]
+  const running = new Running({ command, env: { PATH } })
+  const [first = ''] = Object.keys(options.servers)
+  await eventually(
+    () => `nginx answers\n${running.tail()}`,
+    async () => {
+      if (running.exit !== null) throw new Error(`nginx ended\n${running.tail()}`)
+      return (await through(socketOf(first), '/healthz').catch(() => null)) !== null
+    },
+  )
+  return {
+    socketOf,
+    stop: async () => {
+      await running.stop()
+    },
+  }
+}
+
+export interface Call {
+  readonly method?: string
+  readonly body?: string
+  readonly headers?: Readonly<Record<string, string>>
+}
+
+/** The status of one request through a proxy. */
+export function through(socketPath: string, path: string, call: Call = {}): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const { method = 'GET', headers = {}, body } = call
+    const options = { socketPath, path, method, headers, agent: false, timeout: DEADLINE_MS }
+    const sent = request(options, (response) => {
+      response.resume()
+      response.on('end', () => resolve(response.statusCode ?? 0))
+      response.on('error', reject)
+    })
+    sent.on('timeout', () => sent.destroy(new Error(`no answer to ${path}`)))
+    sent.on('error', reject)
+    sent.end(body)
+  })
+}
+
+/** 101, or the status with which the WebSocket was refused. */
+export function upgradeThrough(socketPath: string, token: string | null): Promise<number> {
+  const protocols = ['raft-p2p.v1', ...(token === null ? [] : [`token.${token}`])]
+  return new Promise((resolve, reject) => {
+    const socket = new WebSocket(`ws+unix:${socketPath}:/v1/client`, protocols, {
+      handshakeTimeout: DEADLINE_MS,
+    })
+    const done = (status: number): void => {
+      resolve(status)
+      socket.terminate()
+    }
+    socket.on('open', () => done(101))
+    socket.on('unexpected-response', (_request, response) => done(response.statusCode ?? 0))
+    socket.on('error', reject)
+  })
+}

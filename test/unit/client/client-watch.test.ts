@@ -1,0 +1,234 @@
+/** The library's watches against real gateways that share one state: in order, once, without a gap, whatever happens to the nodes. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { type Client, connect, type WatchEvent, type WatchOptions } from '../../../client/node.ts'
+import { errorBody } from '../../../protocol/protocol.ts'
+import {
+  bytes,
+  closeLabs,
+  eventually,
+  type Lab,
+  openLab,
+  TestClient,
+} from '../../support/gateway-lab.ts'
+import { failure, within } from '../../support/stand-in-cluster.ts'
+
+const watching = suite('watches of the library')
+const clients: Client[] = []
+watching.after.each(async () => {
+  for (const client of clients.splice(0)) client.close()
+  await closeLabs()
+})
+
+async function open(...labs: readonly Lab[]): Promise<Client> {
+  const client = await connect(labs.map(({ port }) => `ws://127.0.0.1:${port}`))
+  clients.push(client)
+  return client
+}
+
+/** Another node of the same cluster. */
+async function openBeside({ service }: Lab): Promise<Lab> {
+  const lab = await openLab()
+  Object.assign(lab.service, {
+    machine: service.machine,
+    sessions: service.sessions,
+    watches: service.watches,
+  })
+  return lab
+}
+
+function text(value: Uint8Array): string {
+  return new TextDecoder().decode(value)
+}
+
+function shown({ type, key, value, revision }: WatchEvent): string {
+  return `${revision} ${type} ${text(key)}=${text(value)}`
+}
+
+/** Takes events until there are `count`. */
+async function take(
+  client: Client,
+  count: number,
+  target: Parameters<Client['watch']>[0],
+  options: WatchOptions = {},
+): Promise<string[]> {
+  const seen: string[] = []
+  const collect = async (): Promise<string[]> => {
+    for await (const event of client.watch(target, options)) {
+      if (seen.push(shown(event)) === count) break
+    }
+    return seen
+  }
+  return within(collect())
+}
+
+watching('from a revision on, in order; without one only what comes later', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  await db.put('a/1', 'x')
+  await db.put('b', 'x')
+  await db.delete('a/1')
+  assert.equal(await take(db, 2, 'a/', { from: 1 }), ['1 put a/1=x', '3 delete a/1='])
+  const later = take(db, 1, 'a/')
+  await eventually('the watch waits', () => lab.service.watches.count === 1)
+  await db.put('a/2', 'y')
+  assert.equal(await later, ['4 put a/2=y'])
+  assert.equal(await take(db, 1, { key: 'a/2' }, { from: 1 }), ['4 put a/2=y'])
+})
+
+watching(
+  '`initial` begins with the present values, also when they fill several pages',
+  async () => {
+    const lab = await openLab()
+    const db = await open(lab)
+    const expected: string[] = []
+    for (let at = 0; at < 1200; at++) {
+      const key = `k/${String(at).padStart(4, '0')}`
+      expected.push(`${at + 1} put ${key}=v`)
+      void db.put(key, 'v')
+    }
+    await db.put('other', 'v')
+    const all = take(db, 1201, 'k/', { initial: true })
+    await eventually('the watch waits', () => lab.service.watches.count === 1)
+    await db.put('k/0000', 'w')
+    assert.equal(await all, [...expected, '1202 put k/0000=w'])
+  },
+)
+
+watching('writes between two pages of `initial` are neither lost nor seen twice', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  const writer = await open(lab)
+  await Promise.all(Array.from({ length: 2500 }, (_, at) => db.put(`k/${10_000 + at}`, '0')))
+  let isDone = false
+  const writes = (async () => {
+    for (let i = 1; !isDone; i++) {
+      await writer.txn({
+        do: [
+          ['put', `k/${10_000 + ((i * 7) % 2500)}`, String(i)],
+          ['delete', `k/${10_000 + ((i * 11 + 3) % 2500)}`],
+          ['put', `k/new${i % 50}`, String(i)],
+        ],
+      })
+    }
+    await writer.put('k/z', 'the last change')
+  })()
+  const state = new Map<string, string>()
+  let changes = 0
+  for await (const event of db.watch('k/', { initial: true })) {
+    if (event.isInitial) assert.is(changes, 0)
+    else if (++changes === 300) isDone = true
+    const key = text(event.key)
+    if (event.type === 'put') state.set(key, text(event.value))
+    else assert.ok(state.delete(key), 'a key that is deleted was there')
+    if (key === 'k/z') break
+  }
+  await writes
+  const now = new Map<string, string>()
+  for (let after: Uint8Array | undefined, isMore = true; isMore; ) {
+    const { items, more } = await db.listBytes('k/', { after })
+    for (const { key, value } of items) now.set(text(key), text(value))
+    after = items.at(-1)?.key
+    isMore = more
+  }
+  assert.equal([...state].sort(), [...now].sort())
+})
+
+watching('goes on at another node without a gap and without a repeat', async () => {
+  const first = await openLab()
+  const second = await openBeside(first)
+  const db = await open(first, second)
+  const writer = await open(second)
+  const seen = take(db, 200, 'k', { from: 1 })
+  for (let at = 1; at <= 200; at++) {
+    await writer.put('k', String(at))
+    if (at === 100) void first.gateway.close()
+  }
+  assert.equal(
+    await seen,
+    Array.from({ length: 200 }, (_, at) => `${at + 1} put k=${at + 1}`),
+  )
+})
+
+watching('forgotten changes end it with `compacted`, which says how to go on', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  lab.service.machine.configure({ historyBytes: 0 })
+  for (let i = 0; i < 20; i++) await db.put('a', new Uint8Array(10_000))
+  const error = await failure(take(db, 1, 'a', { from: 1 }))
+  assert.is(error.code, 'compacted')
+  assert.match(error.message, /initial/)
+})
+
+watching('a signal and `close` end it, and the node forgets the watch', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  const stop = new AbortController()
+  const first = take(db, 1, 'a', { signal: stop.signal }).catch((error) => error)
+  await eventually('the watch waits', () => lab.service.watches.count === 1)
+  stop.abort()
+  assert.is((await first).code, 'aborted')
+  await eventually('the node forgets it', () => lab.service.watches.count === 0)
+  const second = take(db, 1, 'a').catch((error) => error)
+  await eventually('the watch waits', () => lab.service.watches.count === 1)
+  db.close()
+  assert.is((await second).code, 'aborted')
+  await eventually('the node forgets it', () => lab.service.watches.count === 0)
+})
+
+watching('a refusal that passes is waited out', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  const seen = take(db, 1, 'a')
+  await eventually('the watch waits', () => lab.service.watches.count === 1)
+  lab.service.failure = errorBody('no-leader', 'for a moment')
+  lab.service.watches.wakeAll()
+  await new Promise((resolve) => setTimeout(resolve, 50))
+  lab.service.failure = null
+  await db.put('a', 'x')
+  assert.equal(await seen, ['1 put a=x'])
+})
+
+const hostile = suite('hostile watches')
+hostile.after.each(closeLabs)
+
+const CURSOR = { isKey: false, from: 1, skip: 0, hasPrevious: false, isBrief: false }
+
+hostile('a client has a limited number of watches, and ids are used once', async () => {
+  const lab = await openLab({ limits: { watchesMax: 2 } })
+  const client = await new TestClient(lab).open()
+  const watch = { type: 'watch', cursor: { ...CURSOR, target: bytes('a') } } as const
+  const ids = client.send(watch, watch, watch)
+  assert.is((await client.errorOf(ids[2] as number)).code, 'too-large')
+  assert.is(lab.service.watches.count, 2)
+  client.socket.terminate()
+  await eventually('the node forgets them', () => lab.service.watches.count === 0)
+})
+
+hostile('a target has the length of a key at most', async () => {
+  const lab = await openLab()
+  const client = await new TestClient(lab).open()
+  const cursor = { ...CURSOR, target: new Uint8Array(2000) }
+  const [id = 0] = client.send({ type: 'watch', cursor })
+  assert.is((await client.errorOf(id)).code, 'too-large')
+})
+
+hostile('a client that reads nothing costs no memory for changes', async () => {
+  const lab = await openLab()
+  const writer = await connect(`ws://127.0.0.1:${lab.port}`)
+  for (let i = 0; i < 60; i++) await writer.put('a', new Uint8Array(200_000))
+  const client = await new TestClient(lab).open()
+  client.socket.pause()
+  // Each of these 20 bytes asks for 256 KiB or more.
+  const watch = { type: 'watch', cursor: { ...CURSOR, target: bytes('a') } } as const
+  client.send(...Array.from({ length: 900 }, () => watch))
+  await new Promise((resolve) => setTimeout(resolve, 200))
+  await writer.put('a', 'still served')
+  assert.is(await writer.get('a'), 'still served')
+  writer.close()
+  client.socket.resume()
+  client.socket.terminate()
+})
+
+watching.run()
+hostile.run()

@@ -1,0 +1,69 @@
+/** When a snapshot is due: by how much the log has grown, beside what the last snapshot has cost. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { KvMachine } from '../../../../node/state/kv/kv.ts'
+import { StorageError } from '../../../../node/storage/storage.ts'
+import { settled } from '../../../support/storage/snapshot-node.ts'
+
+const due = suite('a snapshot is due')
+
+/** A node with a snapshot at 20, and how many bytes that has. */
+function grown(limits: { readonly snapshotLogBytesMax?: number } = {}) {
+  const lab = settled({ limits: { snapshotLogShare: 0.5, ...limits } })
+  const [file] = lab.storage.files.whole.values()
+  return { ...lab, half: Math.ceil((file?.info.sizeBytes ?? 0) / 2) }
+}
+
+due('when the log has grown by half of the last one, and by enough entries', () => {
+  const { growTo, files, half } = grown()
+  growTo(29, Math.floor(half / 10))
+  assert.equal(files(), [20], '9 entries, more than the 5 that it takes otherwise')
+  growTo(30, half)
+  assert.equal(files(), [30])
+  growTo(34, half)
+  assert.equal(files(), [30], 'long enough, and 4 entries')
+  growTo(35)
+  assert.equal(files(), [35])
+})
+
+due('whatever the last one has cost, when the log has reached its bytes', () => {
+  const { growTo, files } = grown({ snapshotLogBytesMax: 40 })
+  growTo(23, 10)
+  assert.equal(files(), [20])
+  growTo(24, 10)
+  assert.equal(files(), [24])
+})
+
+due('or four times the entries that it takes otherwise, however small they are', () => {
+  const { growTo, files } = grown()
+  growTo(39)
+  assert.equal(files(), [20])
+  growTo(40)
+  assert.equal(files(), [40])
+})
+
+due('by bytes alone only when the log has several times those of the state', () => {
+  const machine = Object.defineProperty(new KvMachine(), 'bytes', { value: 10 })
+  const { growTo, files } = settled({ machine, limits: { snapshotLogBytes: 20 } })
+  growTo(21, 79)
+  assert.equal(files(), [20])
+  growTo(22, 1)
+  assert.equal(files(), [22])
+})
+
+due('but sooner on a disk with little room', () => {
+  const machine = Object.defineProperty(new KvMachine(), 'bytes', { value: 10 })
+  const { growTo, files } = settled({ machine, freeBytes: 1e8, limits: { snapshotLogBytes: 20 } })
+  growTo(21, 20)
+  assert.equal(files(), [21])
+})
+
+due('when an entry cannot be read from the disk', () => {
+  const { growTo, turns, files, driver, replica } = settled()
+  growTo(23)
+  driver.replaceUnreadable(22, new StorageError('corrupt-log', 'damaged'))
+  turns()
+  assert.equal([files(), replica.raft.log.base.index], [[23], 23])
+})
+
+due.run()

@@ -1,0 +1,96 @@
+/** Leases by themselves: when they end, what belongs to them, clones and snapshots. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Leases } from '../../../../node/state/kv/leases.ts'
+import { MalformedError } from '../../../../protocol/bytes.ts'
+
+const KEY = Uint8Array.of(200)
+const LOWER_KEY = Uint8Array.of(9, 9)
+
+const test = suite('leases')
+
+test('a lease ends after its time and one tick, and keeping it alive begins it anew', () => {
+  const leases = new Leases()
+  assert.is(leases.dueMs, null)
+  assert.equal(leases.advance(1000), [])
+  const first = leases.grant(5000) as number
+  const second = leases.grant(2000) as number
+  assert.equal([first, second], [1, 2])
+  assert.is(leases.dueMs, 3100)
+  assert.equal(leases.advance(3099), [])
+  assert.is(leases.keep(second), 2000)
+  assert.is(leases.dueMs, 5199)
+  assert.equal(leases.advance(6100), [first, second])
+  leases.end(first)
+  assert.is(leases.keep(first), null)
+  assert.is(leases.has(second), true)
+  leases.end(second)
+  assert.is(leases.dueMs, null)
+  assert.is(leases.grant(1000), 3)
+})
+
+test('a short lease ends in time behind a long one', () => {
+  const leases = new Leases()
+  leases.grant(60_000)
+  assert.equal(leases.advance(1000), [])
+  const short = leases.grant(1000) as number
+  assert.equal(leases.advance(2099), [])
+  assert.equal(leases.advance(2100), [short])
+})
+
+test('its keys come in their order, however they were attached', () => {
+  const leases = new Leases()
+  const id = leases.grant(1000) as number
+  leases.attach(id, KEY)
+  leases.attach(id, LOWER_KEY)
+  leases.attach(id, Uint8Array.of(1))
+  leases.detach(id, Uint8Array.of(1))
+  assert.is(leases.keysOf(id), 2)
+  assert.equal(leases.end(id), [LOWER_KEY, KEY])
+  assert.equal(leases.end(id), [])
+})
+
+test('a clone and its origin change apart', () => {
+  const leases = new Leases()
+  const id = leases.grant(1000) as number
+  leases.attach(id, KEY)
+  const clone = new Leases(leases)
+  assert.equal(clone.lanes, leases.lanes)
+  leases.attach(id, LOWER_KEY)
+  assert.is(clone.keysOf(id), 1)
+  clone.detach(id, KEY)
+  assert.equal(leases.end(id), [LOWER_KEY, KEY])
+  assert.is(clone.has(id), true)
+})
+
+test('the list says what remains', () => {
+  const leases = new Leases()
+  leases.advance(500)
+  for (const ttlMs of [1000, 2000, 3000]) leases.grant(ttlMs)
+  const all = leases.list(0, 10, 500)
+  assert.equal(
+    all.leases.map(({ remainingMs }) => remainingMs),
+    [1000, 2000, 3000],
+  )
+  assert.is(all.more, false)
+  const page = leases.list(1, 1, 2000)
+  assert.equal(page, { leases: [{ lease: 2, ttlMs: 2000, remainingMs: 500, keys: 0 }], more: true })
+})
+
+test('a snapshot holds them all, and damage is refused', () => {
+  const leases = new Leases()
+  leases.advance(77)
+  for (const ttlMs of [1000, 2000, 3000]) leases.grant(ttlMs)
+  leases.end(2)
+  const bytes = leases.encode()
+  const copy = Leases.decode(bytes)
+  assert.equal(copy.lanes, leases.lanes)
+  assert.is(copy.dueMs, leases.dueMs)
+  assert.is(copy.grant(1000), 4)
+  const isMalformed = (error: unknown) => error instanceof MalformedError
+  assert.throws(() => Leases.decode(bytes.subarray(0, -1)), isMalformed)
+  const [head, rest] = [bytes.subarray(0, 16), bytes.subarray(16)]
+  assert.throws(() => Leases.decode(Uint8Array.from([...head, ...rest, ...rest])), isMalformed)
+})
+
+test.run()

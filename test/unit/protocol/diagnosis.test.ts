@@ -1,0 +1,212 @@
+/** The diagnosis as a table: what n2 knows of a cluster that n1 leads, and what it must say. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { clusterChecks } from '../../../cli/cluster/doctor.ts'
+import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
+import { printLeader, showMembers } from '../../../cli/cluster/status.ts'
+import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
+import type { ShellClient, View } from '../../../cli/output/types.ts'
+import { diagnose } from '../../../protocol/diagnosis/diagnosis.ts'
+import type {
+  DialFailure,
+  MemberReport,
+  MemberStatus,
+  NodeStatus,
+} from '../../../protocol/status.ts'
+import { LocalService } from '../../support/local-service.ts'
+
+type Member = Partial<MemberStatus & MemberReport>
+type Situation = Partial<NodeStatus & Record<'n1' | 'n2' | 'n3' | 'n4', Member>>
+
+function statusOf({ n1 = {}, n2 = {}, n3 = {}, n4, ...rest }: Situation): NodeStatus {
+  const members = [n1, n2, n3, ...(n4 ? [n4] : [])].map(
+    (given, at): MemberStatus & MemberReport => ({
+      ...{ memberId: at + 1, nodeId: `${at}`.repeat(64), name: `n${at + 1}`, url: `ws://h${at}` },
+      role: at === 3 ? 'learner' : 'voter',
+      link: at === 1 ? 'self' : 'direct',
+      ...{ isLeader: at === 0, matchIndex: 9, lag: 0, rttMs: 1, appliedIndex: 9, stalledMs: 0 },
+      ...{ clockOffsetMs: 0, leaderId: 1, missingLinks: [], alarms: [], fsync: null, commit: null },
+      ...{ directory: '/data', freeBytes: 1e10, clients: 1, writesPerSecond: 5, readsPerSecond: 7 },
+      ...given,
+    }),
+  )
+  return {
+    ...new LocalService().status(),
+    ...{ name: 'n2', memberId: 2, leaderId: 1, quorum: { needed: 2, alive: 3 }, members },
+    alarms: n2.alarms ?? [],
+    reports: members.filter(({ link }) => link !== 'down'),
+    ...rest,
+  }
+}
+
+const raises = (...kinds: string[]): Member => ({
+  alarms: kinds.map((kind) => ({ kind, detail: 'a detail', since: '2026-01-02T03:04:05.000Z' })),
+})
+const lacks = (memberId: number, dial: DialFailure | null = null, forMs = 9000): Member => ({
+  missingLinks: [{ memberId, dial, forMs }],
+})
+const fsync = (meanMs: number): Member => ({ fsync: { count: 9, meanMs, p99Ms: 512 } })
+const DOWN: Member = { link: 'down' }
+const N3_GONE = { n1: lacks(3), n2: lacks(3, 'refused'), n3: DOWN }
+const ALONE = { n1: DOWN, n3: DOWN, leaderId: null }
+const OUTSIDE = { memberId: null, leaderId: null, members: [], reports: [] }
+const UNFOUNDED = { ...OUTSIDE, clusterId: null, founding: { have: 2, need: 3, missing: ['n3'] } }
+
+/** Situation; health, votes alive and findings; a command that must be named. */
+// biome-ignore format: a table
+const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
+  'all is well': [{ n3: { ...fsync(99), clockOffsetMs: 2000, stalledMs: 9999 } }, 'healthy 3'],
+  'an election': [{ leaderId: null }, 'waiting 3'],
+  'a node has ended': [N3_GONE, 'degraded 2 member-down(n3)', 'members replace n3'],
+  'a name that looks like a number':
+    [{ ...N3_GONE, n3: { ...DOWN, name: '1' } }, 'degraded 2 member-down(1)', 'members replace 3'],
+  'a stand-by has ended': [{ n4: DOWN }, 'degraded 3 member-down(n4)', 'members remove n4'],
+  'n1 has not noticed the loss yet':
+    [{ n2: lacks(3, null, 1000), n3: DOWN }, 'degraded 3 member-down(n3)'],
+  'n1 has not noticed the return yet': [{ n1: lacks(3) }, 'healthy 2'],
+  'lost quorum':
+    [{ ...ALONE, n2: raises('no-quorum') }, 'down 1 no-quorum() member-down(n1,n3)', 'recover'],
+  'a paused process':
+    [{ ...N3_GONE, n2: lacks(3, 'silent') }, 'degraded 2 member-stuck(n3)', 'doctor'],
+  'no progress': [{ n3: { stalledMs: 10_000 } }, 'degraded 2 member-stuck(n3)', 'stop'],
+  'a full disk explains the rest': [
+    { n3: { ...raises('disk-full'), freeBytes: 0, stalledMs: 60_000 } },
+    'degraded 2 disk-full(n3)', 'df -h /data'],
+  'two full disks':
+    [{ n2: raises('disk-full'), n3: raises('disk-full') }, 'down 1 disk-full(n2) disk-full(n3)'],
+  'little room': [{ n3: { freeBytes: 1e6 } }, 'degraded 3 disk-low(n3)'],
+  'one late fsync': [{ n3: { fsync: { count: 1, meanMs: 200, p99Ms: 256 } } }, 'healthy 3'],
+  'a slow leader': [{ n1: fsync(100) }, 'degraded 3 disk-slow(n1)', 'leader transfer'],
+  'a disk that hangs': [{ n3: raises('disk-slow') }, 'degraded 2 disk-slow(n3)'],
+  'a broken link between others': [
+    { n1: lacks(3), n3: { ...lacks(1), ...raises('no-leader') } },
+    'degraded 2 link-broken(n1,n3)', 'leader transfer n2'],
+  'a broken link between followers': [{ n2: lacks(3), n3: DOWN }, 'degraded 3 link-broken(n2,n3)'],
+  'a broken link to the leader': [
+    { n1: DOWN, n2: { ...lacks(1), ...raises('no-leader') }, leaderId: null },
+    'down 2 no-leader(n2) link-broken(n1,n2)', 'leader transfer n3'],
+  'another clock': [{ n3: { clockOffsetMs: -2001 } }, 'degraded 3 clock-wrong(n3)', 'set-ntp true'],
+  'the own clock':
+    [{ n1: { clockOffsetMs: 9000 }, n3: { clockOffsetMs: 9001 } }, 'degraded 3 clock-wrong(n2)'],
+  'one clock against one':
+    [{ n1: { clockOffsetMs: null }, n3: { clockOffsetMs: 9000 } }, 'degraded 3 clock-wrong(n2,n3)'],
+  'two clusters, seen twice': [
+    { n1: raises('second-cluster'), n3: raises('second-cluster') },
+    'degraded 3 second-cluster()', 'invite'],
+  'a lost disk':
+    [{ ...N3_GONE, n4: { ...lacks(3), url: 'ws://h2' } }, 'degraded 2 disk-lost(n3)', 'replace 3 --with 4'],
+  'a lost disk whose vote has moved': [
+    { ...N3_GONE, n3: { ...DOWN, role: 'learner' }, n4: { ...lacks(3), name: 'n3', role: 'voter' } },
+    'degraded 3 disk-lost(n3)', 'members remove 3'],
+  'another stand-by': [{ ...N3_GONE, n4: lacks(3) }, 'degraded 2 member-down(n3)'],
+  'the worst comes first':
+    [{ n1: raises('certificate', 'clone') }, 'degraded 3 clone() certificate(n1)', 'rejoin'],
+  'an unknown alarm': [{ n3: raises('constructor') }, 'degraded 3 constructor(n3)'],
+  'a notice is no fault': [{ n2: raises('even-voters') }, 'healthy 3 even-voters()', 'invite'],
+  'without reports': [{ n2: raises('disk-full'), reports: [] }, 'degraded 3 disk-full(n2)'],
+  'a missing founder': [UNFOUNDED, 'waiting - not-founded()', 'founding abandon'],
+  'not admitted': [OUTSIDE, 'waiting - awaits-admission(n2)'],
+}
+
+function commandsOf(situation: Situation): string[] {
+  const { findings } = diagnose(statusOf(situation))
+  return findings.flatMap(({ steps }) => steps.flatMap(({ command }) => command ?? []))
+}
+
+const diagnosis = suite('diagnosis')
+
+for (const [name, [situation, expected, command]] of Object.entries(TABLE)) {
+  diagnosis(name, () => {
+    const { health, nextFailure, findings } = diagnose(statusOf(situation))
+    const found = findings.map(({ kind, members }) => `${kind}(${members})`)
+    assert.is([health, /^\d+/.exec(nextFailure)?.[0] ?? '-', ...found].join(' '), expected)
+    if (command !== undefined) assert.match(`${commandsOf(situation).join('\n')}\n`, `${command}\n`)
+  })
+}
+
+diagnosis('says what the next failure does', () => {
+  assert.equal(
+    [{}, N3_GONE, ALONE].map((situation) => diagnose(statusOf(situation)).nextFailure),
+    [
+      '3 of 3 votes alive: writes go on if one fails',
+      '2 of 3 votes alive: one more failure stops writes',
+      '1 of 3 votes alive, 2 needed: writes have stopped',
+    ],
+  )
+})
+
+diagnosis('never advises recover where the cluster seems to go on', () => {
+  for (const situation of [
+    { ...ALONE, n2: raises('no-quorum', 'clone') },
+    { ...ALONE, n2: raises('no-quorum', 'second-cluster') },
+    { ...ALONE, n2: raises('no-quorum'), n4: { leaderId: 1 } },
+  ]) {
+    assert.not.match(commandsOf(situation).join(), 'recover')
+  }
+})
+
+diagnosis('a copy does not blame its original', () => {
+  const [first] = diagnose(statusOf({ ...ALONE, n2: raises('clone') })).findings
+  assert.match(first?.problem ?? '', 'this process may be the copy')
+})
+
+diagnosis('a hostile member reaches neither the shell nor the terminal', () => {
+  const text = "x'; evil $(evil)\x1b[2J\n"
+  const alarms = [{ kind: text, detail: text, since: text }]
+  const situation = {
+    n1: { directory: text, freeBytes: 0, url: text, alarms },
+    n3: { ...DOWN, name: text },
+  }
+  assert.not.match(commandsOf(situation).join(), 'evil')
+  for (const screen of [statusScreen, topScreen]) {
+    const look = { color: false, isTerminal: true, width: () => 80 }
+    assert.not.match(screen(statusOf(situation), look), '\x1b')
+  }
+})
+
+diagnosis('a screen has colours, and one fault fits on 80 columns and 24 lines', () => {
+  const look = { color: false, isTerminal: true, width: () => 80 }
+  const lines = statusScreen(statusOf(N3_GONE), look).split('\n')
+  assert.ok(lines.length <= 24 && lines.every((line) => line.length <= 80), lines.join('\n'))
+  assert.match(statusScreen(statusOf({}), { ...look, color: true }), '\x1b[32mHEALTHY')
+  assert.match(statusScreen(statusOf({ n1: raises('clone') }), look), /^DEGRADED.*CRITICAL/)
+  assert.match(topScreen(statusOf({}), look), '15 writes/s, 21 reads/s, 3 clients')
+})
+
+diagnosis('doctor puts each finding in the place of its check', () => {
+  const results = (situation: Situation): string =>
+    clusterChecks(statusOf(situation))
+      .map(({ name, result }) => `${name} ${result}`)
+      .join(', ')
+  assert.is(results({}), 'clocks ok, topic ok, founders ok, cluster ok')
+  assert.is(
+    results({ n3: { clockOffsetMs: 9000, ...raises('second-cluster', 'disk-full') } }),
+    'clocks failed, topic failed, founders ok, cluster failed',
+  )
+  assert.is(results(UNFOUNDED), 'clocks skipped, topic ok, founders warning, cluster skipped')
+  assert.match(clusterChecks(statusOf(UNFOUNDED))[2]?.detail ?? '', 'Missing: n3')
+  const runtimes = ['node 20.20.0', 'node 20.9.0', 'node 18.30.0', 'bun 1.4.5']
+  assert.equal(
+    runtimes.map((one) => checkRuntime(one, 'linux').result),
+    ['ok', 'warning', 'warning', 'ok'],
+  )
+})
+
+diagnosis('the name of a node that waits does not enter the command that admits it', async () => {
+  const status = statusOf({ ...OUTSIDE, name: 'n4; reboot', nodeId: 'ab'.repeat(32) })
+  const told = await printLeader(status, { json: false } as View).catch(({ message }) => message)
+  assert.match(told, /raft-p2p members add (ab){32}$/)
+})
+
+diagnosis('each screen admits a node by its whole key', async () => {
+  const nodeId = 'ab'.repeat(32)
+  const command = `raft-p2p members add ${nodeId}`
+  assert.is(diagnose(statusOf({ ...OUTSIDE, nodeId })).findings[0]?.steps[0]?.command, command)
+  const status = async () => statusOf({ applicants: [{ nodeId, name: 'n4', url: null }] })
+  const remarks: string[] = []
+  const view: Partial<View> = { print: async () => {}, remark: (line) => void remarks.push(line) }
+  await showMembers({ status } as ShellClient, view as View)
+  assert.is(remarks.at(-1)?.trim(), command)
+})
+
+diagnosis.run()

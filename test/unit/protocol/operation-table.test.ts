@@ -1,0 +1,151 @@
+/** What follows from the table of operations: levels, growth, the generators of the tests, and the simulator's workload. */
+import fc from 'fast-check'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
+import { bytesInRun } from '../../../node/state/command-run.ts'
+import { KvMachine } from '../../../node/state/kv/kv.ts'
+import {
+  COMMAND_HEADER_BYTES,
+  COMPARE_TARGETS,
+  type Condition,
+  decodeOperation,
+  encodeWideOperation,
+  GROWTH_PER_BYTE,
+  growthOfOperation,
+  levelOfKvOperation,
+  levelOfStep,
+  OPERATIONS,
+  QUERIES,
+  RELATIONS,
+  STEP_TYPES,
+} from '../../../protocol/protocol.ts'
+import { ANY_OPERATIONS } from '../../sim/any-operations.ts'
+import { encodedOperations } from '../../support/kv-codecs.ts'
+
+const table = suite('the table of operations')
+
+const ROWS = { ...OPERATIONS, ...QUERIES }
+const key = fc.constantFrom(0, 1, 2, 255).map((byte) => Uint8Array.of(byte))
+const operations = encodedOperations({
+  key,
+  value: fc.oneof(fc.uint8Array({ maxLength: 2 }), fc.constant(new Uint8Array(5000).fill(49))),
+  condition: fc.constant<Condition>({ type: 'none' }),
+  lease: fc.constant(1),
+})
+const SAMPLE = fc.sample(operations, { seed: 1, numRuns: 1000 })
+
+function stepsOf(bytes: Uint8Array): string[] {
+  const operation = decodeOperation(bytes)
+  if (operation.type !== 'transaction') return []
+  return [...operation.do, ...operation.else].map(({ type }) => type)
+}
+
+table('nothing joins a level that a release knows, and no level is beyond this build', () => {
+  const hint = 'what is new gets a level that no release has, and FEATURE_LEVEL rises to it'
+  const levels = Object.entries(OPERATIONS).map(([type, { level }]) => [type, level] as const)
+  const stepLevels = STEP_TYPES.map((type) => [type, levelOfStep(type)] as const)
+  const first = (all: readonly (readonly [string, number])[]) =>
+    all.flatMap(([type, level]) => (level === 1 ? [type] : [])).join(' ')
+  const both = 'put delete append increment deleteRange'
+  assert.is(first(levels), `${both} transaction grantLease keepLease revokeLease`, hint)
+  assert.is(first(stepLevels), `${both} get list`, hint)
+  assert.is(
+    [...COMPARE_TARGETS, ...RELATIONS].join(' '),
+    'value revision createRevision version lease = != < >',
+    'levelOfKvOperation must give a new comparison a level',
+  )
+  for (const [, level] of [...levels, ...stepLevels]) assert.ok(level <= FEATURE_LEVEL, hint)
+  for (const { level, stepLevel } of Object.values(OPERATIONS)) {
+    assert.ok((stepLevel ?? level) >= level, 'a step is not older than its operation')
+  }
+})
+
+table('no code is given twice', () => {
+  for (const rows of [OPERATIONS, QUERIES]) {
+    const codes = Object.values(rows).map(({ code }) => code)
+    assert.is(new Set(codes).size, codes.length)
+  }
+})
+
+/** As if a later version had brought it. */
+function withLevel7(row: object, column: 'level' | 'stepLevel', check: () => void): void {
+  const before = { ...row }
+  Object.assign(row, { [column]: 7 })
+  try {
+    check()
+  } finally {
+    Object.assign(row, before)
+  }
+}
+
+for (const [type, row] of Object.entries(OPERATIONS)) {
+  table(`${type} needs the level of its row`, () => {
+    withLevel7(row, 'level', () => {
+      const own = SAMPLE.filter((bytes) => decodeOperation(bytes).type === type)
+      assert.equal([...new Set(own.map(levelOfKvOperation))], [7])
+    })
+  })
+}
+
+for (const type of STEP_TYPES) {
+  table(`a transaction with the step ${type} needs its level, in either list`, () => {
+    withLevel7(ROWS[type], 'stepLevel', () => {
+      for (const bytes of SAMPLE) {
+        assert.is(levelOfKvOperation(bytes) === 7, stepsOf(bytes).includes(type))
+      }
+      const newer = SAMPLE.find((bytes) => stepsOf(bytes).includes(type)) as Uint8Array
+      assert.is(levelOfKvOperation(newer.subarray(0, 4)), 1, 'malformed')
+    })
+  })
+}
+
+table('what is no step is malformed inside a transaction, however deep', () => {
+  const wrapped = (inner: Uint8Array) => {
+    const head = [OPERATIONS.transaction.code, 0, 0, 0, 1, 1]
+    const length = Buffer.alloc(4)
+    length.writeUInt32BE(inner.length)
+    return Buffer.concat([Buffer.from(head), length, inner, Buffer.alloc(2)])
+  }
+  const range = encodeWideOperation({ type: 'deleteRange', from: Uint8Array.of(1), to: null })
+  assert.equal(stepsOf(wrapped(range)), ['deleteRange'])
+  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 1000 })
+  for (const inner of [grant, wrapped(range)]) {
+    assert.throws(() => decodeOperation(wrapped(inner)), /unknown step/)
+  }
+})
+
+for (const [name, all] of [
+  ['the generators of the tests make', SAMPLE],
+  ['the clients of the simulator send', ANY_OPERATIONS],
+] as const) {
+  table(`${name} every operation and every step`, () => {
+    const types = new Set(all.map((bytes) => decodeOperation(bytes).type))
+    assert.equal([...types].sort(), Object.keys(OPERATIONS).sort())
+    assert.equal([...new Set(all.flatMap(stepsOf))].sort(), [...STEP_TYPES].sort())
+  })
+}
+
+table('no operation grows the state by more than the quota has counted for it', () => {
+  const history = fc.array(operations, { minLength: 20, maxLength: 40 })
+  const grows = new Set<string>()
+  const property = fc.property(history, (all) => {
+    const machine = new KvMachine()
+    for (const bytes of all) {
+      const { type } = decodeOperation(bytes)
+      const [before, announced] = [machine.bytes, machine.growth(bytes)]
+      machine.apply(bytes)
+      const grown = machine.bytes - before
+      const logBytes = COMMAND_HEADER_BYTES + bytesInRun(bytes)
+      assert.ok(grown <= announced, `${type} grew the state by ${grown}, not ${announced}`)
+      const counted = GROWTH_PER_BYTE[growthOfOperation(bytes)] * logBytes
+      assert.ok(grown <= counted, `${type} grew the state by ${grown}; its row allows ${counted}`)
+      if (grown > 0) grows.add(type)
+    }
+  })
+  fc.assert(property, { seed: 1, numRuns: 200 })
+  const mayGrow = Object.entries(OPERATIONS).filter(([, { growth }]) => growth !== 'none')
+  assert.equal([...grows].sort(), mayGrow.map(([type]) => type).sort())
+})
+
+table.run()

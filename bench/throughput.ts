@@ -1,6 +1,6 @@
 /**
  * How many operations a second three real nodes of the built product do, and what each costs, beside etcd and the floor in the same run.
- * `npm run bench -- --help` lists the flags, docs/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
+ * `npm run bench -- --help` lists the flags, docs/reference/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
  * this machine.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
@@ -38,7 +38,7 @@ generator. They change less than the rate when other programs disturb.`
 const README_TEXT = `## How fast it is
 
 Three nodes share one machine with their clients. So do the members of etcd, and the *floor*: the least that a Node program must do for the
-same promise. [How it is measured](docs/benchmarks.md); \`npm run bench\` renews this table.`
+same promise. [How it is measured](docs/reference/benchmarks.md); \`npm run bench\` renews this table.`
 const PUBLISHED = join(ROOT, 'docs/benchmarks')
 /** As long as the floor's own load generator takes. */
 const WARM_UP_MS = 1500

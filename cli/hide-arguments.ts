@@ -29,6 +29,6 @@ function overwriteArguments(title: string): void {
       closeSync(memory)
     }
   } catch {
-    // A hardened kernel forbids it: docs/topic.md says what to use instead.
+    // A hardened kernel forbids it: docs/internals/topic.md says what to use instead.
   }
 }

@@ -143,7 +143,9 @@ export const COMMANDS: readonly CommandSpec[] = [
       "simulate 'seed=4&cut=leader@2s'": 'the leader loses power after two seconds',
       "simulate 'story=figure-8'": 'tell a figure of the Raft paper',
     },
-    notes: ['Exit code 1: a check of the run failed. docs/simulator.md lists all parts of a link.'],
+    notes: [
+      'Exit code 1: a check of the run failed. docs/guide/simulator.md lists all parts of a link.',
+    ],
     flags: COMMON,
     load: async () => (await import('./demo/simulate.ts')).simulate,
   },

@@ -240,7 +240,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.#runtime.status()
   }
 
-  /** What `GET /metrics` answers (docs/metrics.md). */
+  /** What `GET /metrics` answers (docs/operating/metrics.md). */
   metrics(): string {
     return this.#runtime.metrics()
   }

@@ -300,7 +300,7 @@ export type Answer = Readonly<ReturnType<typeof readAnswer>>
 // --- commands -------------------------------------------------------------------------------------------------
 
 /**
- * `code`: the second byte of a command, never given to another kind. `level`: the feature level (docs/upgrades.md) from which
+ * `code`: the second byte of a command, never given to another kind. `level`: the feature level (docs/operating/upgrades.md) from which
  * every member can apply it.
  */
 const COMMANDS = {

@@ -39,7 +39,7 @@ const IS_KEY = 1
 const HAS_PREVIOUS = 2
 const IS_BRIEF = 4
 
-/** The same watch at another place. Field by field, for speed (docs/decisions.md). */
+/** The same watch at another place. Field by field, for speed (docs/internals/decisions.md). */
 export function cursorAt(
   { target, isKey, hasPrevious, isBrief }: WatchCursor,
   { from, skip }: WatchPlace,

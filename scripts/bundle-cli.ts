@@ -1,7 +1,7 @@
 /**
  * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one of two
  * bundles: cli.cjs has all commands, and cli-short.cjs only those that scripts call in loops.
- * Commands start faster that way (docs/decisions.md). Packages stay outside the bundles, and the
+ * Commands start faster that way (docs/internals/decisions.md). Packages stay outside the bundles, and the
  * library stays as the compiler wrote it.
  */
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'

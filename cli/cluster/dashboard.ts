@@ -1,4 +1,4 @@
-/** `raft-p2p dashboard`: prints a link that signs a browser in (docs/dashboard.md). */
+/** `raft-p2p dashboard`: prints a link that signs a browser in (docs/guide/dashboard.md). */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import { CommandError, type Run, report } from '../command.ts'

@@ -1,6 +1,6 @@
 /**
  * `raft-p2p recover`: after a lost quorum, on one node that is not running: a new cluster with the data of this node, which leads it
- * alone (docs/recover.md). It also imports a directory of the preview. The old data is archived, never deleted.
+ * alone (docs/operating/recover.md). It also imports a directory of the preview. The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { LIMITS } from '../../node/options/config.ts'

@@ -61,7 +61,7 @@ function startProgram(parts: ProgramParts): StateMachine {
   } catch (error) {
     throw new UsageError(
       `--machine-exec '${parts.command}' does not start: ${(error as Error).message}. The program ` +
-        'prints {"name": "..."} first, and flushes stdout after each line: see docs/any-language.md',
+        'prints {"name": "..."} first, and flushes stdout after each line: see docs/guide/any-language.md',
     )
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the places. A claim's
- * `createRevision` is its place in the order and its fencing token. docs/locks.md says what a lock can and cannot mean.
+ * `createRevision` is its place in the order and its fencing token. docs/guide/locks.md says what a lock can and cannot mean.
  */
 import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
 import type { KvItem } from '../../protocol/kv/kv-operations.ts'

@@ -1,7 +1,7 @@
 /**
  * Runs a function on one of the callers that name the same key, and gives its result to all of them. Two keys tell how far it is:
  * `once/KEY/run` is there from the start of a run on and holds its result later, and `once/KEY/runner` lives as long as the lease of the
- * caller that runs. docs/locks.md says what "once" can and cannot mean.
+ * caller that runs. docs/guide/locks.md says what "once" can and cannot mean.
  */
 import { RaftError } from '../../protocol/errors.ts'
 import { type KvItem, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/kv/kv-operations.ts'

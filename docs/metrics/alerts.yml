@@ -1,4 +1,4 @@
-# Alert rules for Prometheus (docs/metrics.md).
+# Alert rules for Prometheus (docs/operating/metrics.md).
 groups:
   - name: raft-p2p
     rules:

@@ -1,6 +1,6 @@
 /**
  * How blank nodes agree on the first configuration of a cluster, and how a bound node tells them about its cluster
- * (docs/founding.md). Pure: links, messages and time arrive as calls; saves, messages and the outcome leave by drain(). rules.ts
+ * (docs/internals/founding.md). Pure: links, messages and time arrive as calls; saves, messages and the outcome leave by drain(). rules.ts
  * makes the decisions. This class tells them which nodes are linked, what they said, and what time allows (F9, F10).
  *
  * It must never send a record that is not durable, and never forget one.
@@ -60,7 +60,7 @@ export interface FoundingOptions {
   readonly mayFound: boolean
   readonly inviteClusterId: string | null
   readonly settings: Settings
-  /** The highest feature level that this build supports (docs/upgrades.md); default 1. */
+  /** The highest feature level that this build supports (docs/operating/upgrades.md); default 1. */
   readonly featureLevel?: number
   /** A uniform integer from 0 to boundExclusive - 1. */
   readonly random: (boundExclusive: number) => number

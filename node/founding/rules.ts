@@ -1,5 +1,5 @@
 /**
- * The rules of founding, F2 to F8 (docs/founding.md): given everything known, how the durable record may change. One pure
+ * The rules of founding, F2 to F8 (docs/internals/founding.md): given everything known, how the durable record may change. One pure
  * function on plain data, so that a test can try every interleaving. It must never end a pledge because of time or lost links:
  * only another disk's record can do that.
  */

@@ -1,5 +1,5 @@
 /**
- * The program of `--machine-exec`, and its protocol (docs/any-language.md). The node can rebuild
+ * The program of `--machine-exec`, and its protocol (docs/guide/any-language.md). The node can rebuild
  * the program's state at any time from a `Journal`, so a process may end at any time.
  */
 import { decodeJsonObject } from '../../protocol/json.ts'

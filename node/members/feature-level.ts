@@ -1,5 +1,5 @@
 /**
- * What the members of a cluster may use with each other while versions are mixed (docs/upgrades.md). Each build supports every level up
+ * What the members of a cluster may use with each other while versions are mixed (docs/operating/upgrades.md). Each build supports every level up
  * to its own. The replicated level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *

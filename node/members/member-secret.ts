@@ -1,5 +1,5 @@
 /**
- * The secret that the members share, and how the replicated configuration changes it (docs/access.md). Pure; the caller gives the
+ * The secret that the members share, and how the replicated configuration changes it (docs/internals/access.md). Pure; the caller gives the
  * randomness.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The answer to `GET /metrics` (docs/metrics.md). A metric that etcd has too keeps its name, with
+ * The answer to `GET /metrics` (docs/operating/metrics.md). A metric that etcd has too keeps its name, with
  * `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
  */
 import type { MemberStatus, NodeStatus } from '../service.ts'

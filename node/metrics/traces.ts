@@ -1,5 +1,5 @@
 /**
- * Spans of OpenTelemetry for requests (docs/metrics.md). Only find-traces.ts loads this file. A
+ * Spans of OpenTelemetry for requests (docs/operating/metrics.md). Only find-traces.ts loads this file. A
  * span must never hold a key, a value or the text of an error, which may quote them.
  */
 import type { Attributes, Context, Span, Tracer } from '@opentelemetry/api'

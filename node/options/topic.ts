@@ -1,5 +1,5 @@
 /**
- * The grammar of a topic, and the keys that are derived from it (docs/topic.md). The topic is a capability: a machine that
+ * The grammar of a topic, and the keys that are derived from it (docs/internals/topic.md). The topic is a capability: a machine that
  * knows it can become a member. This file must never log, store or return it except as given, and touches neither disk nor network:
  * the cache of stretched phrases is handed in.
  */

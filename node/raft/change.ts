@@ -1,7 +1,7 @@
 /**
  * Computes the next configuration when members are added, removed, promoted or demoted (paper, section 6; thesis 4.3).
  * reconfiguration.ts decides whether the change may be made now. Every change of the voters passes through a joint configuration,
- * whatever its size, so that there is one rule and no special case (docs/membership.md).
+ * whatever its size, so that there is one rule and no special case (docs/internals/membership.md).
  */
 import {
   decodeConfigurationRecord,
@@ -39,7 +39,7 @@ export type ConfChange =
       readonly keep: boolean
     }
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
-  /** It only rises (docs/upgrades.md). */
+  /** It only rises (docs/operating/upgrades.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
   /** Its epoch never falls. */
   | { readonly type: 'access'; readonly access: AccessRecord }

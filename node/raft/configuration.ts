@@ -152,7 +152,7 @@ const isAccess = objectOf({
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
 })
-/** The secret by which members recognise each other (docs/access.md). The core only carries it. */
+/** The secret by which members recognise each other (docs/internals/access.md). The core only carries it. */
 export type AccessRecord = Checked<typeof isAccess>
 
 const isRecord = objectOf({
@@ -167,7 +167,7 @@ const isRecord = objectOf({
   removed: optional(listOf(hex(32), REMOVED_MAX)),
   /** Why this configuration was made; printable ASCII. */
   reason: optional(text(REASON_CHARS_MAX)),
-  /** The feature level that all members support (docs/upgrades.md). Absent: 1. It never falls. */
+  /** The feature level that all members support (docs/operating/upgrades.md). Absent: 1. It never falls. */
   featureLevel: optional(isFeatureLevel),
   /** Absent until the first leader creates it. Never shown, logged or dumped. */
   access: optional(isAccess),

@@ -1,4 +1,4 @@
-/** Builds the object of `GET /v1/status` (docs/http.md). Reads only. */
+/** Builds the object of `GET /v1/status` (docs/reference/http.md). Reads only. */
 
 import { featureLevelOf } from '../members/feature-level.ts'
 import { type Member, peerIdOf } from '../raft/types.ts'

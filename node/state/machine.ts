@@ -40,7 +40,7 @@ export interface StateMachine {
    */
   extraWork?(operation: Uint8Array): number
   /**
-   * The feature level (docs/upgrades.md) from which every member knows the operation. Nodes refuse it while the cluster uses a lower
+   * The feature level (docs/operating/upgrades.md) from which every member knows the operation. Nodes refuse it while the cluster uses a lower
    * one. Without it every operation belongs to the first level.
    */
   levelOf?(operation: Uint8Array): number

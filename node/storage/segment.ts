@@ -1,5 +1,5 @@
 /**
- * The bytes of a log segment: its header and its records (docs/wal.md draws them). Knows nothing of files. The decoder takes
+ * The bytes of a log segment: its header and its records (docs/internals/wal.md draws them). Knows nothing of files. The decoder takes
  * any bytes at all: it checks magic, version, lengths and checksums one by one, and allocates nothing it has not bounded.
  */
 import { crc32 } from 'node:zlib'

@@ -1,5 +1,5 @@
 /**
- * The snapshot files of a data directory (docs/snapshots.md): `<index>-<sha-256>.snapshot` is whole and durable, `<sha-256>.part` is
+ * The snapshot files of a data directory (docs/internals/snapshots.md): `<index>-<sha-256>.snapshot` is whole and durable, `<sha-256>.part` is
  * being received, `writing-<n>` is being written. It must never give a file its name before all of it is durable.
  */
 import { mark } from '../raft/marks.ts'

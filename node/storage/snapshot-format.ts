@@ -1,5 +1,5 @@
 /**
- * The bytes of a snapshot file: header, pieces, trailer (docs/snapshots.md draws them). Knows nothing of files. The decoders take any
+ * The bytes of a snapshot file: header, pieces, trailer (docs/internals/snapshots.md draws them). Knows nothing of files. The decoders take any
  * bytes at all: they check magic, version, lengths and checksums one by one, and allocate nothing they have not bounded.
  */
 import { crc32 } from 'node:zlib'

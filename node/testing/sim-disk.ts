@@ -1,7 +1,7 @@
 /**
  * A disk that loses unsynced data in a power cut. It keeps two states: what the system shows (the page cache) and, sector by sector,
  * what would be left if the power failed now. A killed process loses neither. A power cut undoes any subset of the unsynced sectors and
- * of the unsynced renames. A failed fsync leaves its sectors marked clean, so that no later fsync saves them (docs/wal.md, assumption 4).
+ * of the unsynced renames. A failed fsync leaves its sectors marked clean, so that no later fsync saves them (docs/internals/wal.md, assumption 4).
  * `DiskFate` decides about delays and failures.
  */
 import type { Disk, DiskFile, DiskReader, FileStat } from '../storage/disk.ts'

@@ -96,7 +96,9 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
     }),
     divergence: () => ({
       severity: 'critical',
-      steps: [step('Read docs/divergence.md. Then, on the member whose state differs', REJOIN)],
+      steps: [
+        step('Read docs/internals/divergence.md. Then, on the member whose state differs', REJOIN),
+      ],
     }),
     quota: () => ({
       severity: 'critical',

@@ -8,7 +8,7 @@ interface Row {
   /** The first byte of its encoding. It is never given to another operation, or another query. */
   readonly code: number
   /**
-   * The feature level (docs/upgrades.md) from which it may be a step of a transaction; null: it may not. A member that does not know
+   * The feature level (docs/operating/upgrades.md) from which it may be a step of a transaction; null: it may not. A member that does not know
    * one step refuses the whole transaction, while the others would run it.
    */
   readonly stepLevel: number | null

@@ -1,5 +1,5 @@
 /**
- * The grammar of a topic, and the root key that stands for it (docs/topic.md). The topic is a capability: a node that knows it becomes a
+ * The grammar of a topic, and the root key that stands for it (docs/internals/topic.md). The topic is a capability: a node that knows it becomes a
  * member, and a client that knows it may do everything. This file must never log, store or return it except as given, and touches neither
  * disk nor network: the cache of stretched phrases is handed in.
  */

@@ -1,5 +1,5 @@
 /**
- * What any founding node may do, written down a second time from the table in docs/founding.md and as plainly as possible: given every
+ * What any founding node may do, written down a second time from the table in docs/internals/founding.md and as plainly as possible: given every
  * record that was ever shown to it, is this change of its own record allowed?
  */
 import * as assert from 'uvu/assert'

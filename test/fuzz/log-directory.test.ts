@@ -1,7 +1,7 @@
 // timeout: 300 s
 /**
  * Whole directories of the log: what any sequence of saves, failures and power cuts leaves, and what any damage makes of it. A log
- * opens with what was acknowledged, or it is refused; only the last batch can go (docs/wal.md, rule 12 of the correctness list).
+ * opens with what was acknowledged, or it is refused; only the last batch can go (docs/internals/wal.md, rule 12 of the correctness list).
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'

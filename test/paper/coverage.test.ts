@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { withoutComments } from '../tidy/source.ts'
 
-/** The rules of docs/rules.md that a test of this folder must hold, by number; for each part of a rule, words that the name of its test carries. */
+/** The rules of docs/internals/rules.md that a test of this folder must hold, by number; for each part of a rule, words that the name of its test carries. */
 const RULES: Readonly<Record<number, readonly RegExp[]>> = {
   1: [/vote and term are durable/, /accepted entries are durable before they are acknowledged/],
   2: [

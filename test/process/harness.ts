@@ -34,7 +34,7 @@ export const QUICK_ELECTIONS = [
 ]
 
 const TOPIC = 'demo'
-/** Handed to the nodes: to find it costs each of them 0.4 s of processor time (docs/topic.md). */
+/** Handed to the nodes: to find it costs each of them 0.4 s of processor time (docs/internals/topic.md). */
 const TOPIC_STRETCHED = '5886a92449158f2afc6ba41f0d6392b547926cea2be21103e52df985762ac2cd'
 
 export type RuntimeName = 'node' | 'bun' | 'deno'

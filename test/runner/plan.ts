@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 const TIMEOUT_DEFAULT_MS = 60_000
-/** Directives stand in the head of the file, one a line (docs/testing.md). */
+/** Directives stand in the head of the file, one a line (docs/internals/testing.md). */
 const HEAD_LINES = 20
 
 export interface Plan {

@@ -20,7 +20,7 @@ export class DurableLog {
   #compactedTo: Index = 0
   /**
    * Handed to the disk since the last confirmation: at most one of them may be there. One that found no room may lie whole where
-   * the next one was to be written (docs/wal.md); nobody was told of it, so that nothing depends on it.
+   * the next one was to be written (docs/internals/wal.md); nobody was told of it, so that nothing depends on it.
    */
   #doubts: Save[] = []
 

@@ -288,7 +288,7 @@ export class Healing {
       return isTold ? null : `${name} was removed, and runs without an alarm`
     }
     if (runtime.clusterId === null) {
-      // Under the key of a founder a blank disk may have to wait for its operator (docs/founding.md, F7 and F8).
+      // Under the key of a founder a blank disk may have to wait for its operator (docs/internals/founding.md, F7 and F8).
       return roster.keptKeys.has(machine.index) ? null : `${name} belongs to no cluster`
     }
     const replica = this.#memberOn(machine)

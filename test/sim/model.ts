@@ -77,7 +77,7 @@ export class Model {
   /** Events that stand in the versions. */
   #noted = 0
   #lastSession = 0
-  /** An eighth of the limit on the state, for all replies together, and as much for names: docs/sessions.md. */
+  /** An eighth of the limit on the state, for all replies together, and as much for names: docs/internals/sessions.md. */
   #shareBytes = SHARE_BYTES_MAX
 
   constructor(lives: ModelLives) {

@@ -29,8 +29,8 @@ function cited(pattern: RegExp): { place: string; number: string }[] {
 
 const citations = suite('citations')
 
-citations('every cited rule stands in docs/rules.md', () => {
-  const rules = numbersIn('docs/rules.md')
+citations('every cited rule stands in docs/internals/rules.md', () => {
+  const rules = numbersIn('docs/internals/rules.md')
   assert.ok(rules.size > 50, `${rules.size} rules`)
   const found = cited(/\brules? (\d+)\b/g)
   assert.ok(found.length > 30, `${found.length} citations`)
@@ -40,8 +40,8 @@ citations('every cited rule stands in docs/rules.md', () => {
   )
 })
 
-citations('every cited rule of founding stands in docs/founding.md', () => {
-  const rules = numbersIn('docs/founding.md')
+citations('every cited rule of founding stands in docs/internals/founding.md', () => {
+  const rules = numbersIn('docs/internals/founding.md')
   assert.ok(rules.has('F1'))
   const found = cited(/\b(F\d+)\b(?!\d)/g).filter(({ place }) => /founding/.test(place))
   assert.equal(
@@ -51,7 +51,7 @@ citations('every cited rule of founding stands in docs/founding.md', () => {
 })
 
 citations('every rule names tests that exist', () => {
-  for (const line of read('docs/rules.md').split('\n')) {
+  for (const line of read('docs/internals/rules.md').split('\n')) {
     if (!/^\| \d+ \|/.test(line)) continue
     const tests = [...line.matchAll(/`(test\/[^`]+)`/g)].map(([, path = '']) => path)
     assert.ok(tests.length > 0, `no test holds: ${line}`)

@@ -1,4 +1,4 @@
-/** The cluster in a web page (docs/simulator.md): its layout, its keys, and the loop of frames. */
+/** The cluster in a web page (docs/guide/simulator.md): its layout, its keys, and the loop of frames. */
 import './node-globals.ts'
 import '../theme.css'
 import './page.css'

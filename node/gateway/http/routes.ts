@@ -1,4 +1,4 @@
-/** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/http.md). */
+/** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/reference/http.md). */
 import type { IncomingMessage } from 'node:http'
 import findMyWay from 'find-my-way'
 import { KV_OPERATION_TYPES, KV_OPERATIONS } from '../../../protocol/protocol.ts'

@@ -1,4 +1,4 @@
-/** `GET /v1/watch`: the changes of keys as server-sent events (docs/http.md). */
+/** `GET /v1/watch`: the changes of keys as server-sent events (docs/reference/http.md). */
 import { itemJson } from '../../../protocol/kv/kv-json.ts'
 import {
   type Changes,

@@ -1,4 +1,4 @@
-/** Transactions, range deletes and leases over HTTP (docs/http.md). */
+/** Transactions, range deletes and leases over HTTP (docs/reference/http.md). */
 import { decodeJsonObject } from '../../../protocol/json.ts'
 import { outcomeJson, parseTransaction } from '../../../protocol/kv/kv-json.ts'
 import { resultsFrom, toTransaction } from '../../../protocol/kv/transaction.ts'

@@ -1,6 +1,6 @@
 /**
  * A scenario says all that decides a simulated run, and fits into a link: `seed=4&cut=leader@2s`
- * (docs/simulator.md). Links come from strangers, so every part has a bound. A formatted scenario
+ * (docs/guide/simulator.md). Links come from strangers, so every part has a bound. A formatted scenario
  * has no character that a shell reads between single quotes.
  */
 import { UsageError } from '../../../protocol/command-error.ts'

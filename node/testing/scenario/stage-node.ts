@@ -104,7 +104,7 @@ export class StageNode {
     Object.assign(this.machine.mood, isSlow ? SLOW_DISK : FAST_DISK)
   }
 
-  /** The node keeps its key, so the leader sees the loss at once (docs/membership.md). */
+  /** The node keeps its key, so the leader sees the loss at once (docs/internals/membership.md). */
   wipe(): void {
     this.machine.wipe(true)
     this.machine.mayFound = false

@@ -2,7 +2,7 @@
 // long
 /**
  * The metrics of one member each on Node, Bun and Deno. A real Prometheus scrapes them with the
- * configuration of docs/metrics.md, runs the queries for Grafana, and raises the alerts.
+ * configuration of docs/operating/metrics.md, runs the queries for Grafana, and raises the alerts.
  */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -26,7 +26,7 @@ import {
   temporaryDirectory,
 } from '../harness.ts'
 
-const page = read('docs/metrics.md')
+const page = read('docs/operating/metrics.md')
 const alerts = read('docs/metrics/alerts.yml')
 const grafana = read('docs/metrics/grafana.json')
 

@@ -1,5 +1,5 @@
 /**
- * Applications that hold locks, places of a semaphore and offices, and what docs/locks.md promises them. Some go on after their signal has
+ * Applications that hold locks, places of a semaphore and offices, and what docs/guide/locks.md promises them. Some go on after their signal has
  * aborted, as code does that is at work already. Their writes carry the proof.
  */
 import type { Client, Held } from '../../../client/client.ts'

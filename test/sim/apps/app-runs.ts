@@ -1,4 +1,4 @@
-/** Applications that run functions with `once` and `schedule`, and what docs/locks.md promises them. */
+/** Applications that run functions with `once` and `schedule`, and what docs/guide/locks.md promises them. */
 import type { Tick } from '../../../client/client.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
 import { type KvModel, wordOf } from '../../support/kv-model.ts'

@@ -9,7 +9,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '      waiting.wake(first.revision)\n',
     replace: '      waiting.wake(first.revision + 1)\n',
     preset: 'apps',
-    breaks: 'docs/keys.md, watches',
+    breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
   },
   {
@@ -18,7 +18,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: 'if (this.#last?.name === name && this.#last.revision === revision) {\n',
     replace: 'if (this.#last?.name === name) {\n',
     preset: 'apps',
-    breaks: 'docs/keys.md, watches',
+    breaks: 'docs/guide/keys.md, watches',
   },
   {
     name: 'a watch leaves out what changes while it reads the present values',
@@ -26,7 +26,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: "        if (type === 'put') items.set(String(item.key), copyOf(item))\n",
     replace: "        if (type === 'put') continue\n",
     preset: 'apps',
-    breaks: 'docs/keys.md, watches',
+    breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
   },
   {
@@ -37,7 +37,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
       '        const isMoved = call.askedAt !== connection.url\n' +
       '        const cursor = isMoved ? { ...request.cursor, from: 0 } : request.cursor\n',
     preset: 'apps',
-    breaks: 'docs/keys.md, watches',
+    breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
   },
   {
@@ -46,7 +46,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '    if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null\n',
     replace: '    if (quorumLost === null) return null\n',
     preset: 'apps',
-    breaks: 'docs/keys.md, watches',
+    breaks: 'docs/guide/keys.md, watches',
     check: 'progress',
   },
   // --- locks and elections ----------------------------------------------------------------------------------------
@@ -56,7 +56,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: 'const SAFE_SHARE = 0.9\n',
     replace: 'const SAFE_SHARE = 1.3\n',
     preset: 'apps',
-    breaks: 'docs/locks.md, the signal',
+    breaks: 'docs/guide/locks.md, the signal',
     check: 'holders',
   },
   {
@@ -65,7 +65,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: 'return () => Math.max(performance.now() - startMs, Date.now() - startDateMs)\n',
     replace: 'return () => Math.max(performance.now() - startMs, 0 * startDateMs)\n',
     preset: 'apps',
-    breaks: 'docs/locks.md, clocks',
+    breaks: 'docs/guide/locks.md, clocks',
   },
   {
     name: 'a caller that lost its lease in the queue still gets the lock',
@@ -73,7 +73,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '      if (!lease.isAlive()) return null\n',
     replace: '',
     preset: 'apps',
-    breaks: 'docs/locks.md, locks',
+    breaks: 'docs/guide/locks.md, locks',
   },
   {
     name: 'a lock lets the second caller in beside the first',
@@ -81,7 +81,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '      if (earlier.length < places) ',
     replace: '      if (earlier.length <= places) ',
     preset: 'apps',
-    breaks: 'docs/locks.md, locks',
+    breaks: 'docs/guide/locks.md, locks',
     check: 'lock-order',
   },
   {
@@ -90,7 +90,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: "proof: [key, 'createRevision', '=', token]",
     replace: "proof: [key, 'createRevision', '<', token + 1]",
     preset: 'apps',
-    breaks: 'docs/locks.md, fencing',
+    breaks: 'docs/guide/locks.md, fencing',
     check: 'proof',
   },
   {
@@ -99,7 +99,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '    const [first] = all\n',
     replace: '    const first = all.at(-1)\n',
     preset: 'apps',
-    breaks: 'docs/locks.md, elections',
+    breaks: 'docs/guide/locks.md, elections',
     check: 'elected-shown',
   },
   // --- once and schedules -----------------------------------------------------------------------------------------
@@ -109,7 +109,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: "          [run, 'revision', '=', before],\n          [runner, 'absent'],\n",
     replace: '',
     preset: 'apps',
-    breaks: 'docs/locks.md, once',
+    breaks: 'docs/guide/locks.md, once',
     check: 'once',
   },
   {
@@ -118,7 +118,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '    if (run !== undefined && !retry) throw unfinished(key, run)\n',
     replace: '',
     preset: 'apps',
-    breaks: 'docs/locks.md, once',
+    breaks: 'docs/guide/locks.md, once',
     check: 'once',
   },
   {
@@ -127,7 +127,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: '  if (item !== null && value === stamp + own) {\n',
     replace: '  if (item !== null && value.startsWith(stamp)) {\n',
     preset: 'apps',
-    breaks: 'docs/locks.md, schedules',
+    breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
   },
   {
@@ -136,7 +136,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: "    if: [[key, 'value', '<', stamp]],\n",
     replace: "    if: [[key, 'value', '!=', stamp + own]],\n",
     preset: 'apps',
-    breaks: 'docs/locks.md, schedules',
+    breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
   },
   // --- the client library -----------------------------------------------------------------------------------------
@@ -154,7 +154,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     find: "    if (this.#phase === 'stalled') this.#stalled()\n",
     replace: '',
     preset: 'apps',
-    breaks: 'docs/client.md, failover',
+    breaks: 'docs/guide/client.md, failover',
     check: 'progress',
   },
 ]

@@ -54,14 +54,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     file: 'node/raft/log.ts',
     find: 'const to = Math.min(this.#appliedIndex, this.#stableIndex)',
     replace: 'const to = this.#appliedIndex',
-    breaks: 'docs/wal.md',
+    breaks: 'docs/internals/wal.md',
   },
   {
     name: 'a replaced entry is read back from the disk',
     file: 'node/storage/batch-places.ts',
     find: '    if (before !== undefined) before.lastIndex = batch.firstIndex - 1\n',
     replace: '',
-    breaks: 'docs/wal.md',
+    breaks: 'docs/internals/wal.md',
     preset: 'hell',
   },
   {
@@ -86,7 +86,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     file: 'node/storage/recovery.ts',
     find: '  const start = last?.at ?? at\n',
     replace: '  const start = last === null ? at : at\n',
-    breaks: 'docs/wal.md, recovery 5',
+    breaks: 'docs/internals/wal.md, recovery 5',
   },
   {
     name: 'a batch that found no room is left to be read back',
@@ -94,7 +94,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '      leftover !== null &&\n      (leftover.segment',
     replace: '      leftover !== null &&\n      leftover.position < 0 &&\n      (leftover.segment',
     preset: 'hell',
-    breaks: 'docs/wal.md, saves',
+    breaks: 'docs/internals/wal.md, saves',
     isRare: true,
   },
   {
@@ -102,7 +102,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     file: 'node/storage/wal.ts',
     find: 'oldest.lastIndex <= this.#floor &&',
     replace: 'oldest.lastIndex <= this.#last.index &&',
-    breaks: 'docs/wal.md, compaction',
+    breaks: 'docs/internals/wal.md, compaction',
   },
   {
     name: 'a segment gets its new header under its old name',
@@ -111,7 +111,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '    const head = this.#headOf({ number, sizeBytes, isReused: true })\n' +
       '    file.write([head], 0, () => this.#disk.move(oldest.path, unfinished, unnamed))\n',
-    breaks: 'docs/wal.md, compaction',
+    breaks: 'docs/internals/wal.md, compaction',
   },
   {
     name: 'a segment is used again before it has its new name',
@@ -119,7 +119,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    const headed = next(() => this.#disk.move(unfinished, path, named))\n',
     replace:
       '    const headed = next(() => named(null))\n    this.#disk.soon(() => this.#disk.move(unfinished, path, () => {}))\n',
-    breaks: 'docs/wal.md, compaction',
+    breaks: 'docs/internals/wal.md, compaction',
   },
   {
     name: 'a torn last batch is taken for a whole one',
@@ -491,7 +491,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/sessions/sessions.ts',
     find: '    if (isSameKey(session.key, command.sessionKey)) return session\n',
     replace: '    if (session.key.length === command.sessionKey.length) return session\n',
-    breaks: 'docs/sessions.md',
+    breaks: 'docs/internals/sessions.md',
   },
   {
     name: 'a client may use the highest sequence, and no snapshot can be made any more',

@@ -7,7 +7,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     file: 'node/runtime/runtime.ts',
     find: 'replica.drain(() => this.#parts.nowMs() < untilMs)',
     replace: 'replica.drain(() => false)',
-    breaks: 'docs/decisions.md, applying',
+    breaks: 'docs/internals/decisions.md, applying',
     check: 'keeps-up',
   },
   {
@@ -15,7 +15,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     file: 'node/transport/member-streams.ts',
     find: "const isLost = event === 'data' || ",
     replace: "const isLost = event === 'more' || event === 'data' || ",
-    breaks: 'docs/applications.md, large data',
+    breaks: 'docs/guide/applications.md, large data',
     check: 'stream',
   },
   {
@@ -23,7 +23,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     file: 'node/transport/member-streams.ts',
     find: '    if (!this.#hasEnded || reason !== CLOSED || isWriting) this.lose(reason)\n',
     replace: '    if (!this.#hasEnded || reason !== CLOSED || isWriting) this.push(null)\n',
-    breaks: 'docs/applications.md, large data',
+    breaks: 'docs/guide/applications.md, large data',
     check: 'stream',
   },
   {
@@ -31,7 +31,7 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     file: 'node/runtime/admission.ts',
     find: '    if (newest != null) this.#parts.ownRemoval.committed(newest)\n',
     replace: '',
-    breaks: 'docs/membership.md, by hand',
+    breaks: 'docs/internals/membership.md, by hand',
     check: 'leave',
   },
 ]

@@ -1,4 +1,4 @@
-/** Planted bugs of `defineMachine` (docs/applications.md). */
+/** Planted bugs of `defineMachine` (docs/guide/applications.md). */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const DEFINED_BUGS: readonly PlantedBug[] = [
@@ -7,7 +7,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/defined/defined-machine.ts',
     find: 'const isTree = level >= TREE_LEVEL',
     replace: 'const isTree = false',
-    breaks: 'docs/applications.md',
+    breaks: 'docs/guide/applications.md',
     check: 'defined',
   },
   {
@@ -15,7 +15,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/defined/tree-state.ts',
     find: '    this.#placed.add(draft)\n',
     replace: '',
-    breaks: 'docs/applications.md',
+    breaks: 'docs/guide/applications.md',
   },
   {
     name: 'the hash of a defined state keeps an element that was shifted out',
@@ -30,7 +30,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/applied-state.ts',
     find: '...(this.#featureLevel > 1 && { featureLevel: this.#featureLevel }),',
     replace: '',
-    breaks: 'docs/upgrades.md',
+    breaks: 'docs/operating/upgrades.md',
     check: 'read-back',
   },
 ]

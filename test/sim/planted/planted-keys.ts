@@ -1,4 +1,4 @@
-/** Planted bugs of transactions, counters, leases and the history of changes (docs/keys.md). */
+/** Planted bugs of transactions, counters, leases and the history of changes (docs/guide/keys.md). */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const KEY_BUGS: readonly PlantedBug[] = [
@@ -7,35 +7,35 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     file: 'node/state/kv/kv.ts',
     find: "      if (typeof plan === 'string') return refusedTransaction(plan)\n",
     replace: "      if (typeof plan === 'string') break\n",
-    breaks: 'docs/keys.md, transactions',
+    breaks: 'docs/guide/keys.md, transactions',
   },
   {
     name: 'each change of a transaction has a revision of its own',
     file: 'node/state/kv/kv.ts',
     find: 'this.#write(step, { after, place, revision })',
     replace: 'this.#write(step, { after, place, revision: this.#revision + 1 })',
-    breaks: 'docs/keys.md, transactions',
+    breaks: 'docs/guide/keys.md, transactions',
   },
   {
     name: 'the queries of a transaction see its own writes',
     file: 'node/state/kv/kv.ts',
     find: "        return isTooLong(this.#items.find(step.key).item) ? 'too-long' : this.#answer(step)\n",
     replace: '        return () => this.#answer(step)\n',
-    breaks: 'docs/keys.md, transactions',
+    breaks: 'docs/guide/keys.md, transactions',
   },
   {
     name: 'an increment of an absent key counts nothing',
     file: 'node/state/kv/kv.ts',
     find: '  const before = present.length === 0 ? 0 : wholeNumberOf(present)\n',
     replace: '  const before = present.length === 0 ? -1 : wholeNumberOf(present)\n',
-    breaks: 'docs/keys.md, counters',
+    breaks: 'docs/guide/keys.md, counters',
   },
   {
     name: 'a lease begins at the time of the last entry, not now',
     file: 'node/replica/write-intake.ts',
     find: 'this.#isStamped ||= this.#parts.stamp()',
     replace: 'this.#isStamped = true',
-    breaks: 'docs/keys.md, leases',
+    breaks: 'docs/guide/keys.md, leases',
     check: 'lease',
   },
   {
@@ -43,21 +43,21 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     file: 'node/state/kv/leases.ts',
     find: 'this.#set(id, { ...lease, endsMs: this.#endOf(lease.ttlMs) })',
     replace: 'this.#set(id, { ...lease })',
-    breaks: 'docs/keys.md, leases',
+    breaks: 'docs/guide/keys.md, leases',
   },
   {
     name: 'a lease that ends leaves a key behind',
     file: 'node/state/kv/leases.ts',
     find: '    return keys\n',
     replace: '    return keys.slice(1)\n',
-    breaks: 'docs/keys.md, leases',
+    breaks: 'docs/guide/keys.md, leases',
   },
   {
     name: 'a deletion is missing in the history',
     file: 'node/state/kv/kv.ts',
     find: "    this.#history.append('delete', ",
     replace: "    if (revision < 0) this.#history.append('delete', ",
-    breaks: 'docs/keys.md, history',
+    breaks: 'docs/guide/keys.md, history',
     check: 'history',
   },
 ]

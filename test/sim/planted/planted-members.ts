@@ -1,4 +1,4 @@
-/** Planted bugs of membership: what a change of the members must never do (docs/membership.md). */
+/** Planted bugs of membership: what a change of the members must never do (docs/internals/membership.md). */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const MEMBER_BUGS: readonly PlantedBug[] = [
@@ -117,7 +117,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     file: 'node/members/membership.ts',
     find: "      changes.push({ type: 'access', access: { ...access, revoking: { graceMs } } })\n",
     replace: '',
-    breaks: 'docs/access.md',
+    breaks: 'docs/internals/access.md',
     check: 'revoked',
   },
   {
@@ -125,7 +125,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     file: 'node/runtime/admission.ts',
     find: '    replica?.completeRevocation(randomId)\n',
     replace: '',
-    breaks: 'docs/access.md',
+    breaks: 'docs/internals/access.md',
     check: 'kind',
   },
   {
@@ -133,7 +133,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     file: 'node/members/membership.ts',
     find: '    if (this.#reachesRemoved(record)) return\n',
     replace: '',
-    breaks: 'docs/access.md',
+    breaks: 'docs/internals/access.md',
     check: 'revoked',
   },
   {
@@ -141,7 +141,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     file: 'node/runtime/admission.ts',
     find: ' || (epochOf(applied) < recovered && recovered <= epochOf(inForce))',
     replace: '',
-    breaks: 'docs/access.md',
+    breaks: 'docs/internals/access.md',
     check: 'revoked',
   },
 ]

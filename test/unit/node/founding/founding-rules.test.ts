@@ -1,4 +1,4 @@
-/** The table of docs/founding.md, row by row, on the pure rules. */
+/** The table of docs/internals/founding.md, row by row, on the pure rules. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { blankRecord, type FoundingRecord, ROUND_MAX } from '../../../../node/founding/record.ts'

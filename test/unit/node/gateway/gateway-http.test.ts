@@ -1,4 +1,4 @@
-/** The keys over HTTP, as docs/http.md promises them. */
+/** The keys over HTTP, as docs/reference/http.md promises them. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Gateway } from '../../../../node/gateway/gateway.ts'

@@ -1,4 +1,4 @@
-/** Transactions, range deletes, leases and types of values over HTTP, as docs/http.md promises them. */
+/** Transactions, range deletes, leases and types of values over HTTP, as docs/reference/http.md promises them. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

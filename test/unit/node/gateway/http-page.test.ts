@@ -1,4 +1,4 @@
-/** docs/http.md against the gateway: each request of its tables exists and needs the role it names; each code has its status. */
+/** docs/reference/http.md against the gateway: each request of its tables exists and needs the role it names; each code has its status. */
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,10 +6,10 @@ import { problemOf, refuse } from '../../../../node/gateway/problem.ts'
 import { ERROR_CODES, KV_OPERATION_TYPES, KV_OPERATIONS } from '../../../../protocol/protocol.ts'
 import { closeLabs, http, openLab, TOKENS } from '../../../support/gateway-lab.ts'
 
-const page = readFileSync(new URL('../../../../docs/http.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../../docs/reference/http.md', import.meta.url), 'utf8')
 const ROLES = ['read', 'write', 'admin'] as const
 
-const documented = suite('docs/http.md')
+const documented = suite('docs/reference/http.md')
 documented.after.each(closeLabs)
 
 documented('each request exists, and needs the role that the page names', async () => {

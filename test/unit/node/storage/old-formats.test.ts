@@ -1,5 +1,5 @@
 /**
- * What earlier versions have written (test/fixtures/v1, docs/upgrades.md) is read by this one, and whatever they could read this one
+ * What earlier versions have written (test/fixtures/v1, docs/operating/upgrades.md) is read by this one, and whatever they could read this one
  * writes byte by byte as they did: a change of either would lock them out of the cluster or their users out of their data.
  */
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs'

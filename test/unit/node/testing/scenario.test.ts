@@ -73,8 +73,8 @@ links('a link that is malformed or too large is refused', () => {
   }
 })
 
-links('docs/simulator.md names every action and every story', () => {
-  const page = read('docs/simulator.md')
+links('docs/guide/simulator.md names every action and every story', () => {
+  const page = read('docs/guide/simulator.md')
   assert.equal(
     [...VERBS, ...Object.keys(STORIES)].filter((name) => !page.includes(`\`${name}\``)),
     [],

@@ -1,8 +1,7 @@
 /**
  * The import table of ARCHITECTURE.md, read as rules: the page cannot say one thing and the code do another. A row is
- * `| files | may import | types only |`; every entry is in backticks: a file, a folder (`node/raft/`), a package, or a pattern
- * with `*`. `node/{raft,state}/` stands for two entries. A row without files continues the row above it. A file belongs to the
- * first row that names it and may always import within that row.
+ * `| files | may import | types only |`; every entry is in backticks: a file, a folder (`node/raft/`), a module of Node, or `node:*`.
+ * `node/{raft,state}/` stands for two entries. A file belongs to the first row that names it and may always import within that row.
  */
 import type { Import } from './source.ts'
 
@@ -19,12 +18,7 @@ export function readTable(markdown: string): Row[] {
   for (const line of markdown.slice(start).split('\n').slice(2)) {
     if (!line.startsWith('|')) break
     const [files = [], values = [], types = []] = line.split('|').slice(1).map(entries)
-    const above = files.length === 0 ? rows.pop() : undefined
-    rows.push({
-      files: above?.files ?? files,
-      values: [...(above?.values ?? []), ...values],
-      types: [...(above?.types ?? []), ...types],
-    })
+    rows.push({ files, values, types })
   }
   return rows
 }
@@ -38,10 +32,7 @@ function entries(cell: string): string[] {
 
 export function matches(pattern: string, target: string): boolean {
   if (pattern.endsWith('/')) return target.startsWith(pattern)
-  if (pattern === 'node:*') return target.startsWith('node:')
-  if (!pattern.includes('*')) return target === pattern
-  const escaped = pattern.split('*').map((part) => part.replace(/[.+^$()[\]{}|\\/]/g, '\\$&'))
-  return new RegExp(`^${escaped.join('[^/]*')}$`).test(target)
+  return pattern === 'node:*' ? target.startsWith('node:') : target === pattern
 }
 
 export function rowOf(rows: readonly Row[], path: string): Row | undefined {

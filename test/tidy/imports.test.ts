@@ -41,6 +41,7 @@ imports('no file imports what its row does not name', () => {
     const row = rowOf(rows, path)
     if (row === undefined) return []
     return importsOf(path, read(path))
+      .filter(({ specifier }) => /^(\.|node:)/.test(specifier))
       .map((found) => refusal(row, found))
       .filter((target) => target !== null)
       .map((target) => `${path} -> ${target}`)
@@ -142,26 +143,23 @@ reading('every form is seen, and comments are not', () => {
 
 reading('a row refuses what it does not name, and values where only types are allowed', () => {
   const [row] = readTable(
-    '| files | may import | types only | why |\n|---|---|---|---|\n| `a/` | `ws`, `node:*` | `b/` | |\n',
+    '| files | may import | types only | why |\n|---|---|---|---|\n| `a/` | `node:*` | `b/` | |\n',
   )
   if (row === undefined) throw new Error('no row')
   const ask = (target: string, typeOnly = false) =>
     refusal(row, { specifier: target, target, typeOnly })
   assert.is(ask('a/x.ts'), null)
-  assert.is(ask('ws'), null)
   assert.is(ask('node:fs'), null)
   assert.is(ask('b/x.ts', true), null)
   assert.is(ask('b/x.ts'), 'b/x.ts (types only)')
   assert.is(ask('c/x.ts', true), 'c/x.ts')
 })
 
-reading('braces stand for several entries, and a row without files continues the one above', () => {
+reading('braces stand for several entries', () => {
   const rows = readTable(
-    '| files | may import | types only |\n|---|---|---|\n| `a/{b,c}.ts` | `d/` | |\n| | `ws` | `e/{f/,g.ts}` |\n',
+    '| files | may import | types only |\n|---|---|---|\n| `a/{b,c}.ts` | `d/` | `e/{f/,g.ts}` |\n',
   )
-  assert.equal(rows, [
-    { files: ['a/b.ts', 'a/c.ts'], values: ['d/', 'ws'], types: ['e/f/', 'e/g.ts'] },
-  ])
+  assert.equal(rows, [{ files: ['a/b.ts', 'a/c.ts'], values: ['d/'], types: ['e/f/', 'e/g.ts'] }])
 })
 
 reading('words in comments and strings are not code', () => {

@@ -490,12 +490,77 @@ function readStep(reader: ByteReader): TransactionStep {
   return operation
 }
 
+/** What a request names or carries. A `bound` is a prefix or the key after which a list begins: like the ends of a range, it may be empty. */
+export type Part =
+  | { readonly kind: 'key' | 'bound' | 'value'; readonly bytes: Uint8Array }
+  | ({ readonly kind: 'range' } & KeyRange)
+
+/**
+ * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. A step of a transaction that is no query
+ * counts as writing all its keys and ranges. A transaction has the parts of its comparisons, then those of `do` and of `else`.
+ */
+export function partsOf(operation: Operation | KvQuery): Part[] {
+  switch (operation.type) {
+    case 'deleteRange':
+      return [{ kind: 'range', from: operation.from, to: operation.to }]
+    case 'transaction':
+      return [
+        ...operation.if.flatMap(partsOfComparison),
+        ...operation.do.flatMap(partsOf),
+        ...operation.else.flatMap(partsOf),
+      ]
+    case 'grantLease':
+    case 'keepLease':
+    case 'revokeLease':
+      return []
+    default:
+      return isQuery(operation) ? partsOfQuery(operation) : partsOfKvOperation(operation)
+  }
+}
+
+export function partsOfKvOperation(operation: KvOperation): Part[] {
+  const { key, condition } = operation
+  const parts: Part[] = [{ kind: 'key', bytes: key }]
+  if ('value' in operation) parts.push({ kind: 'value', bytes: operation.value })
+  if (condition.type === 'value') parts.push({ kind: 'value', bytes: condition.value })
+  return parts
+}
+
+export function partsOfComparison({ key, target, operand }: Comparison): Part[] {
+  const parts: Part[] = [{ kind: 'key', bytes: key }]
+  if (target === 'value') parts.push({ kind: 'value', bytes: operand })
+  return parts
+}
+
+export function partsOfQuery(query: KvQuery): Part[] {
+  switch (query.type) {
+    case 'get':
+      return [{ kind: 'key', bytes: query.key }]
+    case 'list': {
+      const { prefix, after } = query
+      return (after === null ? [prefix] : [prefix, after]).map((bytes) => ({
+        kind: 'bound',
+        bytes,
+      }))
+    }
+    case 'leases':
+      return []
+  }
+}
+
+export function isQuery(request: { readonly type: string }): request is KvQuery {
+  return request.type in QUERIES
+}
+
 /** The steps, if no two of them write the same key. Otherwise "the value at this revision" would have two meanings. */
 function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
   const written: KeyRange[] = []
   for (const step of steps) {
-    if (step.type === 'get' || step.type === 'list') continue
-    written.push(step.type === 'deleteRange' ? step : { from: step.key, to: keyAfter(step.key) })
+    if (isQuery(step)) continue
+    for (const part of partsOf(step)) {
+      if (part.kind === 'range') written.push(part)
+      if (part.kind === 'key') written.push({ from: part.bytes, to: keyAfter(part.bytes) })
+    }
   }
   written.sort((a, b) => compareBytes(a.from, b.from))
   for (const [at, { to }] of written.entries()) {

@@ -1,22 +1,25 @@
 /**
- * Run by .ci/run while `docker compose up --scale node=N` is up: the containers are one cluster with a secret that only they know and
- * no rights that they don't need; a write at one is read at the others; and after `down` and a plain `up` the identities and the data
- * are what they were. The environment names the project (COMPOSE_PROJECT_NAME) and the number of containers (N).
+ * `npm run test:containers [-- COUNT]` builds the compose file and scales it: the containers are one cluster with a secret that only they
+ * know and no rights that they don't need; a write at one is read at the others; and after `down` and a plain `up` the identities and the
+ * data are what they were. It is a compose project of its own, and removes its containers, volume and image however it ends.
  */
 
 import { strict as assert } from 'node:assert'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { deriveTopic, randomTopic } from '../../node/options/topic.ts'
 import type { NodeStatus } from '../../node/service.ts'
 import { patience, throwIfLate } from '../support/patience.ts'
 
-const PROJECT = process.env.COMPOSE_PROJECT_NAME ?? 'chk'
-const COUNT = Number(process.env.N ?? 3)
+const PROJECT = `raft-p2p-test-${process.pid}`
+/** compose.yml names it after the project. */
+const IMAGE = PROJECT
+const SECRET_FILE = join(tmpdir(), `${PROJECT}-topic`)
 /** What a plain `docker compose up` starts. */
 const COUNT_DEFAULT = 3
+const COUNT = Number(process.argv[2] ?? COUNT_DEFAULT)
 const DEADLINE_MS = 60_000
 const NODE = 'ws://127.0.0.1:7700'
 
@@ -28,10 +31,31 @@ function docker(...args: string[]): string {
   return execFileSync('docker', args, { encoding: 'utf8', timeout: 150_000 })
 }
 
-function up(env: Readonly<Record<string, string>> = {}): void {
+function up(env: Readonly<Record<string, string>> = {}, flags: readonly string[] = []): void {
   const seconds = 90 * patience()
   const args = ['compose', 'up', '-d', '--no-build', '--wait', '--wait-timeout', String(seconds)]
-  execFileSync('docker', args, { env: { ...process.env, ...env }, timeout: 2000 * seconds })
+  const options = { env: { ...process.env, ...env }, timeout: 2000 * seconds }
+  execFileSync('docker', [...args, ...flags], options)
+}
+
+/** Makes every later `docker compose` mean the test's project, whatever the shell or `.env` says about the user's own. */
+function enterProject(): void {
+  const files = [process.env.COMPOSE_FILE ?? 'docker-compose.yml', 'test/docker/compose.yml']
+  Object.assign(process.env, {
+    COMPOSE_PROJECT_NAME: PROJECT,
+    COMPOSE_FILE: files.join(delimiter),
+    COMPOSE_PROFILES: '',
+    RAFT_P2P_NODES: '',
+    RAFT_P2P_TOPIC: '',
+    RAFT_P2P_TOPIC_FILE: '',
+  })
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
+  process.once('exit', (code) => {
+    if (code !== 0) spawnSync('docker', ['compose', 'logs', '--tail', '30'], { stdio: 'inherit' })
+    spawnSync('docker', ['compose', 'down', '--volumes', '-t', '2'])
+    spawnSync('docker', ['image', 'rm', IMAGE])
+    rmSync(SECRET_FILE, { force: true })
+  })
 }
 
 function running(): string[] {
@@ -64,15 +88,18 @@ function identities(all: readonly NodeStatus[]): string[] {
   return all.map((status) => `${status.memberId} ${status.nodeId}`).sort()
 }
 
-/** The status of a request to `container`, sent by another one or by the host, as through a published port. */
-async function answerOf(container: string, from: string | null, token?: string): Promise<number> {
+/**
+ * The status of a request to `container`, sent by another one or by the engine's host, as through a published port. Under Docker Desktop
+ * that host is a virtual machine, so the request comes from a container in its network.
+ */
+function answerOf(container: string, from: string | null, token?: string): number {
   const format = '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}'
   const url = `http://${docker('inspect', '-f', format, container).trim()}:7700/v1/status`
   const headers: Record<string, string> =
     token === undefined ? {} : { authorization: `Bearer ${token}` }
-  if (from === null) return (await fetch(url, { headers })).status
   const script = `fetch('${url}', { headers: ${JSON.stringify(headers)} }).then((a) => console.log(a.status))`
-  return Number(docker('exec', from, 'node', '-e', script))
+  const onHost = ['run', '--rm', '--network', 'host', '--entrypoint', 'node', IMAGE]
+  return Number(docker(...(from === null ? onHost : ['exec', from, 'node']), '-e', script))
 }
 
 function assertConfined(container: string): void {
@@ -92,34 +119,41 @@ async function assertSecret(containers: readonly string[]): Promise<void> {
   const guessed = (await deriveTopic('demo')).tokens('admin', 0)
   const own = docker('exec', first, 'raft-p2p', 'token', '--role', 'read').trim()
   for (const from of [second, null]) {
-    assert.equal(await answerOf(first, from), 401, 'without a token')
-    assert.equal(await answerOf(first, from, guessed), 401, 'with the token of a known topic')
-    assert.equal(await answerOf(first, from, own), 200, 'with its own token')
+    assert.equal(answerOf(first, from), 401, 'without a token')
+    assert.equal(answerOf(first, from, guessed), 401, 'with the token of a known topic')
+    assert.equal(answerOf(first, from, own), 200, 'with its own token')
   }
 }
 
 /** The lines of the README for a program on the host. */
-async function assertAddressAndToken(container: string): Promise<void> {
+function assertAddressAndToken(container: string): void {
   assert.match(docker('compose', 'port', 'node', '7700'), /^127\.0\.0\.1:770\d$/m)
   const token = docker('compose', 'exec', 'node', 'raft-p2p', 'token').trim()
-  assert.equal(await answerOf(container, null, token), 200)
+  assert.equal(answerOf(container, null, token), 200)
 }
 
 /** The image alone knows no topic, and takes one from a secret file. */
 function assertNoTopicInImage(): void {
   const run = (...args: string[]) =>
     spawnSync('docker', ['run', '--rm', '--network', 'none', ...args], { encoding: 'utf8' })
-  const none = run('raft-p2p')
+  const none = run(IMAGE)
   assert.equal(none.status, 2, none.stderr)
   assert.match(none.stderr, /needs a topic/)
-  const secret = join(tmpdir(), `topic-${process.pid}`)
   const topic = randomTopic()
-  writeFileSync(secret, `${topic}\n`, { mode: 0o644 })
-  const mount = ['-v', `${secret}:/run/secrets/topic:ro`]
+  writeFileSync(SECRET_FILE, `${topic}\n`, { mode: 0o644 })
+  const mount = ['-v', `${SECRET_FILE}:/run/secrets/topic:ro`]
   const env = ['-e', 'RAFT_P2P_TOPIC_FILE=/run/secrets/topic']
-  const given = run(...mount, ...env, 'raft-p2p', 'join', '--print-config')
+  const given = run(...mount, ...env, IMAGE, 'join', '--print-config')
   assert.equal(JSON.parse(given.stdout).topic, `${topic.slice(0, 7)}...`, given.stderr)
 }
+
+if (spawnSync('docker', ['info']).status !== 0) {
+  console.error('This test needs Docker with Compose, and `docker info` fails.')
+  process.exit(1)
+}
+enterProject()
+execFileSync('docker', ['compose', 'build'], { stdio: 'inherit' })
+up({}, ['--scale', `node=${COUNT}`])
 
 const containers = names(COUNT)
 const before = await agreed(containers)
@@ -139,7 +173,7 @@ console.log(`${COUNT} containers: cluster ${before[0]?.clusterId}, leader ${befo
 
 for (const container of containers) assertConfined(container)
 await assertSecret(containers)
-await assertAddressAndToken(first)
+assertAddressAndToken(first)
 assertNoTopicInImage()
 console.log('a random topic, no rights, and no way in without a token')
 

@@ -4,7 +4,6 @@
  */
 
 import type { ChangeResult } from '../protocol/status.ts'
-import type { Client } from './client.ts'
 import type { CallOptions } from './connection/call.ts'
 
 /** A memberId, a member's name, or a unique prefix of its node key. */
@@ -24,7 +23,10 @@ export interface ClusterConfig {
   readonly settings: Readonly<Record<string, SettingValue>>
 }
 
-type AdminClient = Pick<Client, 'admin'>
+/** What these functions need of a `Client`. */
+interface AdminClient {
+  admin(name: string, args?: unknown, options?: CallOptions): Promise<unknown>
+}
 
 /** `id` names an applicant by its key or name: it enters as a learner. */
 export function addMember(

@@ -19,7 +19,6 @@ import {
   type KeyStep,
   LIST_LIMIT_DEFAULT,
   type ListRange,
-  type PutAttributes,
   type RangeLike,
   resultsFrom,
   type Step,
@@ -35,7 +34,6 @@ import {
 } from '../protocol/kv/transaction.ts'
 import {
   type Condition,
-  type Consistency,
   decodeKvGot,
   decodeKvList,
   decodeKvResult,
@@ -54,6 +52,7 @@ import {
   LEASE_TTL_MS_MIN,
   type LeaseList,
   OPERATOR_SUBPROTOCOL,
+  type OperationType,
   type ResultRefusal,
   SUBPROTOCOL,
   TOKEN_SUBPROTOCOL_PREFIX,
@@ -62,6 +61,7 @@ import {
   writeKvQuery,
 } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
+import type { GrantOptions, ListOptions, PutOptions, ReadOptions } from './call-options.ts'
 import { Addresses } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
@@ -103,6 +103,7 @@ export type {
   StateHash,
 } from '../protocol/status.ts'
 export * from './admin.ts'
+export type { GrantOptions, ListOptions, PutOptions, ReadOptions } from './call-options.ts'
 export type { CallOptions, CallResult } from './connection/call.ts'
 export type { WebSocketConstructor } from './connection/connection.ts'
 export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts'
@@ -142,27 +143,10 @@ export interface ConnectOptions extends CallOptions {
   readonly caller?: string | undefined
 }
 
-export interface GrantOptions extends CallOptions {
-  /**
-   * Lets the lease end before its time when this process is gone. Linux tells it to a node on the same machine, if the client is connected to
-   * it.
-   */
-  readonly endsWithProcess?: boolean | undefined
-}
-
 export interface PutItem {
   readonly key: BytesLike
   readonly value: BytesLike
 }
-
-export interface ReadOptions extends CallOptions {
-  /** `stale` answers from the node's own state, which may lag behind. */
-  readonly consistency?: Consistency | undefined
-}
-
-export interface ListOptions extends ReadOptions, ListRange {}
-
-export interface PutOptions extends CallOptions, PutAttributes {}
 
 /**
  * Connects to the cluster that the node at any of `urls` belongs to. Fails with `unreachable` when none answers in time, with
@@ -205,8 +189,9 @@ export interface Snapshot extends SnapshotInfo {
 /** Made once: a function for each call would keep its key and value until the answer. */
 const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(type)]))
 
-/** Every operation of the key-value machine has a method of its name. */
-type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown>
+/** Every operation of the key-value machine has a method of its name; that of a transaction is `txn`. */
+type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown> &
+  Record<Exclude<OperationType, 'transaction'> | 'txn', (...given: never[]) => unknown>
 
 /** A connection to a cluster. Made by `connect`; `close` it, or it keeps the process alive. */
 export class Client implements OperationMethods {

@@ -3,7 +3,6 @@ import { MalformedError } from '../../protocol/bytes.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type { Command, Consistency, ErrorBody, WatchCursor } from '../../protocol/protocol.ts'
 import type { Session } from '../../protocol/session.ts'
-import type { DeadlineSlot } from './deadlines.ts'
 
 export type CallRequest =
   | { readonly type: 'write'; readonly operation: Uint8Array }
@@ -165,4 +164,11 @@ export class Call {
     this.#owner.released(this)
     return true
   }
+}
+
+export interface DeadlineSlot {
+  /** It is due at number * SLOT_MS (deadlines.ts). */
+  readonly number: number
+  /** In no order. */
+  readonly calls: Call[]
 }

@@ -2,19 +2,12 @@
  * Every open call, by the moment at which its time is over. One timer serves all: most calls are answered long before, and a timer for each
  * costs more than the rest of its bookkeeping.
  */
-import type { Call } from './call.ts'
+import type { Call, DeadlineSlot } from './call.ts'
 
 /** Calls that end within the same few milliseconds end together, the earlier ones that much late. */
 const SLOT_MS = 10
 /** A timer takes no more. It looks again then. */
 const TIMER_MS_MAX = 2 ** 31 - 1
-
-export interface DeadlineSlot {
-  /** It is due at number * SLOT_MS. */
-  readonly number: number
-  /** In no order. */
-  readonly calls: Call[]
-}
 
 export class Deadlines {
   readonly #expire: (call: Call) => void

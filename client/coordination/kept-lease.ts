@@ -5,8 +5,17 @@
  */
 
 import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
-import type { Client } from '../client.ts'
-import type { WatchTarget } from '../watch.ts'
+import type {
+  BytesLike,
+  Step,
+  TransactionOutcome,
+  TransactionParts,
+} from '../../protocol/kv/transaction.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
+import type { GrantOptions, ListOptions, PutOptions } from '../call-options.ts'
+import type { CallOptions } from '../connection/call.ts'
+import type { Listing } from '../listing.ts'
+import type { WatchEvent, WatchOptions, WatchTarget } from '../watch.ts'
 
 export const LEASE_MS_DEFAULT = 10_000
 /** The signal aborts after this share of the lease. The rest is for work to stop in, and for clocks that run at different speeds. */
@@ -21,11 +30,19 @@ const FINAL: ReadonlySet<string> = new Set(['not-found', 'aborted'])
 /** Timers take no more. */
 const WAIT_MS_MAX = 2 ** 31 - 1
 
-/** What locks and runs need of a client. */
-export type LeaseClient = Pick<
-  Client,
-  'grantLease' | 'keepLease' | 'revokeLease' | 'put' | 'listBytes' | 'txn' | 'watch'
->
+/** What locks and runs need of a `Client`. */
+export interface LeaseClient {
+  grantLease(ttlMs: number, options?: GrantOptions): Promise<{ lease: number }>
+  keepLease(lease: number, options?: CallOptions): Promise<{ ttlMs: number }>
+  revokeLease(lease: number, options?: CallOptions): Promise<void>
+  put(key: BytesLike, value: BytesLike, options?: PutOptions): Promise<{ revision: number }>
+  listBytes(prefix?: BytesLike, options?: ListOptions): Listing<KvItem>
+  txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
+    parts: TransactionParts<Do, Else>,
+    options?: CallOptions,
+  ): Promise<TransactionOutcome<Do, Else>>
+  watch(target: WatchTarget, options?: WatchOptions): AsyncGenerator<WatchEvent, never>
+}
 
 /** Tests have a simulated one. */
 export interface Clock {

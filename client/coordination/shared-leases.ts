@@ -9,8 +9,7 @@ import {
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
 } from '../../protocol/kv/kv-operations.ts'
-import type { Client } from '../client.ts'
-import { SYSTEM_CLOCK } from './kept-lease.ts'
+import { type LeaseClient, SYSTEM_CLOCK } from './kept-lease.ts'
 
 interface SharedLease {
   readonly id: Promise<{ readonly lease: number }>
@@ -21,11 +20,11 @@ interface SharedLease {
 }
 
 export class SharedLeases {
-  readonly #db: Pick<Client, 'grantLease' | 'put'>
+  readonly #db: Pick<LeaseClient, 'grantLease' | 'put'>
   /** By the time to live of the lease. */
   readonly #current = new Map<number, SharedLease>()
 
-  constructor(db: Pick<Client, 'grantLease' | 'put'>) {
+  constructor(db: Pick<LeaseClient, 'grantLease' | 'put'>) {
     this.#db = db
   }
 

@@ -58,6 +58,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/access/access.ts#isLoopbackAddress': 'compares one text with a pattern',
   'node/gateway/access/access.ts#isLoopbackHost': 'compares one text with a pattern',
   'node/gateway/access/access.ts#isExpired': 'compares a number with two others',
+  'protocol/kv/kv-operations.ts#isQuery': 'looks up a type that was read before',
   'protocol/kv/operation-table.ts#isStepType': 'looks up a type that was read before',
   'node/gateway/requests/session-openings.ts': 'reads a number from a UUID that it has made itself',
   'node/gateway/requests/session-openings.ts#isOpening':

@@ -4,9 +4,10 @@
  */
 
 import { type FlagSpec, JOIN_FLAGS } from '../node/options/config.ts'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../protocol/protocol.ts'
+import { KV_OPERATION_TYPES, type KvOperation } from '../protocol/protocol.ts'
 import type { Run } from './command.ts'
 import { CHEAT_SHEETS } from './help/cheat-sheets.ts'
+import { WRITE_COMMANDS } from './keys/commands.ts'
 
 /** What each flag does, by its name and what it takes. D is a duration, BYTES a size, N a whole number. */
 export type Flags = Readonly<Record<string, string>>
@@ -79,7 +80,7 @@ const HOLDING: Flags = {
 
 /** Each operation is a command: `put <key> <value...>`. */
 function writeCommand(type: KvOperation['type']): CommandSpec {
-  const { command, argument, help, flag } = KV_OPERATIONS[type]
+  const { command, argument, help, flag } = WRITE_COMMANDS[type]
   const flags = { ...flagsOf(flag === null ? [] : [flag]), ...CLIENT }
   const load = async () => (await import('./keys/arguments.ts')).write(type)
   if (argument !== '<value...>')

@@ -1,10 +1,11 @@
 /** The arguments of the commands for keys, transactions, leases and state machines of one's own. What they do and print stands beside this file. */
 import type { Expected } from '../../client/client.ts'
-import { KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
+import type { KvOperation } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import { type CallArguments, callFunction } from './calls.ts'
+import { WRITE_COMMANDS } from './commands.ts'
 import { givenValue } from './given-value.ts'
 import * as keys from './keys.ts'
 import { leaseCommand } from './leases.ts'
@@ -16,7 +17,7 @@ export function write(type: KvOperation['type']): Run {
     const [key = '', ...words] = invocation.args
     const lease = numberOf(invocation, 'lease') ?? undefined
     const isPrefix = switchFlag(invocation, 'prefix')
-    const takesBytes = KV_OPERATIONS[type].argument === '<value...>'
+    const takesBytes = WRITE_COMMANDS[type].argument === '<value...>'
     const value = takesBytes ? await givenValue(invocation) : words.join(' ')
     const args = { key, value, lease, isPrefix }
     return withClient(invocation, 'write', (client, view) => keys.WRITES[type](client, args, view))

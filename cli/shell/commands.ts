@@ -2,7 +2,7 @@
 import pc from 'picocolors'
 import type { Expected } from '../../client/client.ts'
 import { EXIT, UsageError } from '../../protocol/command-error.ts'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../protocol/protocol.ts'
+import { KV_OPERATION_TYPES, type KvOperation } from '../../protocol/protocol.ts'
 import {
   changeMembers,
   changeSettings,
@@ -13,6 +13,7 @@ import {
 import { showLeader, showMembers, showStatus } from '../cluster/status.ts'
 import { wrapped } from '../cluster/status-screen.ts'
 import { callFunction } from '../keys/calls.ts'
+import { WRITE_COMMANDS } from '../keys/commands.ts'
 import { cas, get, jsonLine, WRITES, watch } from '../keys/keys.ts'
 import { leaseCommand } from '../keys/leases.ts'
 import { list } from '../keys/list.ts'
@@ -40,7 +41,7 @@ interface ShellCommand {
 
 /** Each operation on a single key is a command, such as PUT. */
 function writeCommand(type: KvOperation['type']): [name: string, command: ShellCommand] {
-  const { command, argument, help, flag } = KV_OPERATIONS[type]
+  const { command, argument, help, flag } = WRITE_COMMANDS[type]
   const takesText = argument === '<value...>'
   const name = command.toUpperCase()
   return [

@@ -6,7 +6,6 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../../protocol/protocol.ts'
 import { freeUdpPort } from '../../support/network/discovery-orders.ts'
 import {
   CLI,
@@ -55,21 +54,20 @@ cli('a node is found without a word when only one topic runs here', async () => 
   await prints(['get', 'pizza', '--stale'], 'pepperoni cheddar')
 })
 
-/** What each operation prints about a new key. */
-const WRITES: Readonly<Record<KvOperation['type'], RegExp>> = {
-  put: /^OK new = 2 {2}\(revision \d+\)\n$/,
-  delete: /^OK 0\n$/,
-  append: /^OK new {2}\(revision \d+\)\n$/,
-  increment: /^OK new = 2 {2}\(revision \d+\)\n$/,
+/** What a write prints about a new key. */
+const WRITES: Readonly<Record<string, RegExp>> = {
+  'put new 2': /^OK new = 2 {2}\(revision \d+\)\n$/,
+  'del new': /^OK 0\n$/,
+  'append new 2': /^OK new {2}\(revision \d+\)\n$/,
+  'increment new 2': /^OK new = 2 {2}\(revision \d+\)\n$/,
 }
 
-cli('each operation on a key is a command', async () => {
-  for (const type of KV_OPERATION_TYPES) {
-    const { command, hasValue } = KV_OPERATIONS[type]
-    const args = hasValue ? [command, 'new', '2'] : [command, 'new']
+cli('a write on a key prints what it did', async () => {
+  for (const [line, printed] of Object.entries(WRITES)) {
+    const args = line.split(' ')
     const { code, stdout, stderr } = await raft(args, { env })
     assert.equal([code, stderr], [0, ''])
-    assert.match(stdout, WRITES[type])
+    assert.match(stdout, printed)
     assert.is(typeof (await json(args)).revision, 'number')
     await raft(['del', 'new'], { env })
   }

@@ -1,7 +1,6 @@
 /** The shell without a terminal: commands from stdin, results, and exit codes. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KV_OPERATION_TYPES, KV_OPERATIONS, type KvOperation } from '../../../protocol/protocol.ts'
 import { eventually } from '../../support/gateway-lab.ts'
 import { batch, closeShellLabs, openShellLab } from '../../support/shell-lab.ts'
 
@@ -62,20 +61,18 @@ shell('a large value is not repeated', async () => {
   assert.is(out, 'Success! Set "k" to: <201 bytes>\n')
 })
 
-/** What each operation prints: on a new key, and again on the same key. */
-const WRITES: Readonly<Record<KvOperation['type'], readonly [string, string]>> = {
-  put: ['Success! Set "k" to: "2"', 'Success! Set "k" to: "2"'],
-  delete: ['There was no "k"', 'There was no "k"'],
-  append: ['Success! Appended to "k"', 'Success! Appended to "k"'],
-  increment: ['Success! Set "k" to: "2"', 'Success! Set "k" to: "4"'],
+/** What a write prints: on a new key, and again on the same key. */
+const WRITES: Readonly<Record<string, readonly [string, string]>> = {
+  'put k 2': ['Success! Set "k" to: "2"', 'Success! Set "k" to: "2"'],
+  'del k': ['There was no "k"', 'There was no "k"'],
+  'append k 2': ['Success! Appended to "k"', 'Success! Appended to "k"'],
+  'increment k 2': ['Success! Set "k" to: "2"', 'Success! Set "k" to: "4"'],
 }
 
-for (const type of KV_OPERATION_TYPES) {
-  const { command, hasValue } = KV_OPERATIONS[type]
-  shell(`${command} prints what it did`, async () => {
-    const line = `${command} k${hasValue ? ' 2' : ''}\n`
-    const { code, out } = await batch(await openShellLab(), line.repeat(2))
-    assert.equal([code, out], [0, `${WRITES[type].join('\n')}\n`])
+for (const [line, printed] of Object.entries(WRITES)) {
+  shell(`${line} prints what it did`, async () => {
+    const { code, out } = await batch(await openShellLab(), `${line}\n`.repeat(2))
+    assert.equal([code, out], [0, `${printed.join('\n')}\n`])
   })
 }
 

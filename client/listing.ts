@@ -1,6 +1,7 @@
 /** What `list` returns: one page for a caller that awaits it, and all pages for a loop. */
-import type { KvItem, KvList } from '../protocol/kv/kv-operations.ts'
+
 import { LIST_LIMIT_DEFAULT, type ListRange, textOf } from '../protocol/kv/transaction.ts'
+import type { KvItem, KvList } from '../protocol/protocol.ts'
 
 /** An item with its key and its value as text (UTF-8). */
 export interface TextItem extends Omit<KvItem, 'key' | 'value'> {

@@ -1,6 +1,6 @@
 /**
  * The wire format between a client and any node, and the format of the commands that lie in the log. What a command asks of the
- * key-value machine is in kv-operations.ts. Pure.
+ * key-value machine is in kv/. Pure.
  *
  * A WebSocket message (binary) is a run of messages, each `u32 length, body`: all requests of one turn leave in
  * one frame, and so do the answers. A request's body is `u8 type, u32 requestId, ...`, an answer's likewise;
@@ -35,11 +35,19 @@ import {
   APPENDED_BYTES_MAX,
   type ResultRefusal,
   TRANSACTION_ANSWER_BYTES_MAX,
-} from './kv/kv-operations.ts'
+} from './kv/results.ts'
 import { readWatchCursor, writeWatchCursor } from './watch-protocol.ts'
 
+export * from './kv/comparisons.ts'
+export * from './kv/counters.ts'
+export * from './kv/events.ts'
+export * from './kv/items.ts'
+export * from './kv/keys.ts'
 export * from './kv/kv-operations.ts'
 export * from './kv/operation-table.ts'
+export * from './kv/queries.ts'
+export * from './kv/results.ts'
+export * from './kv/wide-operations.ts'
 export * from './watch-protocol.ts'
 
 export const PROTOCOL_VERSION = 1

@@ -4,7 +4,7 @@
  * a client that does not ask costs nothing. Pure.
  */
 import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
-import { decodeKvEvent, type KvEvent } from './kv/kv-operations.ts'
+import { decodeKvEvent, type KvEvent } from './kv/events.ts'
 
 /** How far a watch has come. */
 export interface WatchPlace {

@@ -3,8 +3,8 @@
  * `createRevision` is its place in the order and its fencing token. docs/guide/locks.md says what a lock can and cannot mean.
  */
 import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
-import type { KvItem } from '../../protocol/kv/kv-operations.ts'
 import { type Compare, textOf } from '../../protocol/kv/transaction.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
 import {
   type Clock,
   deletionUnder,

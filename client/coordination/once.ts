@@ -4,8 +4,8 @@
  * caller that runs. docs/guide/locks.md says what "once" can and cannot mean.
  */
 import { RaftError } from '../../protocol/errors.ts'
-import { type KvItem, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/kv/kv-operations.ts'
 import { textOf } from '../../protocol/kv/transaction.ts'
+import { type KvItem, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import {
   type Clock,
   deletionUnder,

@@ -3,7 +3,7 @@
  * process has taken, and a tick is taken by moving this key forward. So no tick is taken twice, without a lock or a lease.
  */
 import { RaftError } from '../../protocol/errors.ts'
-import type { KvItem } from '../../protocol/kv/kv-operations.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
 import { type Clock, type LeaseClient, nullIfPassing, SYSTEM_CLOCK } from './kept-lease.ts'
 
 /** The first tick after a moment; null: there is none. `new Cron('0 3 * * *', { timezone: 'UTC' })` of the package croner is one. */

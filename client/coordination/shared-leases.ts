@@ -4,11 +4,7 @@
  */
 
 import { RaftError } from '../../protocol/errors.ts'
-import {
-  DELETED_KEYS_MAX,
-  LEASE_TTL_MS_MAX,
-  LEASE_TTL_MS_MIN,
-} from '../../protocol/kv/kv-operations.ts'
+import { DELETED_KEYS_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type LeaseClient, SYSTEM_CLOCK } from './kept-lease.ts'
 
 interface SharedLease {

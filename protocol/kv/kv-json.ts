@@ -4,7 +4,8 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { MalformedError } from '../bytes.ts'
-import { type KvItem, RELATIONS } from './kv-operations.ts'
+import { RELATIONS } from './comparisons.ts'
+import type { KvItem } from './items.ts'
 import {
   type BytesLike,
   type Compare,

@@ -107,3 +107,18 @@ export function typesOfScope<Scope extends OperationRow['scope']>(
   const types = [...OPERATION_BY_CODE.values()].filter((type) => OPERATIONS[type].scope === scope)
   return types as OperationTypeWith<{ scope: Scope }>[]
 }
+
+/** Whether an operation must find the present log time: a `time` entry goes in front of it. */
+export function needsLogTime(operation: Uint8Array): boolean {
+  return rowOfCode(operation[0])?.needsTime === true
+}
+
+/** Whether `decodeWideOperation` reads it, and not `decodeKvOperation`. */
+export function hasWideCode(operation: Uint8Array): boolean {
+  return rowOfCode(operation[0])?.scope === 'wide'
+}
+
+/** Whether an operation with this code may take long for its size. */
+export function mayTakeLong(code: number): boolean {
+  return code === OPERATIONS.append.code || rowOfCode(code)?.scope === 'wide'
+}

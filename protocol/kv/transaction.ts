@@ -3,25 +3,18 @@
  * and the type of each result follows from its step.
  */
 import { MalformedError } from '../bytes.ts'
+import type { Comparison, RELATIONS } from './comparisons.ts'
+import { bytesOfNumber } from './counters.ts'
+import type { KvItem } from './items.ts'
+import { type KeyRange, rangeOf } from './keys.ts'
+import { decodeKvResult, type KvOperation, type KvResult } from './kv-operations.ts'
+import { decodeKvGot, decodeKvList, type ItemQuery, type KvList } from './queries.ts'
 import {
-  bytesOfNumber,
-  type Comparison,
-  decodeKvGot,
-  decodeKvList,
-  decodeKvResult,
   decodeRangeDeleteResult,
-  type ItemQuery,
-  type KeyRange,
-  type KvItem,
-  type KvList,
-  type KvOperation,
-  type KvResult,
-  type RELATIONS,
-  rangeOf,
   type Transaction,
   type TransactionResult,
   type TransactionStep,
-} from './kv-operations.ts'
+} from './wide-operations.ts'
 
 export const LIST_LIMIT_DEFAULT = 1_000
 const U32_MAX = 0xffff_ffff

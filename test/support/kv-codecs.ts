@@ -2,6 +2,12 @@
 import fc from 'fast-check'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import {
+  isStepType,
+  type OperationTypeWith,
+  type QueryType,
+  type StepType,
+} from '../../protocol/kv/operation-table.ts'
+import {
   COMPARE_TARGETS,
   type Comparison,
   type Condition,
@@ -40,13 +46,7 @@ import {
   type ResultRefusal,
   type TransactionStep,
   type WideOperation,
-} from '../../protocol/kv/kv-operations.ts'
-import {
-  isStepType,
-  type OperationTypeWith,
-  type QueryType,
-  type StepType,
-} from '../../protocol/kv/operation-table.ts'
+} from '../../protocol/protocol.ts'
 import { type Changes, encodeChanges } from '../../protocol/watch-protocol.ts'
 
 export interface OperationParts {
@@ -244,7 +244,7 @@ const kvEvent = fc.record({
   previous: fc.option(kvItem),
 })
 
-/** Every codec of protocol/kv/kv-operations.ts, by the name of its decoder. */
+/** Every codec of protocol/kv/, by the name of its decoder. */
 export const KV_CODECS: readonly Codec<never>[] = [
   codec(decodeKvOperation, encodeKvOperation, kvOperation),
   codec(decodeWideOperation, encodeWideOperation, wideOperations({ key: bytes, value: bytes })),

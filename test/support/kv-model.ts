@@ -25,7 +25,7 @@ import {
   type ResultRefusal,
   type Transaction,
   type TransactionStep,
-} from '../../protocol/kv/kv-operations.ts'
+} from '../../protocol/protocol.ts'
 
 const NOTHING = new Uint8Array(0)
 

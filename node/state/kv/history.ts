@@ -2,7 +2,7 @@
  * The last changes of the key-value machine, in order, for watches: one event for each key that a revision changed. Part of the
  * replicated state, so that a watch can go on at any node where another one stopped. Pure.
  *
- * Events lie in blocks of bytes, each as `u32 length, event` (protocol/kv/kv-operations.ts). When all blocks together pass the limit, the
+ * Events lie in blocks of bytes, each as `u32 length, event` (protocol/kv/events.ts). When all blocks together pass the limit, the
  * oldest one goes. Where a block ends depends on the events alone, so that all members forget the same ones.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'

@@ -1,6 +1,6 @@
 /**
  * The built-in key-value machine: an ordered map of bytes to items, with leases that delete keys, and the history of changes for watches.
- * Operations, queries and answers are those of protocol/kv/kv-operations.ts. Pure: it must never read a clock, random numbers or the outside.
+ * Operations, queries and answers are those of protocol/kv/. Pure: it must never read a clock, random numbers or the outside.
  *
  * Each operation that changes something has the next revision, without gaps. All changes of a transaction share one.
  */

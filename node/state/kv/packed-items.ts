@@ -4,7 +4,7 @@
  * nothing, and a shared block is copied before it changes. The original keeps its memory, and the clones get the copy (clones.ts). Pure.
  *
  * A block is a run of items in the order of their keys, without gaps:
- *   i32 lane a, i32 lane b (the hash of the rest), the item as clients get it (writeItem in protocol/kv/kv-operations.ts)
+ *   i32 lane a, i32 lane b (the hash of the rest), the item as clients get it (writeItem in protocol/kv/items.ts)
  *
  * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first low key is empty, and its block
  * is always there. A block of more than one item has at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.

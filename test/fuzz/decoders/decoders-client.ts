@@ -30,11 +30,20 @@ import { answer, frameOf, request } from '../../support/client-messages.ts'
 import { codePoint } from '../../support/code-point.ts'
 import { changes, encodeEvents, KV_CODECS } from '../../support/kv-codecs.ts'
 import { OTHER_KEY, SESSION_KEY } from '../../support/session-key.ts'
+import { projectFiles, read } from '../../tidy/source.ts'
 import { bytes, u32, u64, url } from '../arbitraries.ts'
 import { type AnyRow, orNull, row, throwing } from './rows.ts'
 
 const ENCODER = new TextEncoder()
 const PROTOCOL = 'protocol/protocol.ts'
+const KV_FILES = projectFiles().filter((path) => path.startsWith('protocol/kv/'))
+
+/** `path#name` of the function of protocol/kv/ that has this name. */
+function exportsNamed(name: string): string[] {
+  return KV_FILES.filter((path) => read(path).includes(`export function ${name}(`)).map(
+    (path) => `${path}#${name}`,
+  )
+}
 
 const some = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
@@ -150,7 +159,7 @@ const WIRE: readonly AnyRow[] = [
   ...KV_CODECS.map(({ name, values, encode, decode }) =>
     row<Uint8Array, never>({
       name,
-      covers: [`protocol/kv/kv-operations.ts#${name}`],
+      covers: exportsNamed(name),
       kind: 'bytes',
       values,
       encode,

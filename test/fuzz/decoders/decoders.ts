@@ -58,7 +58,11 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/access/access.ts#isLoopbackAddress': 'compares one text with a pattern',
   'node/gateway/access/access.ts#isLoopbackHost': 'compares one text with a pattern',
   'node/gateway/access/access.ts#isExpired': 'compares a number with two others',
-  'protocol/kv/kv-operations.ts#isQuery': 'looks up a type that was read before',
+  'protocol/kv/queries.ts#isQuery': 'looks up a type that was read before',
+  'protocol/kv/comparisons.ts#readComparison': 'a part of decodeWideOperation, which has a row',
+  'protocol/kv/items.ts#isMediaType': 'compares one text with a pattern',
+  'protocol/kv/items.ts#readAscii': 'a part of decodeKvOperation and decodeKvGot, which have rows',
+  'protocol/kv/results.ts#readStatus': 'a part of the decoders of results, which have rows',
   'protocol/kv/operation-table.ts#isStepType': 'looks up a type that was read before',
   'node/gateway/requests/session-openings.ts': 'reads a number from a UUID that it has made itself',
   'node/gateway/requests/session-openings.ts#isOpening':

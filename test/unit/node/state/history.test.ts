@@ -9,7 +9,7 @@ import {
   type KvEvent,
   type KvItem,
   writeItem,
-} from '../../../../protocol/kv/kv-operations.ts'
+} from '../../../../protocol/protocol.ts'
 
 function utf8(text: string): Uint8Array {
   return new TextEncoder().encode(text)

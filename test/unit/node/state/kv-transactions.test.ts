@@ -24,7 +24,7 @@ import {
   rangeOf,
   type TransactionStep,
   type WideOperation,
-} from '../../../../protocol/kv/kv-operations.ts'
+} from '../../../../protocol/protocol.ts'
 
 const condition = { type: 'none' } as const
 

@@ -7,7 +7,7 @@ import { hashBytes } from '../../../../node/state/hash.ts'
 import type { Encoded } from '../../../../node/state/kv/history.ts'
 import { PackedItems } from '../../../../node/state/kv/packed-items.ts'
 import { ByteWriter, compareBytes } from '../../../../protocol/bytes.ts'
-import { writeItem } from '../../../../protocol/kv/kv-operations.ts'
+import { writeItem } from '../../../../protocol/protocol.ts'
 
 interface Step {
   readonly key: number

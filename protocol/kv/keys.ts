@@ -1,0 +1,30 @@
+/** Ranges of keys, and the parts in which a request names keys or carries values. Pure. */
+
+/** `to` is exclusive; null: up to the last key. */
+export interface KeyRange {
+  readonly from: Uint8Array
+  readonly to: Uint8Array | null
+}
+
+/** What a request names or carries. A `bound` is a prefix or the key after which a list begins: like the ends of a range, it may be empty. */
+export type Part =
+  | { readonly kind: 'key' | 'bound' | 'value'; readonly bytes: Uint8Array }
+  | ({ readonly kind: 'range' } & KeyRange)
+
+/** The lowest key behind this one. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  const after = new Uint8Array(key.length + 1)
+  after.set(key)
+  return after
+}
+
+/** All keys that begin with `prefix`. */
+export function rangeOf(prefix: Uint8Array): KeyRange {
+  let length = prefix.length
+  while (length > 0 && prefix[length - 1] === 0xff) length--
+  if (length === 0) return { from: prefix, to: null }
+  // The `slice` of a Buffer would be a view.
+  const to = new Uint8Array(prefix.subarray(0, length))
+  to[length - 1] = (to[length - 1] as number) + 1
+  return { from: prefix, to }
+}

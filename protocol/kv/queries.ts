@@ -1,0 +1,140 @@
+/** What clients can ask of the key-value machine without changing it, and its answers, with their encodings. Pure. */
+import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { ITEM_HEADER_BYTES, itemFrom, type KvItem, writeItem } from './items.ts'
+import type { Part } from './keys.ts'
+import { QUERIES, QUERY_BY_CODE } from './operation-table.ts'
+import { only } from './results.ts'
+
+export type KvQuery = Readonly<ReturnType<typeof decodeKvQuery>>
+
+export type ItemQuery = Exclude<KvQuery, { readonly type: 'leases' }>
+
+export interface KvList {
+  readonly items: readonly KvItem[]
+  readonly more: boolean
+}
+
+export interface LeaseInfo {
+  readonly lease: number
+  /** As it was granted. */
+  readonly ttlMs: number
+  /** Until it ends, unless it is kept alive. */
+  readonly remainingMs: number
+  /** How many keys it holds. */
+  readonly keys: number
+}
+
+export type LeaseList = Readonly<ReturnType<typeof decodeLeaseList>>
+
+export function isQuery(request: { readonly type: string }): request is KvQuery {
+  return request.type in QUERIES
+}
+
+export function partsOfQuery(query: KvQuery): Part[] {
+  switch (query.type) {
+    case 'get':
+      return [{ kind: 'key', bytes: query.key }]
+    case 'list': {
+      const { prefix, after } = query
+      return (after === null ? [prefix] : [prefix, after]).map((bytes) => ({
+        kind: 'bound',
+        bytes,
+      }))
+    }
+    case 'leases':
+      return []
+  }
+}
+
+export function encodeKvQuery(query: KvQuery): Uint8Array {
+  const writer = new ByteWriter()
+  writeKvQuery(writer, query)
+  return writer.finish()
+}
+
+export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
+  switch (query.type) {
+    case 'get':
+      return writer.u8(QUERIES.get.code).raw(query.key)
+    case 'list':
+      writer.u8(QUERIES.list.code).bytes(query.prefix)
+      writer.u8(query.after === null ? 0 : 1)
+      if (query.after !== null) writer.bytes(query.after)
+      return writer.u32(query.limit).u8(query.keysOnly ? 1 : 0)
+    case 'leases':
+      return writer.u8(QUERIES.leases.code).u64(query.after).u32(query.limit)
+  }
+}
+
+/** Keys are views of the input. Throws MalformedError. */
+export function decodeKvQuery(bytes: Uint8Array) {
+  const reader = new ByteReader(bytes)
+  const code = reader.u8()
+  const type = QUERY_BY_CODE.get(code)
+  if (type === 'get') return { type: 'get', key: reader.rest() } as const
+  if (type === 'leases') {
+    // Those with a higher id than `after`.
+    return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
+  }
+  if (type !== 'list') throw new MalformedError(`unknown query ${code}`)
+  const prefix = reader.bytes()
+  /** Exclusive lower bound, or null. */
+  const after = reader.flag() ? reader.bytes() : null
+  /** The machine may return fewer to bound the size of an answer, and then says `more`. */
+  const limit = readLimit(reader)
+  return only(reader, { type: 'list', prefix, after, limit, keysOnly: reader.flag() } as const)
+}
+
+function readLimit(reader: ByteReader): number {
+  const limit = reader.u32()
+  if (limit < 1) throw new MalformedError('a list needs a limit of at least 1')
+  return limit
+}
+
+/** The answer to `get`: the item, or null when the key is absent. */
+export function encodeKvGot(item: KvItem | null): Uint8Array {
+  if (item === null) return new Uint8Array([0])
+  const writer = new ByteWriter(1 + ITEM_HEADER_BYTES + item.key.length + item.value.length).u8(1)
+  writeItem(writer, item)
+  return writer.finish()
+}
+
+export function decodeKvGot(bytes: Uint8Array): KvItem | null {
+  const reader = new ByteReader(bytes)
+  return only(reader, reader.flag() ? itemFrom(reader) : null)
+}
+
+export function encodeKvList(list: KvList): Uint8Array {
+  const writer = new ByteWriter(256).u8(list.more ? 1 : 0).u32(list.items.length)
+  for (const item of list.items) writeItem(writer, item)
+  return writer.finish()
+}
+
+export function decodeKvList(bytes: Uint8Array): KvList {
+  const reader = new ByteReader(bytes)
+  const more = reader.flag()
+  const count = reader.u32()
+  const items: KvItem[] = []
+  for (let i = 0; i < count; i++) items.push(itemFrom(reader))
+  return only(reader, { items, more })
+}
+
+export function encodeLeaseList({ leases, more }: LeaseList): Uint8Array {
+  const writer = new ByteWriter(256).u8(more ? 1 : 0).u32(leases.length)
+  for (const { lease, ttlMs, remainingMs, keys } of leases) {
+    writer.u64(lease).u32(ttlMs).u32(remainingMs).u32(keys)
+  }
+  return writer.finish()
+}
+
+export function decodeLeaseList(bytes: Uint8Array) {
+  const reader = new ByteReader(bytes)
+  const more = reader.flag()
+  const count = reader.u32()
+  const leases: LeaseInfo[] = []
+  for (let i = 0; i < count; i++) {
+    const [lease, ttlMs] = [reader.u64(), reader.u32()]
+    leases.push({ lease, ttlMs, remainingMs: reader.u32(), keys: reader.u32() })
+  }
+  return only(reader, { leases, more })
+}

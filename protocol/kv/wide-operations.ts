@@ -1,0 +1,298 @@
+/**
+ * The operations on several keys or none: for each its type, its parts, its encoding and its result. An operation begins with its code
+ * (operation-table.ts). A transaction holds operations and queries in their own encodings, so what reads either scope is here too. Pure.
+ */
+import { ByteReader, ByteWriter, compareBytes, MalformedError, orNull } from '../bytes.ts'
+import {
+  type Comparison,
+  partsOfComparison,
+  readComparison,
+  writeComparison,
+} from './comparisons.ts'
+import { type KeyRange, keyAfter, type Part } from './keys.ts'
+import {
+  decodeKvOperation,
+  encodeKvOperation,
+  type KvOperation,
+  partsOfKvOperation,
+} from './kv-operations.ts'
+import {
+  hasWideCode,
+  isStepType,
+  levelOfStep,
+  OPERATION_BY_CODE,
+  OPERATIONS,
+  type OperationTypeWith,
+  QUERY_BY_CODE,
+  rowOfCode,
+  STEP_TYPES,
+  type StepType,
+} from './operation-table.ts'
+import { decodeKvQuery, encodeKvQuery, isQuery, type KvQuery, partsOfQuery } from './queries.ts'
+import { MALFORMED_RESULT, only, RESULTS, readStatus, UNCONDITIONAL } from './results.ts'
+
+const NOTHING = new Uint8Array(0)
+
+export interface RangeDelete extends KeyRange {
+  readonly type: 'deleteRange'
+}
+
+/** One step of a transaction. Operations carry no condition of their own here. */
+export type TransactionStep = Extract<Operation | KvQuery, { readonly type: StepType }>
+
+/**
+ * Runs `do` when all comparisons in `if` hold, `else` when not: all steps of that list, at one revision, or none of them. Queries answer
+ * as of before the transaction, wherever they stand. Two writes of one key in one list are malformed.
+ */
+export interface Transaction {
+  readonly type: 'transaction'
+  readonly if: readonly Comparison[]
+  readonly do: readonly TransactionStep[]
+  readonly else: readonly TransactionStep[]
+}
+
+export type LeaseOperation =
+  | { readonly type: 'grantLease'; readonly ttlMs: number }
+  | { readonly type: 'keepLease' | 'revokeLease'; readonly lease: number }
+
+export type WideOperation = RangeDelete | Transaction | LeaseOperation
+
+export type Operation = KvOperation | WideOperation
+
+type WideType = OperationTypeWith<{ scope: 'wide' }>
+
+export const LEASE_TTL_MS_MIN = 1000
+export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
+
+/**
+ * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. A step of a transaction that is no query
+ * counts as writing all its keys and ranges. A transaction has the parts of its comparisons, then those of `do` and of `else`.
+ */
+export function partsOf(operation: Operation | KvQuery): Part[] {
+  switch (operation.type) {
+    case 'deleteRange':
+      return [{ kind: 'range', from: operation.from, to: operation.to }]
+    case 'transaction':
+      return [
+        ...operation.if.flatMap(partsOfComparison),
+        ...operation.do.flatMap(partsOf),
+        ...operation.else.flatMap(partsOf),
+      ]
+    case 'grantLease':
+    case 'keepLease':
+    case 'revokeLease':
+      return []
+    default:
+      return isQuery(operation) ? partsOfQuery(operation) : partsOfKvOperation(operation)
+  }
+}
+
+export function encodeWideOperation(operation: WideOperation): Uint8Array {
+  const writer = new ByteWriter(256).u8(OPERATIONS[operation.type].code)
+  switch (operation.type) {
+    case 'deleteRange':
+      writer.bytes(operation.from).u8(operation.to === null ? 0 : 1)
+      return writer.raw(operation.to ?? NOTHING).finish()
+    case 'transaction':
+      writer.u16(operation.if.length)
+      for (const comparison of operation.if) writeComparison(writer, comparison)
+      for (const steps of [operation.do, operation.else]) {
+        writer.u16(steps.length)
+        for (const step of steps) writeStep(writer, step)
+      }
+      return writer.finish()
+    case 'grantLease':
+      return writer.u32(operation.ttlMs).finish()
+    case 'keepLease':
+    case 'revokeLease':
+      return writer.u64(operation.lease).finish()
+  }
+}
+
+/** Keys and values are views of the input. Throws MalformedError. */
+export function decodeWideOperation(bytes: Uint8Array): WideOperation {
+  const reader = new ByteReader(bytes)
+  const code = reader.u8()
+  const type = hasWideCode(bytes) ? OPERATION_BY_CODE.get(code) : undefined
+  const operation = readWideOperation(reader, type as WideType | undefined)
+  reader.end()
+  return operation
+}
+
+/** Of either scope. Keys and values are views of the input. Throws MalformedError. */
+export function decodeOperation(bytes: Uint8Array): Operation {
+  return hasWideCode(bytes) ? decodeWideOperation(bytes) : decodeKvOperation(bytes)
+}
+
+function readWideOperation(reader: ByteReader, type: WideType | undefined): WideOperation {
+  switch (type) {
+    case 'deleteRange': {
+      const from = reader.bytes()
+      const hasEnd = reader.flag()
+      return { type, from, to: hasEnd ? reader.rest() : null }
+    }
+    case 'transaction': {
+      const comparisons = readMany(reader, readComparison)
+      const steps = readMany(reader, readStep)
+      const otherSteps = readMany(reader, readStep)
+      return { type, if: comparisons, do: apart(steps), else: apart(otherSteps) }
+    }
+    case 'grantLease': {
+      const ttlMs = reader.u32()
+      if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
+        throw new MalformedError('a lease lives for 1 second to 24 hours')
+      }
+      return { type, ttlMs }
+    }
+    case 'keepLease':
+    case 'revokeLease':
+      return { type, lease: reader.u64() }
+    case undefined:
+      throw new MalformedError('unknown operation')
+  }
+}
+
+/** The feature level from which every member knows the operation; 1 when it is malformed, which changes nothing anywhere. */
+export function levelOfKvOperation(operation: Uint8Array): number {
+  const level = rowOfCode(operation[0])?.level ?? 1
+  if (operation[0] !== OPERATIONS.transaction.code) return level
+  if (STEP_TYPES.every((type) => levelOfStep(type) <= level)) return level
+  const decoded = orNull(() => decodeWideOperation(operation))
+  if (decoded?.type !== 'transaction') return level
+  const steps = [...decoded.do, ...decoded.else]
+  return steps.reduce((most, { type }) => Math.max(most, levelOfStep(type)), level)
+}
+
+// --- the steps of a transaction -------------------------------------------------------------------------------------
+
+function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
+  const count = reader.u16()
+  const all: T[] = []
+  for (let i = 0; i < count; i++) all.push(read(reader))
+  return all
+}
+
+const OPERATION_STEP = 0
+const WIDE_STEP = 1
+const QUERY_STEP = 2
+
+function writeStep(writer: ByteWriter, step: TransactionStep): void {
+  switch (step.type) {
+    case 'get':
+    case 'list':
+      return void writer.u8(QUERY_STEP).bytes(encodeKvQuery(step))
+    case 'deleteRange':
+      return void writer.u8(WIDE_STEP).bytes(encodeWideOperation(step))
+    default:
+      return void writer.u8(OPERATION_STEP).bytes(encodeKvOperation(step))
+  }
+}
+
+function readStep(reader: ByteReader): TransactionStep {
+  const kind = reader.u8()
+  const bytes = reader.bytes()
+  // Judged before it is decoded, or transactions inside transactions could exhaust the stack.
+  const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(bytes[0] ?? 0)
+  if (type === undefined || !isStepType(type) || kind > QUERY_STEP) {
+    throw new MalformedError('unknown step of a transaction')
+  }
+  if (kind === QUERY_STEP) return decodeKvQuery(bytes) as TransactionStep
+  if (kind === WIDE_STEP) return decodeWideOperation(bytes) as TransactionStep
+  const operation = decodeKvOperation(bytes)
+  if (operation.condition.type !== 'none') {
+    throw new MalformedError('a step of a transaction has a condition of its own')
+  }
+  return operation
+}
+
+/** The steps, if no two of them write the same key. Otherwise "the value at this revision" would have two meanings. */
+function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
+  const written: KeyRange[] = []
+  for (const step of steps) {
+    if (isQuery(step)) continue
+    for (const part of partsOf(step)) {
+      if (part.kind === 'range') written.push(part)
+      if (part.kind === 'key') written.push({ from: part.bytes, to: keyAfter(part.bytes) })
+    }
+  }
+  written.sort((a, b) => compareBytes(a.from, b.from))
+  for (const [at, { to }] of written.entries()) {
+    const next = written[at + 1]
+    if (next !== undefined && (to === null || compareBytes(next.from, to) < 0)) {
+      throw new MalformedError('a transaction writes a key twice')
+    }
+  }
+  return steps
+}
+
+// --- results --------------------------------------------------------------------------------------------------------
+
+/**
+ * `revision` 0: there was nothing to delete. `more`: there are further keys in the range, because one command deletes at most
+ * DELETED_KEYS_MAX.
+ */
+export type RangeDeleteResult = Readonly<ReturnType<typeof decodeRangeDeleteResult>>
+
+export function encodeRangeDeleteResult(result: RangeDeleteResult): Uint8Array {
+  const { refused, revision, deleted, more } = result
+  if (refused === 'malformed') return MALFORMED_RESULT
+  const writer = new ByteWriter(14).u8(RESULTS.indexOf(refused ?? 'done')).u64(revision)
+  return writer
+    .u32(deleted)
+    .u8(more ? 1 : 0)
+    .finish()
+}
+
+export function decodeRangeDeleteResult(bytes: Uint8Array) {
+  const reader = new ByteReader(bytes)
+  const { status, reason } = readStatus(reader, UNCONDITIONAL)
+  const result =
+    status === 'malformed'
+      ? { revision: 0, deleted: 0, more: false }
+      : { revision: reader.u64(), deleted: reader.u32(), more: reader.flag() }
+  return only(reader, { ...result, ...reason })
+}
+
+/** `results`: the answers of the steps that ran, in their order and in their own encodings; `revision` 0: none of them changed anything. */
+export type TransactionResult = Readonly<ReturnType<typeof decodeTransactionResult>>
+
+export function encodeTransactionResult(result: TransactionResult): Uint8Array {
+  const { succeeded, refused, revision, results } = result
+  if (refused === 'malformed') return MALFORMED_RESULT
+  const writer = new ByteWriter(256).u8(RESULTS.indexOf(refused ?? (succeeded ? 'done' : 'failed')))
+  writer.u64(revision).u16(results.length)
+  for (const one of results) writer.bytes(one)
+  return writer.finish()
+}
+
+/** The results are views of the input. */
+export function decodeTransactionResult(bytes: Uint8Array) {
+  const reader = new ByteReader(bytes)
+  const { status, reason } = readStatus(reader)
+  const succeeded = status === 'done'
+  const result =
+    status === 'malformed'
+      ? { revision: 0, results: [] }
+      : { revision: reader.u64(), results: readMany(reader, (each) => each.bytes()) }
+  return only(reader, { succeeded, ...result, ...reason })
+}
+
+/** `ttlMs` is what remains, in log time. Of a lease that was revoked it is 0. */
+export type LeaseResult = Readonly<ReturnType<typeof decodeLeaseResult>>
+
+export function encodeLeaseResult({ refused, lease, ttlMs }: LeaseResult): Uint8Array {
+  if (refused === 'malformed') return MALFORMED_RESULT
+  return new ByteWriter(13)
+    .u8(RESULTS.indexOf(refused ?? 'done'))
+    .u64(lease)
+    .u32(ttlMs)
+    .finish()
+}
+
+export function decodeLeaseResult(bytes: Uint8Array) {
+  const reader = new ByteReader(bytes)
+  const { status, reason } = readStatus(reader, UNCONDITIONAL)
+  const result =
+    status === 'malformed' ? { lease: 0, ttlMs: 0 } : { lease: reader.u64(), ttlMs: reader.u32() }
+  return only(reader, { ...result, ...reason })
+}

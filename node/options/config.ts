@@ -346,9 +346,8 @@ export interface NodeOptions extends OptionValues {
   readonly explicit: ReadonlySet<string>
 }
 
-const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>])[] = Object.entries(
-  OPTIONS,
-) as [keyof Options, FlagSpec & Kind<unknown>][]
+export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>])[] =
+  Object.entries(OPTIONS) as [keyof Options, FlagSpec & Kind<unknown>][]
 
 export const JOIN_FLAGS: readonly FlagSpec[] = Object.values(OPTIONS)
 const FLAG_NAMES = JOIN_FLAGS.map(({ flag }) => [flag])
@@ -412,7 +411,7 @@ const COMMAND_LINE_ONLY = [
   'repl',
 ] as const
 
-const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new Map(
+export const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new Map(
   SPECS.filter(([name]) => !COMMAND_LINE_ONLY.some((one) => one === name)),
 )
 

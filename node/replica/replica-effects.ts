@@ -38,7 +38,10 @@ export interface ReplicaEvent {
 }
 
 /** Logs show member ids, not peer ids. */
-function replicaEventOf(event: RaftEvent, memberOf: (peer: PeerId) => Member | null): ReplicaEvent {
+export function replicaEventOf(
+  event: RaftEvent,
+  memberOf: (peer: PeerId) => Member | null,
+): ReplicaEvent {
   const { type, ...rest } = event
   const fields: Record<string, unknown> = { ...rest }
   if ('candidate' in event) {

@@ -87,7 +87,7 @@ function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): stri
  * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node, a version that does not fit.
  * A refused peer tries again every few seconds. When it stops, the cause is gone and the alarm ends. Pure.
  */
-const KIND_OF: Readonly<Record<string, string>> = {
+export const KIND_OF: Readonly<Record<string, string>> = {
   'wrong-cluster': 'second-cluster',
   clone: 'clone',
   version: 'version',

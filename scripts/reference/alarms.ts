@@ -1,0 +1,40 @@
+/** What each alarm means. monitoring.ts compares the kinds with those that the code raises. */
+
+export const ALARMS: Readonly<Record<string, string>> = {
+  'applicants-waiting': 'With `admit=approve`: nodes wait for `raft-p2p members add`.',
+  certificate: 'The TLS certificate has expired or will soon, or its renewed files cannot be used.',
+  clone: 'Two processes run with the same node key: a data directory was copied.',
+  'disk-full': 'The disk has no room. The node refuses writes until it has.',
+  'disk-slow':
+    'The disk has not confirmed a write for longer than an election timeout. Meanwhile the node neither votes nor leads.',
+  divergence: "A member's state hash differs from that of others at the same log index.",
+  'even-voters':
+    'The number of voters is even, which tolerates no more failures than one voter fewer.',
+  'expect-differs': 'Before the cluster forms: nodes were started with different `--expect`.',
+  'founder-key': "This node has the key of one of the cluster's first members, but no data.",
+  'founders-differ': 'Before the cluster forms: nodes were started with different `--founders`.',
+  'frame-too-large':
+    'The node had to send more than a link carries, and stepped down if it led. This is a bug: report it.',
+  'no-leader': 'A quorum of voters is reachable, but none has led for twenty election timeouts.',
+  'no-quorum': 'This node reaches too few voters, and refuses writes and linearizable reads.',
+  'not-admitted': 'The leader does not admit a node. The detail says why.',
+  'not-invited': 'A node was refused because it has no invitation, or one that has ended.',
+  'other-cluster': 'This new node sees a cluster, but not the one of its invitation.',
+  quota: 'The state is at or near `max-state`. Writes that would grow it may be refused.',
+  'removal-unconfirmed':
+    'Peers say that this node was removed, but too few voters confirm it. The node keeps running.',
+  'restored-copy':
+    'A member has lost entries that it had acknowledged: an older copy of its disk was restored.',
+  'second-cluster': 'Another cluster runs on the same topic. The two never merge.',
+  snapshot: 'A snapshot could not be saved or installed. The node tries again.',
+  'snapshot-unreadable':
+    'A new snapshot cannot be read back. The node keeps its log and the older snapshot, so the log grows.',
+  'two-clusters':
+    'This new node sees more than one cluster on its topic, and waits for an invitation.',
+  'unknown-members':
+    'This node has no leader, and hears from peers of its cluster that cannot prove their membership.',
+  version: 'A peer was refused because its version or feature level does not fit.',
+  'voter-lost': 'A voter came back without its data. A learner that has caught up must replace it.',
+  'voter-unreachable':
+    'A voter has been unreachable for `replace-after`. The detail says why no learner replaced it.',
+}

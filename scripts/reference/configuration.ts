@@ -1,0 +1,100 @@
+/** docs/reference/configuration.md: the options of a node, the cluster settings and the environment. */
+import * as ts from 'typescript/unstable/ast'
+import {
+  envNameOf,
+  flagOf,
+  JOIN_FLAGS,
+  PROGRAM_SPECS,
+  REPLICATED_SETTINGS,
+  SPECS,
+} from '../../node/options/config.ts'
+import { code, fenced, mismatches, type Page, table } from './markdown.ts'
+import type { Source } from './source.ts'
+
+/** The variables that are no flag of `join`. Null: one process of the product passes it to another. */
+const VARIABLES: Readonly<Record<string, string | null>> = {
+  RAFT_P2P_TOPIC: 'The topic, for `join` and for commands.',
+  RAFT_P2P_CONNECT: 'For commands: `--connect`.',
+  RAFT_P2P_TOKEN: 'For commands: `--token`.',
+  RAFT_P2P_TLS_CA: 'For commands: `--tls-ca`.',
+  RAFT_P2P_CONTEXT: 'For commands: `--context`.',
+  RAFT_P2P_DATA_ROOT:
+    'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
+  XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',
+  HOME: 'See `RAFT_P2P_DATA_ROOT`.',
+  PATH: 'Passed on to deployed functions, which inherit no other variable.',
+  NO_COLOR: 'Any value turns colours off.',
+  UV_THREADPOOL_SIZE: "The size of Node's thread pool. `raft-p2p` sets it to 16 unless it is set.",
+  RAFT_P2P_LOCK_TOKEN: 'Set by `lock` for the command that it runs: the fencing token.',
+  RAFT_P2P_ELECT_TOKEN: 'Set by `elect` for the command that it runs: the fencing token.',
+  RAFT_P2P_DEMO_FOLDER: null,
+}
+
+/** `env.NAME`, and `'RAFT_P2P_NAME'` as a whole string. */
+function variablesIn({ nodes }: Source): string[] {
+  const read = nodes
+    .filter(ts.isPropertyAccessExpression)
+    .filter(
+      ({ name, expression }) => /^[A-Z]/.test(name.text) && /\benv$/.test(expression.getText()),
+    )
+    .map(({ name }) => name.text)
+  const named = nodes.filter(ts.isStringLiteral).map(({ text }) => text)
+  return [...read, ...named.filter((text) => /^RAFT_P2P_\w+$/.test(text))]
+}
+
+function meaningRows(): string[][] {
+  return SPECS.map(([, { flag, takes, help, wanted, default: usual }]) => [
+    code(takes === null ? `--${flag}` : `--${flag} ${takes}`),
+    help,
+    usual ?? '',
+    takes === null ? '' : wanted.replace(/ such as .*?, from/, ' from'),
+  ])
+}
+
+function nameRows(): string[][] {
+  return SPECS.map(([name, { flag }]) => {
+    const inProgram = flag.startsWith('no-') ? `${name}: false` : name
+    const names = [`--${flag}`, envNameOf(flag), flag].map(code)
+    return [...names, PROGRAM_SPECS.has(name) ? code(inProgram) : 'none']
+  })
+}
+
+export function configurationPage(source: Source): Page {
+  const ofFlags = JOIN_FLAGS.map(({ flag }) => envNameOf(flag))
+  const others = variablesIn(source).filter((name) => !ofFlags.includes(name))
+  return {
+    title: 'Configuration reference',
+    blocks: [
+      '## Node options',
+      'A flag of `raft-p2p join` wins over its environment variable, and the variable over the JSON file of `--config FILE`. ' +
+        'An empty variable counts as unset. `--print-config` prints the result and exits.',
+      'A duration `D` is `250ms`, `2s`, `10m` or `1h`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`.',
+      table(['flag', 'meaning', 'default', 'allowed values'], meaningRows()),
+      '## Variables, config keys and createNode names',
+      'A switch is `true` or `false` in a variable or a file. A list is separated by commas, or is an array in a file or a program. ' +
+        'An option of `createNode` wins over the environment. It takes the text of the flag, or a number in milliseconds or bytes.',
+      table(['flag', 'environment variable', 'config key', '`createNode` option'], nameRows()),
+      'The topic is no config key: give it as the argument of `join`, in `RAFT_P2P_TOPIC` or in a topic file. ' +
+        '`createNode` takes it as `topic`, and takes a state machine in its [second argument](library.md#nodehooks).',
+      '## Cluster settings',
+      'These options are stored in the log when the cluster forms. From then on the stored value holds on every node, ' +
+        'and a node whose flag differs logs `config.overruled`. Read and change them while the cluster runs:',
+      fenced('text', 'raft-p2p config\nraft-p2p config set max-voters=7 replace-after=30m'),
+      table(
+        ['setting', 'name in `getConfig` and `setConfig`', 'default', 'meaning'],
+        REPLICATED_SETTINGS.map((name) => {
+          const spec = JOIN_FLAGS.find(({ flag }) => flag === flagOf(name))
+          return [code(flagOf(name)), code(name), spec?.default ?? '', spec?.help ?? '']
+        }),
+      ),
+      '## Other environment variables',
+      table(
+        ['variable', 'meaning'],
+        Object.entries(VARIABLES).flatMap(([name, what]) => (what ? [[code(name), what]] : [])),
+      ),
+      'Commands also read `RAFT_P2P_DATA`. When they search for a cluster by its topic, they read `RAFT_P2P_DHT`, ' +
+        '`RAFT_P2P_BOOTSTRAP` and `RAFT_P2P_NO_LAN`. While `RAFT_P2P_DHT` is `private` or `off`, no flag enables the public DHT.',
+    ],
+    problems: mismatches(others, VARIABLES, 'VARIABLES of scripts/reference/configuration.ts'),
+  }
+}

@@ -1,0 +1,122 @@
+/** docs/reference/library.md: all that the package exports, and the types that their signatures name. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { SymbolFlags, type Symbol as TsSymbol } from 'typescript/unstable/sync'
+import { type Declared, declared } from './declarations.ts'
+import { code, fenced, mismatches, type Page, prose, table } from './markdown.ts'
+import { ROOT, type Source } from './source.ts'
+
+/** By the source file of each export target. What two of them export stands under the first. */
+const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what: string }>> = {
+  'client/node.ts': {
+    heading: 'raft-p2p/client',
+    what: 'The client library in Node, Bun and Deno.',
+  },
+  'client/client.ts': {
+    heading: 'raft-p2p/client in a browser',
+    what: 'The same library without `topic`, `role` and `tls`, and without a cron parser.',
+  },
+  'node/node.ts': {
+    heading: 'raft-p2p',
+    what: 'A node inside your program, and your own state machine.',
+  },
+  'node/testing/testing.ts': {
+    heading: 'raft-p2p/testing',
+    what: 'A simulated cluster in virtual time, to test a state machine.',
+  },
+  'client/cron.ts': { heading: 'raft-p2p/cron', what: 'The adapter for node-cron.' },
+  'client/keyv.ts': { heading: 'raft-p2p/keyv', what: 'The adapter for Keyv.' },
+  'client/unstorage.ts': { heading: 'raft-p2p/unstorage', what: 'The adapter for unstorage.' },
+}
+
+/** Functions first, then classes, constants and types. */
+const ORDER = [SymbolFlags.Function, SymbolFlags.Class, SymbolFlags.Variable, SymbolFlags.Type]
+
+function sorted(symbols: Iterable<TsSymbol>): TsSymbol[] {
+  const rank = ({ flags }: TsSymbol): number => ORDER.findIndex((kind) => flags & kind)
+  return [...symbols].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name, 'en'))
+}
+
+export function libraryPage(source: Source): Page {
+  const shown = new Map<TsSymbol, readonly Declared[]>()
+  const show = (symbol: TsSymbol): void => {
+    const nodes = source.declarationsOf(symbol)
+    shown.set(
+      symbol,
+      nodes.map((node) => declared(source, node)),
+    )
+  }
+  const blocksOf = (symbol: TsSymbol): string[] => (shown.get(symbol) ?? []).flatMap(entryOf)
+
+  const sections = Object.entries(TARGETS).flatMap(([path, { heading, what }]) => {
+    const all = sorted(source.exportsOf(path).values())
+    const fresh = all.filter((symbol) => !shown.has(symbol))
+    fresh.forEach(show)
+    const names = all.map(({ name }) => code(name)).join(', ')
+    return [`## ${heading}`, what, `Exports: ${names}.`, ...fresh.flatMap(blocksOf)]
+  })
+
+  const exported = new Set(shown.keys())
+  // The loop also visits what it adds.
+  for (const entries of shown.values()) {
+    for (const symbol of withMembers(entries).flatMap(({ mentions }) => mentions)) {
+      if (!shown.has(symbol) && !(symbol.flags & SymbolFlags.TypeParameter)) show(symbol)
+    }
+  }
+  const others = sorted(shown.keys()).filter((symbol) => !exported.has(symbol))
+
+  const undocumented = withMembers([...shown.values()].flat()).filter(
+    ({ docstring, isType }) => docstring === '' && !isType,
+  )
+  return {
+    title: 'Library reference',
+    blocks: [
+      table(
+        ['import', 'what it is'],
+        Object.values(TARGETS).map(({ heading, what }) => [linkTo(heading), what]),
+      ),
+      'Error codes: [errors.md](errors.md). The options of `createNode`: [configuration.md](configuration.md).',
+      ...sections,
+      '## Other types',
+      'The signatures above name these types. The package does not export them.',
+      ...others.flatMap(blocksOf),
+    ],
+    problems: [
+      ...mismatches(targetFiles(), TARGETS, 'TARGETS of scripts/reference/library.ts'),
+      ...undocumented.map(({ place, name }) => `${place}: ${name} has no docstring`),
+    ],
+  }
+}
+
+function targetFiles(): string[] {
+  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const found = JSON.stringify(exports).matchAll(/\.\/dist\/([\w/-]+)\.js/g)
+  return [...found].map(([, path]) => `${path}.ts`)
+}
+
+function linkTo(heading: string): string {
+  return `[${heading}](#${heading.replace('/', '').replaceAll(' ', '-')})`
+}
+
+function withMembers(entries: readonly Declared[]): Declared[] {
+  return entries.flatMap((entry) => [entry, ...entry.members])
+}
+
+function entryOf({ name, signature, docstring, members }: Declared): string[] {
+  const fields = members.filter(({ isCallable }) => !isCallable)
+  const methods = members.filter(({ isCallable }) => isCallable)
+  return [
+    `### ${name}`,
+    fenced('ts', signature),
+    prose(docstring),
+    table(
+      ['property', 'meaning'],
+      fields.map((field) => [code(field.signature), field.docstring]),
+    ),
+    ...methods.flatMap((method) => [
+      `#### ${name}.${method.name}`,
+      fenced('ts', method.signature),
+      prose(method.docstring),
+    ]),
+  ]
+}

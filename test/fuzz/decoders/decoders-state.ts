@@ -97,7 +97,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, KvMachine>({
     name: "the key-value machine's part of a snapshot",
-    covers: ['node/state/kv/kv.ts#KvMachine'],
+    covers: ['node/state/kv/kv.ts#KvMachine', 'node/state/kv/snapshot-codec.ts'],
     kind: 'bytes',
     values: machine,
     encode: (value) => framed(value.pieces()),

@@ -2,7 +2,8 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ITEM_OVERHEAD_BYTES, KvMachine } from '../../../../node/state/kv/kv.ts'
+import { ITEM_OVERHEAD_BYTES } from '../../../../node/state/kv/key-operations.ts'
+import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { LEASE_BYTES, leasedKeyBytes } from '../../../../node/state/kv/leases.ts'
 import {
   type Condition,

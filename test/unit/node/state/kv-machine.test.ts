@@ -2,7 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashItem, lanesOfHex, MultisetHash } from '../../../../node/state/hash.ts'
-import { ITEM_OVERHEAD_BYTES, KvMachine, LIST_BYTES_MAX } from '../../../../node/state/kv/kv.ts'
+import { ITEM_OVERHEAD_BYTES } from '../../../../node/state/kv/key-operations.ts'
+import { KvMachine } from '../../../../node/state/kv/kv.ts'
+import { LIST_BYTES_MAX } from '../../../../node/state/kv/queries.ts'
 import {
   APPENDED_BYTES_MAX,
   type Condition,

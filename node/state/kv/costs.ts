@@ -1,0 +1,55 @@
+/** What an operation would cost if it ran now: bytes for the quota, and work for the length of a turn. Pure. */
+import {
+  ITEM_HEADER_BYTES,
+  OPERATIONS,
+  type Operation,
+  type OperationType,
+  type OperationTypeWith,
+  rangeOf,
+  TRANSACTION_ANSWER_BYTES_MAX,
+  type TransactionStep,
+} from '../../../protocol/protocol.ts'
+import { extraWorkOfKey, growthOfKey } from './key-operations.ts'
+import type { Keyspace } from './keyspace.ts'
+import { extraWorkOfWide, growthOfWide } from './wide-operations.ts'
+
+/** Items that a list in a transaction may answer, and how many of them take as long as one write. */
+const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES
+const LISTED_PER_WRITE = 8
+
+export function growthOf(keyspace: Keyspace, operation: Operation | TransactionStep): number {
+  if (!mayGrow(operation)) return 0
+  if ('condition' in operation) return growthOfKey(keyspace, operation)
+  if (operation.type !== 'transaction') return growthOfWide(keyspace, operation)
+  const growths = [operation.do, operation.else].map((steps) => {
+    return steps.reduce((sum, step) => sum + growthOf(keyspace, step), 0)
+  })
+  return Math.max(...growths)
+}
+
+export function extraWorkOf(keyspace: Keyspace, operation: Operation | TransactionStep): number {
+  if ('condition' in operation) return extraWorkOfKey(keyspace, operation)
+  switch (operation.type) {
+    case 'transaction': {
+      const steps = [...operation.do, ...operation.else]
+      return steps.reduce((sum, step) => sum + extraWorkOf(keyspace, step), 0)
+    }
+    case 'get':
+      return 0
+    case 'list': {
+      const limit = Math.min(operation.limit, LISTED_MAX)
+      return (
+        Math.min(limit, keyspace.items.count(rangeOf(operation.prefix), limit)) / LISTED_PER_WRITE
+      )
+    }
+    default:
+      return extraWorkOfWide(keyspace, operation)
+  }
+}
+
+function mayGrow(
+  operation: Operation | TransactionStep,
+): operation is Operation & { readonly type: OperationTypeWith<{ growth: 'plain' | 'dense' }> } {
+  const { type } = operation
+  return type in OPERATIONS && OPERATIONS[type as OperationType].growth !== 'none'
+}

@@ -1,0 +1,154 @@
+/** What the operations on a single key do, how much they add to the state, and how long they take. Pure. */
+import { equalBytes } from '../../../protocol/bytes.ts'
+import {
+  APPENDED_BYTES_MAX,
+  type Attributes,
+  bytesOfNumber,
+  type Condition,
+  DELETED_KEYS_MAX,
+  type KvItem,
+  type KvOperation,
+  type KvResult,
+  type ResultRefusal,
+  wholeNumberOf,
+} from '../../../protocol/protocol.ts'
+import type { Keyspace } from './keyspace.ts'
+import { leasedKeyBytes } from './leases.ts'
+import type { Place } from './packed-items.ts'
+
+/** An append copies and hashes the whole value. */
+const COPIED_BYTES_PER_WRITE = 4096
+/** Counted for each item besides its key and value, so that a billion empty keys have a size too. */
+export const ITEM_OVERHEAD_BYTES = 64
+
+const NOTHING = new Uint8Array(0)
+
+/** What an operation on one key would do now: the value that it leaves (null: none), or why it is refused. */
+type After = Uint8Array | null | ResultRefusal
+
+export function runOnKey(keyspace: Keyspace, operation: KvOperation): KvResult {
+  const place = keyspace.items.find(operation.key)
+  if (!holds(operation.condition, place.item)) return unchanged(place.item)
+  const after = valueAfter(keyspace, operation, place.item)
+  if (typeof after === 'string') return { ...unchanged(place.item), refused: after }
+  return writeKey(keyspace, operation, { after, place, revision: keyspace.revision + 1 })
+}
+
+/** `attached`: how many keys each lease gets from the steps before this one, to which this one is added. */
+export function valueAfter(
+  keyspace: Keyspace,
+  operation: KvOperation,
+  present: KvItem | null,
+  attached: Map<number, number> | null = null,
+): After {
+  switch (operation.type) {
+    case 'put': {
+      const { lease = 0 } = operation
+      if (lease === 0 || present?.lease === lease) return operation.value
+      if (!keyspace.leases.has(lease)) return 'no-lease'
+      const before = attached?.get(lease) ?? 0
+      if (keyspace.leases.keysOf(lease) + before >= DELETED_KEYS_MAX) return 'too-many'
+      attached?.set(lease, before + 1)
+      return operation.value
+    }
+    case 'delete':
+      return null
+    case 'append':
+      return appended(present?.value ?? NOTHING, operation.value)
+    case 'increment':
+      return incremented(present?.value ?? NOTHING, operation.value)
+  }
+}
+
+/** Leaves the value `after` at the place that was just found. */
+export function writeKey(
+  keyspace: Keyspace,
+  operation: KvOperation,
+  { after, place, revision }: { after: Uint8Array | null; place: Place; revision: number },
+): KvResult {
+  const present = place.item
+  const existed = present !== null
+  if (after === null) {
+    if (existed) keyspace.delete(place, revision)
+    return { succeeded: true, revision: existed ? revision : 0, existed }
+  }
+  const { lease, mediaType } = attributesOf(operation, present)
+  const createRevision = existed ? present.createRevision : revision
+  const version = existed ? present.version + 1 : 1
+  const { key } = place
+  keyspace.put(place, { key, value: after, revision, createRevision, version, lease, mediaType })
+  const result = { succeeded: true, revision, existed }
+  return operation.type === 'increment'
+    ? { ...result, count: Number(wholeNumberOf(after)) }
+    : result
+}
+
+export function growthOfKey(keyspace: Keyspace, operation: KvOperation): number {
+  const { key } = operation
+  const { item } = keyspace.items.find(key)
+  const after = valueAfter(keyspace, operation, item)
+  if (after === null || typeof after === 'string') return 0
+  const grown = itemBytes({ key, value: after, ...attributesOf(operation, item) })
+  return Math.max(0, grown - (item === null ? 0 : itemBytes(item)))
+}
+
+export function extraWorkOfKey({ items }: Keyspace, operation: KvOperation): number {
+  switch (operation.type) {
+    case 'append':
+      return Math.floor((items.find(operation.key).item?.bytes ?? 0) / COPIED_BYTES_PER_WRITE)
+    case 'put':
+    case 'delete':
+    case 'increment':
+      return 0
+  }
+}
+
+function unchanged(present: KvItem | null): KvResult {
+  return { succeeded: false, revision: present?.revision ?? 0, existed: present !== null }
+}
+
+function appended(present: Uint8Array, more: Uint8Array): After {
+  const length = present.length + more.length
+  if (length > APPENDED_BYTES_MAX) return 'too-long'
+  const value = new Uint8Array(length)
+  value.set(present)
+  value.set(more, present.length)
+  return value
+}
+
+function incremented(present: Uint8Array, step: Uint8Array): After {
+  const before = present.length === 0 ? 0 : wholeNumberOf(present)
+  const sum = before === null ? Number.NaN : before + Number(wholeNumberOf(step))
+  return Number.isSafeInteger(sum) ? bytesOfNumber(sum) : 'not-a-number'
+}
+
+function holds(condition: Condition, present: KvItem | null): boolean {
+  switch (condition.type) {
+    case 'none':
+      return true
+    case 'absent':
+      return present === null
+    case 'exists':
+      return present !== null
+    case 'value':
+      return present !== null && equalBytes(present.value, condition.value)
+    case 'revision':
+      return present !== null && present.revision === condition.revision
+  }
+}
+
+/** A put says what they are; other operations leave them as they were. */
+function attributesOf(
+  operation: KvOperation,
+  present: KvItem | null,
+): Pick<KvItem, 'lease' | 'mediaType'> {
+  const { lease = 0, mediaType = '' }: Attributes =
+    operation.type === 'put' ? operation : (present ?? {})
+  return { lease, mediaType }
+}
+
+function itemBytes(item: Pick<KvItem, 'key' | 'value' | 'lease' | 'mediaType'>): number {
+  const { key, value, lease, mediaType } = item
+  const bytes = ITEM_OVERHEAD_BYTES + key.length + value.length + mediaType.length
+  return lease === 0 ? bytes : bytes + leasedKeyBytes(key)
+}

@@ -1,0 +1,53 @@
+/**
+ * The data of the key-value machine: items, leases, history and revision. Operations change items only through `put` and `delete`, which
+ * keep the four in step. Pure.
+ */
+import type { KvItem } from '../../../protocol/protocol.ts'
+import { History } from './history.ts'
+import { Leases } from './leases.ts'
+import { PackedItems, type Place } from './packed-items.ts'
+
+const NOTHING = new Uint8Array(0)
+
+export class Keyspace {
+  readonly items: PackedItems
+  /** Of the last operation that changed something. */
+  revision: number
+  readonly history: History
+  leases: Leases
+
+  /** An empty one, or the copy-on-write clone of another. */
+  constructor(from?: Keyspace) {
+    this.items = new PackedItems(from?.items)
+    this.revision = from?.revision ?? 0
+    this.history = new History(from?.history)
+    this.leases = new Leases(from?.leases)
+  }
+
+  put(place: Place, item: KvItem): void {
+    const before = place.item?.lease ?? 0
+    if (before !== item.lease) {
+      if (before > 0) this.leases.detach(before, item.key)
+      if (item.lease > 0) this.leases.attach(item.lease, item.key)
+    }
+    this.revision = item.revision
+    this.items.set(place, this.history.append('put', item, place.item))
+  }
+
+  delete(place: Place, revision: number): void {
+    if (place.item === null) return
+    const { lease } = place.item
+    if (lease > 0) this.leases.detach(lease, place.key)
+    this.revision = revision
+    const numbers = { revision, createRevision: 0, version: 0, lease: 0, mediaType: '' }
+    this.history.append('delete', { key: place.key, value: NOTHING, ...numbers }, place.item)
+    this.items.delete(place)
+  }
+
+  endLease(id: number): void {
+    const revision = this.revision + 1
+    for (const key of this.leases.end(id)) {
+      this.delete(this.items.find(key), revision)
+    }
+  }
+}

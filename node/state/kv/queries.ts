@@ -1,0 +1,62 @@
+/** The answers to the queries for items. Pure. */
+import { compareBytes, encodeBriefly, equalBytes, startsWith } from '../../../protocol/bytes.ts'
+import {
+  encodeKvGot,
+  encodeKvList,
+  ITEM_HEADER_BYTES,
+  type ItemQuery,
+  type KvItem,
+  type KvList,
+} from '../../../protocol/protocol.ts'
+import type { Keyspace } from './keyspace.ts'
+import type { PackedItem } from './packed-items.ts'
+
+/** A list answer holds no more bytes than this, unless its first item alone is larger. */
+export const LIST_BYTES_MAX = 1024 * 1024
+/** A larger answer to a read has an array of its own. */
+const BRIEF_BYTES_MAX = 1024
+
+const NOTHING = new Uint8Array(0)
+
+export function answer(keyspace: Keyspace, query: ItemQuery): Uint8Array {
+  switch (query.type) {
+    case 'get':
+      return answerOf(keyspace.items.find(query.key).item)
+    case 'list':
+      return encodeKvList(listOf(keyspace, query, LIST_BYTES_MAX))
+  }
+}
+
+export function listOf(
+  keyspace: Keyspace,
+  query: ItemQuery & { readonly type: 'list' },
+  bytesMax: number,
+): KvList {
+  const { prefix, after, limit, keysOnly } = query
+  const from = after !== null && compareBytes(prefix, after) < 0 ? after : prefix
+  const items: KvItem[] = []
+  let bytes = 0
+  for (const item of keyspace.items.entries(from)) {
+    const { key } = item
+    if (after !== null && equalBytes(key, after)) continue
+    if (!startsWith(key, prefix)) break
+    const value = keysOnly ? NOTHING : item.value
+    bytes += ITEM_HEADER_BYTES + key.length + value.length
+    if (items.length >= limit || (items.length > 0 && bytes > bytesMax)) {
+      return { items, more: true }
+    }
+    items.push(keysOnly ? keyOnly(item) : item)
+  }
+  return { items, more: false }
+}
+
+/** As encodeKvGot, which would write each field again. The caller lets go of a small answer soon. */
+function answerOf(item: PackedItem | null): Uint8Array {
+  if (item === null || item.bytes > BRIEF_BYTES_MAX) return encodeKvGot(item)
+  return encodeBriefly((writer, encoded) => void writer.u8(1).raw(encoded), item.encoded)
+}
+
+function keyOnly(item: KvItem): KvItem {
+  const { key, revision, createRevision, version, lease, mediaType } = item
+  return { key, value: NOTHING, revision, createRevision, version, lease, mediaType }
+}

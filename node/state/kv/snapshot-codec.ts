@@ -1,0 +1,104 @@
+/**
+ * The key-value machine's part of a snapshot. Pure. Each record begins with a byte that says what it is:
+ *   0 the leases (leases.ts); 1 a block of the history (history.ts); 2 items in the order of their keys (writeItem);
+ *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision
+ */
+import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
+import { itemFrom } from '../../../protocol/protocol.ts'
+import { hashViewed, viewOf } from '../hash.ts'
+import type { Keyspace } from './keyspace.ts'
+import { Leases } from './leases.ts'
+
+/** About the size of a snapshot's records, so that one piece holds each. A larger item has its own. */
+const RECORD_BYTES = 60 * 1024
+const LEASES = 0
+const HISTORY = 1
+const ITEMS = 2
+const END = 3
+
+const NOTHING = new Uint8Array(0)
+
+/** Of a clone that does not change. */
+export function* piecesOf(keyspace: Keyspace): Generator<Uint8Array> {
+  yield new ByteWriter().u8(LEASES).raw(keyspace.leases.encode()).finish()
+  // One array for all records: new ones would be as much garbage as the state has bytes.
+  let room: Uint8Array = NOTHING
+  for (const block of keyspace.history.pieces()) {
+    // No ByteWriter: once it has seen a view of a resizable buffer, the engine checks for one at each write.
+    if (room.length <= block.length) room = new Uint8Array(1 + block.length)
+    room[0] = HISTORY
+    room.set(block, 1)
+    yield room.subarray(0, 1 + block.length)
+  }
+  let items = new ByteWriter(room).u8(ITEMS)
+  for (const run of keyspace.items.runs()) {
+    if (items.length > 1 && items.length + run.length > RECORD_BYTES) {
+      yield items.since(0)
+      items = new ByteWriter(items.room).u8(ITEMS)
+    }
+    items.raw(run)
+  }
+  if (items.length > 1) yield items.since(0)
+  const { bytesMax, firstRevision } = keyspace.history
+  const end = new ByteWriter(1 + 4 * 8).u8(END).u64(keyspace.items.size).u64(keyspace.revision)
+  yield end.u64(bytesMax).u64(firstRevision).finish()
+}
+
+/** Fills an empty keyspace. Without `isKept` only with the sizes and hashes of items and history. Both functions throw MalformedError. */
+export function pieceWriter(
+  keyspace: Keyspace,
+  { isKept }: { isKept: boolean },
+): { write(piece: Uint8Array): void; finish(): void } {
+  let at = -1
+  let items = 0
+  let last: Uint8Array | null = null
+  const write = (piece: Uint8Array): void => {
+    const reader = new ByteReader(piece)
+    const type = reader.u8()
+    const isAgain = type === at && (type === HISTORY || type === ITEMS)
+    if ((type <= at && !isAgain) || (at < 0 && type !== LEASES)) {
+      throw new MalformedError('a record is out of order')
+    }
+    at = type
+    if (type === LEASES) keyspace.leases = Leases.decode(reader.rest())
+    else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
+    else if (type === END) readEnd(keyspace, reader, items)
+    else if (type !== ITEMS || reader.remaining === 0) throw new MalformedError('no items')
+    if (type !== ITEMS) return
+    const view = viewOf(piece)
+    while (reader.remaining > 0) {
+      const start = piece.length - reader.remaining
+      const item = itemFrom(reader)
+      const encoded = piece.subarray(start, piece.length - reader.remaining)
+      if (last !== null && compareBytes(last, item.key) >= 0) {
+        throw new MalformedError('keys are not in ascending order')
+      }
+      last = item.key
+      if (item.lease > 0 && !keyspace.leases.has(item.lease)) {
+        throw new MalformedError('an item has a lease that is not there')
+      }
+      keyspace.revision = Math.max(keyspace.revision, item.revision)
+      if (item.lease > 0) keyspace.leases.attach(item.lease, item.key)
+      const lanes = hashViewed(view, start, reader.at)
+      if (isKept) keyspace.items.set(keyspace.items.find(item.key), { encoded, lanes })
+      else keyspace.items.countOnly({ encoded, lanes })
+      items++
+    }
+    // A copy, because the caller may reuse the piece.
+    last = (last as Uint8Array).slice()
+  }
+  const finish = (): void => {
+    if (at !== END) throw new MalformedError('the last items are missing')
+  }
+  return { write, finish }
+}
+
+function readEnd(keyspace: Keyspace, reader: ByteReader, items: number): void {
+  const count = reader.u64()
+  const revision = reader.u64()
+  if (revision < keyspace.revision) throw new MalformedError('a revision is from the future')
+  keyspace.revision = revision
+  keyspace.history.readEnd({ bytesMax: reader.u64(), firstRevision: reader.u64() })
+  reader.end()
+  if (count !== items) throw new MalformedError(`${items} of ${count} items are there`)
+}

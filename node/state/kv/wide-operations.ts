@@ -1,0 +1,90 @@
+/**
+ * What the operations on several keys or none do, how much they add to the state, and how long they take. Transactions are in
+ * transactions.ts. Pure.
+ */
+import { compareBytes } from '../../../protocol/bytes.ts'
+import {
+  DELETED_KEYS_MAX,
+  encodeLeaseResult,
+  encodeRangeDeleteResult,
+  type KeyRange,
+  type LeaseOperation,
+  type RangeDeleteResult,
+  type Transaction,
+  type WideOperation,
+} from '../../../protocol/protocol.ts'
+import type { Keyspace } from './keyspace.ts'
+import { LEASE_BYTES } from './leases.ts'
+
+type Wide = Exclude<WideOperation, Transaction>
+
+/** Returns the encoded result. All its changes have `revision`. */
+export function runWide(keyspace: Keyspace, operation: Wide, revision: number): Uint8Array {
+  switch (operation.type) {
+    case 'deleteRange':
+      return encodeRangeDeleteResult(deleteRange(keyspace, operation, revision))
+    case 'grantLease':
+    case 'keepLease':
+    case 'revokeLease':
+      return runLease(keyspace, operation)
+  }
+}
+
+/** The bytes that it would add to the state now. */
+export function growthOfWide(_keyspace: Keyspace, operation: Wide): number {
+  switch (operation.type) {
+    case 'grantLease':
+      return LEASE_BYTES
+    case 'deleteRange':
+    case 'keepLease':
+    case 'revokeLease':
+      return 0
+  }
+}
+
+/** How long it would take now beyond its own bytes, counted in writes of one key. */
+export function extraWorkOfWide({ items, leases }: Keyspace, operation: Wide): number {
+  switch (operation.type) {
+    case 'deleteRange':
+      return items.count(operation, DELETED_KEYS_MAX)
+    case 'revokeLease':
+      return leases.keysOf(operation.lease)
+    case 'grantLease':
+    case 'keepLease':
+      return 0
+  }
+}
+
+function runLease(keyspace: Keyspace, operation: LeaseOperation): Uint8Array {
+  if (operation.type === 'grantLease') {
+    const { ttlMs } = operation
+    const lease = keyspace.leases.grant(ttlMs)
+    if (lease === null) return encodeLeaseResult({ refused: 'too-many', lease: 0, ttlMs: 0 })
+    return encodeLeaseResult({ lease, ttlMs })
+  }
+  const { type, lease } = operation
+  if (!keyspace.leases.has(lease))
+    return encodeLeaseResult({ refused: 'no-lease', lease, ttlMs: 0 })
+  if (type === 'keepLease')
+    return encodeLeaseResult({ lease, ttlMs: keyspace.leases.keep(lease) ?? 0 })
+  keyspace.endLease(lease)
+  return encodeLeaseResult({ lease, ttlMs: 0 })
+}
+
+function deleteRange(keyspace: Keyspace, range: KeyRange, revision: number): RangeDeleteResult {
+  const keys = keysIn(keyspace, range, DELETED_KEYS_MAX + 1)
+  const more = keys.length > DELETED_KEYS_MAX
+  if (more) keys.pop()
+  for (const key of keys) keyspace.delete(keyspace.items.find(key), revision)
+  return { revision: keys.length === 0 ? 0 : revision, deleted: keys.length, more }
+}
+
+/** Copies of the first keys. */
+function keysIn(keyspace: Keyspace, { from, to }: KeyRange, countMax: number): Uint8Array[] {
+  const keys: Uint8Array[] = []
+  for (const { key } of keyspace.items.entries(from)) {
+    if (keys.length >= countMax || (to !== null && compareBytes(key, to) >= 0)) break
+    keys.push(key.slice())
+  }
+  return keys
+}

@@ -21,7 +21,8 @@ for (const [at, role] of ['leader', 'follower'].entries()) {
     for (const node of nodes) node.slowDown(20)
     const db = await connect(nodes.map((node) => node.url.replace('http', 'ws')))
     const writes: Promise<unknown>[] = []
-    const load = setInterval(() => writes.push(db.txn({ do: [['increment', 'count']] })), 5)
+    const write = () => db.txn({ do: [['increment', 'count']] }).then(() => null, String)
+    const load = setInterval(() => writes.push(write()), 5)
     try {
       await sleep(1000)
       const { status, text } = await http(url, '/v1/leave', { method: 'POST', headers })
@@ -29,7 +30,7 @@ for (const [at, role] of ['leader', 'follower'].entries()) {
       assert.is(JSON.parse(text).voters.length, 2)
       assert.equal(await running.ended(), { code: 0, signal: null })
       clearInterval(load)
-      await Promise.all(writes)
+      assert.equal((await Promise.all(writes)).filter(Boolean), [])
       assert.is(await db.get('count'), `${writes.length}`)
     } finally {
       clearInterval(load)

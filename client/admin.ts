@@ -19,12 +19,15 @@ export interface ChangeOptions extends CallOptions {
 export type SettingValue = number | string | boolean
 
 export interface ClusterConfig {
+  /** Log index of the configuration, for `ifConfig`. */
   readonly configIndex: number
+  /** By name, such as `maxVoters`. Durations are in milliseconds, sizes in bytes. */
   readonly settings: Readonly<Record<string, SettingValue>>
 }
 
 /** What these functions need of a `Client`. */
 interface AdminClient {
+  /** As `Client.admin`. */
   admin(name: string, args?: unknown, options?: CallOptions): Promise<unknown>
 }
 
@@ -87,6 +90,7 @@ export function leaveCluster(client: AdminClient, options: CallOptions = {}): Pr
   return client.admin('leave', {}, options)
 }
 
+/** The cluster settings that are in effect. */
 export async function getConfig(
   client: AdminClient,
   options: CallOptions = {},

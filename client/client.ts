@@ -144,7 +144,9 @@ export interface ConnectOptions extends CallOptions {
 }
 
 export interface PutItem {
+  /** As for `put`. */
   readonly key: BytesLike
+  /** As for `put`. */
   readonly value: BytesLike
 }
 
@@ -173,9 +175,11 @@ export async function connect(
 }
 
 export interface SnapshotInfo {
+  /** The cluster that it was taken from. */
   readonly clusterId: string
   /** What it covers of the log. */
   readonly index: number
+  /** Of all chunks together. */
   readonly sizeBytes: number
   /** SHA-256 of the bytes, in hex. */
   readonly checksum: string

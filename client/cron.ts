@@ -9,6 +9,7 @@ export interface RunCoordinator {
   shouldRun(key: string, ttlMs: number): Promise<boolean>
 }
 
+/** For node-cron's `setRunCoordinator`: each tick of a job runs on one of all copies of an app. */
 export function runCoordinator(db: Pick<Client, 'once'>): RunCoordinator {
   return {
     async shouldRun(key, ttlMs) {

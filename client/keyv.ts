@@ -9,10 +9,12 @@ export interface KeyvStoreOptions {
 
 type KeyvClient = Pick<Client, 'get' | 'put' | 'delete' | 'deleteRange' | 'list' | 'grantLease'>
 
+/** Keeps Keyv's entries in the cluster: `new Keyv({ store: keyvStore(db) })`. */
 export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvStore {
   return new KeyvStore(db, options)
 }
 
+/** Keyv's store interface. Made by `keyvStore`; only Keyv calls it. */
 export class KeyvStore {
   /** Keyv 5 gives an iterator only to stores of the dialects that it knows. In etcd, too, a list of keys has an order. */
   readonly opts = { dialect: 'etcd', url: '' }
@@ -28,10 +30,12 @@ export class KeyvStore {
     this.#leases = new SharedLeases(db)
   }
 
+  /** A linearizable read; undefined when the key is absent. */
   async get(key: string): Promise<string | undefined> {
     return (await this.#db.get(this.#prefix + key)) ?? undefined
   }
 
+  /** One read for each key, so the values may be of different revisions. */
   getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
     return Promise.all(keys.map((key) => this.get(key)))
   }
@@ -41,14 +45,17 @@ export class KeyvStore {
     return this.#leases.put(this.#prefix + key, value, ttlMs)
   }
 
+  /** True when the key existed. */
   async delete(key: string): Promise<boolean> {
     return (await this.#db.delete(this.#prefix + key)).deleted
   }
 
+  /** Deletes the keys of the namespace; without one, all keys below the prefix. */
   async clear(): Promise<void> {
     await this.#db.deleteRange({ prefix: this.#prefixOf(this.namespace) })
   }
 
+  /** The entries of the namespace, in the order of the keys. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
     for await (const { key, value } of this.#db.list(this.#prefixOf(namespace))) {
       yield [key.slice(this.#prefix.length), value]

@@ -5,11 +5,14 @@ import type { KvItem, KvList } from '../protocol/protocol.ts'
 
 /** An item with its key and its value as text (UTF-8). */
 export interface TextItem extends Omit<KvItem, 'key' | 'value'> {
+  /** Decoded as UTF-8. */
   readonly key: string
+  /** Decoded as UTF-8; empty with `keysOnly`. */
   readonly value: string
 }
 
 export interface Page<Item> {
+  /** In the order of the keys. */
   readonly items: readonly Item[]
   /** Further keys follow the last item. */
   readonly more: boolean

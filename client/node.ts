@@ -17,8 +17,9 @@ export { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.t
 export type { TlsTrust } from '../protocol/secure/node-tls.ts'
 export * from './client.ts'
 
+/** Also has all options of the browser entry, such as `token` and `followLeader`. */
 export interface ConnectOptions extends CommonOptions {
-  /** Which certificates count for wss:// addresses; by default those that the system's authorities vouch for. */
+  /** Which certificates count for wss:// addresses; by default those of the runtime's own list of authorities. */
   readonly tls?: TlsTrust | undefined
   /**
    * The cluster's topic, or its link capability (32 bytes). Node and client prove it to each other and speak encrypted, without a token
@@ -29,7 +30,10 @@ export interface ConnectOptions extends CommonOptions {
   readonly role?: ClientRole | undefined
 }
 
-/** As `connect` of the browser entry; `{ WebSocket }` still overrides. Throws TopicError when the topic is none. */
+/**
+ * Connects to the cluster that the node at any of `urls` belongs to. It fails as `connect` of the browser entry does, and throws TopicError
+ * when the topic is malformed. `{ WebSocket }` still overrides.
+ */
 export async function connect(
   urls: string | readonly string[],
   { topic, role = 'write', tls = {}, ...given }: ConnectOptions = {},

@@ -21,20 +21,31 @@ type Value = string | Uint8Array
 type Changed = (event: 'update' | 'remove', key: string) => unknown
 
 export interface UnstorageDriver {
+  /** Always `raft-p2p`. */
   readonly name: string
+  /** As they were given. */
   readonly options: UnstorageDriverOptions
+  /** A linearizable read, as all reads of the driver are. */
   hasItem(key: string): Promise<boolean>
+  /** The value as text (UTF-8); null when the key is absent. */
   getItem(key: string): Promise<string | null>
+  /** The value as bytes; null when the key is absent. */
   getItemRaw(key: string): Promise<Uint8Array | null>
+  /** With `ttl` the key gets a lease. */
   setItem(key: string, value: string, options?: SetOptions): Promise<void>
+  /** As `setItem`, also for bytes. */
   setItemRaw(key: string, value: Value, options?: SetOptions): Promise<void>
+  /** An absent key is no error. */
   removeItem(key: string): Promise<void>
+  /** All keys that begin with `base`, without the driver's prefix. */
   getKeys(base?: string): Promise<string[]>
+  /** Deletes all keys that begin with `base`. */
   clear(base?: string): Promise<void>
   /** Resolves when each later change will be told. The client of the driver stays open. */
   watch(changed: Changed): Promise<() => void>
 }
 
+/** Keeps unstorage's items in the cluster: `createStorage({ driver: unstorageDriver(db) })`. */
 export function unstorageDriver(db: Client, options: UnstorageDriverOptions = {}): UnstorageDriver {
   const { prefix = 'unstorage/' } = options
   const leases = new SharedLeases(db)

@@ -40,6 +40,7 @@ export interface WatchOptions {
 
 /** One change of one key. A deleted key has an empty value, and of its numbers only `revision`, that of the deletion. */
 export interface WatchEvent extends KvItem {
+  /** Every write of a value is a `put`. A key whose lease ends gets a `delete`. */
   readonly type: KvEvent['type']
   /** Null when the key was absent, or without the option `previous`. */
   readonly previous: KvItem | null

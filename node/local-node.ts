@@ -67,6 +67,7 @@ export type StartErrorCode =
 /** A node that could not start. The message says what to try next. */
 export class StartError extends Error {
   override readonly name = 'StartError'
+  /** Stable, unlike the message. */
   readonly code: StartErrorCode
 
   constructor(code: StartErrorCode, message: string) {
@@ -128,6 +129,7 @@ interface NodeDependencies {
 const HAND_OVER_MS_MAX = 1500
 const HAND_OVER_POLL_MS = 20
 
+/** A running node. Made by `createNode`. */
 export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #options: NodeOptions
   readonly #derived: DerivedTopic
@@ -228,14 +230,17 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.#directory.path
   }
 
+  /** The members of the committed configuration; empty before this node has one. */
   get members(): readonly MemberStatus[] {
     return this.status().members
   }
 
+  /** The leader that this node knows, and the term. */
   get leader(): LeaderInfo {
     return this.#runtime.leader()
   }
 
+  /** What `GET /v1/status` answers. */
   status(): NodeStatus {
     return this.#runtime.status()
   }
@@ -278,10 +283,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#streams.handle(protocol, handler)
   }
 
+  /** `await using node = await createNode(...)` stops the node at the end of the block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
   }
 
+  /** @internal `createNode` has called it. */
   async start(): Promise<void> {
     this.#port = await this.#listen()
     const { url } = this

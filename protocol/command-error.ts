@@ -19,6 +19,7 @@ export class CommandError extends Error {
   override readonly name: string = 'CommandError'
   /** Stable, for `--json`. */
   readonly code: string
+  /** What to try next. */
   readonly hint: string | null
 
   constructor(code: string, message: string, hint: string | null = null) {

@@ -26,8 +26,10 @@ export type RaftErrorCode =
   | 'unfinished'
   | 'command-failed'
 
+/** What a failed call throws. */
 export class RaftError extends Error {
   override readonly name = 'RaftError'
+  /** Stable, unlike the message. */
   readonly code: RaftErrorCode
   /** The same call may succeed later. */
   readonly retriable: boolean

@@ -1,6 +1,7 @@
 /** What a node tells its clients: its status, its leader, and what a change did. Types only. */
 
 export interface NodeStatus {
+  /** Of raft-p2p on this node. */
   readonly version: string
   /** Null before the cluster is founded; so are memberId, leaderId, leaderUrl, state and stateHash. */
   readonly clusterId: string | null
@@ -8,19 +9,31 @@ export interface NodeStatus {
   readonly topic: string
   /** 64 hex digits. */
   readonly nodeId: string
+  /** This node's number in the cluster; null until it is admitted. */
   readonly memberId: number | null
+  /** From `--name`, or made from the host name. */
   readonly name: string
+  /** The JavaScript runtime of this node. */
   readonly runtime: string
   /** The name of its own state machine; null: the key-value store. */
   readonly machine: string | null
+  /** `learner`: has no vote, or waits for admission. `blank`: belongs to no cluster yet. */
   readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader' | 'learner' | 'blank'
+  /** This node's Raft term. */
   readonly term: number
+  /** The leader's memberId; null when this node knows no leader. */
   readonly leaderId: number | null
+  /** The leader's address, if this node knows one. */
   readonly leaderUrl: string | null
+  /** The last log entry that this node knows to be committed. */
   readonly commitIndex: number
+  /** The last log entry that this node has applied. */
   readonly appliedIndex: number
+  /** The first entry that this node's log still has. */
   readonly firstIndex: number
+  /** The last entry of this node's log, committed or not. */
   readonly lastIndex: number
+  /** The last entry that this node's snapshot covers; 0 without a snapshot. */
   readonly snapshotIndex: number
   /** In use by the whole cluster; rises when every member has been upgraded. */
   readonly featureLevel: number
@@ -28,57 +41,79 @@ export interface NodeStatus {
   readonly snapshot: SnapshotStatus | null
   /** What keys, values and sessions take, and the most that `max-state` leaves for them. */
   readonly state: { readonly bytes: number; readonly bytesMax: number } | null
+  /** Of the state that this node has applied. */
   readonly stateHash: StateHash | null
+  /** Recent hashes, taken at the same log indexes on every member, so that they can be compared. */
   readonly stateHashes: readonly StateHash[]
+  /** Voters that a write needs, and voters that are alive as the leader sees it. Without a leader: those that this node reaches. */
   readonly quorum: { readonly needed: number; readonly alive: number }
+  /** Before the cluster forms: the nodes that are present, those that are needed, and those that it waits for. */
   readonly founding: {
     readonly have: number
     readonly need: number
     readonly missing: readonly string[]
   } | null
+  /** The members of the committed configuration. */
   readonly members: readonly MemberStatus[]
   /** The nodes that wait for admission and have a link to this one. Older nodes do not tell. */
   readonly applicants?: readonly Pick<MemberStatus, 'nodeId' | 'name' | 'url'>[]
+  /** The alarms that stand on this node. */
   readonly alarms: readonly Alarm[]
   /** Of this node and of each member that it has a link to. Absent on a simulated node. */
   readonly reports?: readonly MemberReport[]
+  /** Since this node started. */
   readonly uptimeMs: number
 }
 
 /** What a member said of itself, about a second ago. */
 export interface MemberReport extends Load {
+  /** The member that reports. */
   readonly memberId: number
   /** Its time of day minus that of the node that shows the status. Null in the first seconds. */
   readonly clockOffsetMs: number | null
+  /** The leader that it follows. */
   readonly leaderId: number | null
+  /** The last log entry that it has applied. */
   readonly appliedIndex: number
   /** How long it has applied nothing, although its leader has committed more. */
   readonly stalledMs: number
+  /** The members that it has no link to. */
   readonly missingLinks: readonly MissingLink[]
+  /** Its own alarms, eight at most. */
   readonly alarms: readonly Alarm[]
-  /** Its data directory, and the room that is left there; null when the system does not tell. */
+  /** Its data directory. */
   readonly directory: string
+  /** Free space in that directory; null when the system does not tell. */
   readonly freeBytes: number | null
+  /** How many clients are connected to it. */
   readonly clients: number
 }
 
-/** Writes, reads and commits are those of the member's own clients. Null: there was none. */
 export interface Load {
+  /** Of the member's own clients. */
   readonly writesPerSecond: number
+  /** Of the member's own clients. */
   readonly readsPerSecond: number
+  /** How long saves to the log took; null when there was none. */
   readonly fsync: Durations | null
+  /** How long its clients' writes took; null when there was none. */
   readonly commit: Durations | null
 }
 
-/** Of about the last ten seconds. `p99Ms` is rounded up to a power of two. */
+/** Of about the last ten seconds. */
 export interface Durations {
+  /** How many were measured. */
   readonly count: number
+  /** The arithmetic mean. */
   readonly meanMs: number
+  /** The 99th percentile, rounded up to a power of two. */
   readonly p99Ms: number
 }
 
 export interface MissingLink {
+  /** The member at the other end. */
   readonly memberId: number
+  /** How long the link has been missing. */
   readonly forMs: number
   /** How the last attempt to connect failed; null when that is unknown. */
   readonly dial: DialFailure | null
@@ -90,34 +125,52 @@ export interface MissingLink {
  */
 export type DialFailure = 'refused' | 'silent' | 'unreachable'
 
-/** What the node does with a snapshot. `index`: what the snapshot covers, null while idle. `sizeBytes`: null while it is unknown. */
+/** What the node does with a snapshot. */
 export interface SnapshotStatus {
+  /** `writing` its own, `receiving` one from a member, `loading` one into memory, or `sending` one to a member. */
   readonly state: 'idle' | 'writing' | 'receiving' | 'loading' | 'sending'
+  /** The last log entry that the snapshot covers; null while idle. */
   readonly index: number | null
+  /** How many are done. */
   readonly bytes: number
+  /** The whole size; null while it is unknown. */
   readonly sizeBytes: number | null
 }
 
 export interface StateHash {
+  /** The log index at which it was taken. */
   readonly index: number
+  /** In hex. Members with the same state have the same hash. */
   readonly hash: string
 }
 
 export interface MemberStatus {
+  /** A small number that is never reused. */
   readonly memberId: number
+  /** Its public key, 64 hex digits. */
   readonly nodeId: string
+  /** From its `--name`, or made from its host name. */
   readonly name: string
+  /** Its address, if this node knows one. */
   readonly url: string | null
+  /** A learner replicates the log, and has no vote. */
   readonly role: 'voter' | 'learner'
+  /** As this node sees it. */
   readonly isLeader: boolean
+  /** The last log entry that the leader knows it to have; null without a leader's report. */
   readonly matchIndex: number | null
+  /** How many entries it is behind the leader's log; null without a leader's report. */
   readonly lag: number | null
+  /** From this node to the member. */
   readonly link: 'direct' | 'down' | 'self'
+  /** The round-trip time of that link; null when there is no measurement. */
   readonly rttMs: number | null
 }
 
 export interface Alarm {
+  /** A stable name, such as `no-quorum`. */
   readonly kind: string
+  /** What is wrong, for an operator. */
   readonly detail: string
   /** ISO 8601, UTC. */
   readonly since: string
@@ -131,7 +184,10 @@ export interface ChangeResult {
   readonly configIndex: number
   /** One sentence each. */
   readonly changes: readonly string[]
+  /** True: nothing was changed. */
   readonly dryRun: boolean
+  /** Their memberIds after the change. */
   readonly voters: readonly number[]
+  /** Their memberIds after the change. */
   readonly learners: readonly number[]
 }

@@ -19,9 +19,10 @@ export type CallRequest =
   /** The client's own: opens the session that writes need. */
   | { readonly type: 'openSession'; readonly key: Uint8Array }
 
-/** `index` is the log index the answer reflects, 0 for JSON answers. */
 export interface CallResult {
+  /** The log index that the answer reflects; 0 for JSON answers. */
   readonly index: number
+  /** The answer as the state machine encoded it. */
   readonly body: Uint8Array
 }
 

@@ -49,7 +49,9 @@ export interface Office extends Held, AsyncDisposable {
 }
 
 export interface Elected {
+  /** What the leader gave to `elect`. */
   readonly value: string
+  /** The leader's fencing token. */
   readonly token: number
 }
 

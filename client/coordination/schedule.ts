@@ -8,6 +8,7 @@ import { type Clock, type LeaseClient, nullIfPassing, SYSTEM_CLOCK } from './kep
 
 /** The first tick after a moment; null: there is none. `new Cron('0 3 * * *', { timezone: 'UTC' })` of the package croner is one. */
 export interface Ticks {
+  /** The first tick later than `after`; null when there is none. */
   nextRun(after: Date): Date | null
 }
 

@@ -5,10 +5,13 @@
 import pc from 'picocolors'
 import type { LogFormat, LogLevel } from './config.ts'
 
-/** The node that logs. Term 0 and clusterId null before founding. */
+/** The node that logs. */
 export interface LogContext {
+  /** The name of the node. */
   readonly node: string
+  /** Null before the node belongs to a cluster. */
   readonly clusterId: string | null
+  /** The node's Raft term; 0 before it belongs to a cluster. */
   readonly term: number
 }
 

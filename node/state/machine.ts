@@ -58,6 +58,7 @@ export interface StateMachine {
   useLevel?(level: number): void
   /** Log time is `timeMs` now, later than before. */
   advance?(timeMs: number): void
+  /** True when the operation reads the log time: the leader then advances that time first. */
   needsLogTime?(operation: Uint8Array): boolean
   /** Only shown, in the metrics. */
   readonly counts?: { readonly keys: number; readonly leases: number }

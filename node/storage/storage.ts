@@ -135,8 +135,11 @@ export type StorageErrorCode =
 /** `path` and `offset` (bytes) name the place when there is one. */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
+  /** Stable, unlike the message. */
   readonly code: StorageErrorCode
+  /** The file or directory at fault. */
   readonly path: string | null
+  /** In bytes from the start of that file. */
   readonly offset: number | null
 
   constructor(

@@ -19,12 +19,17 @@ import type { Timeline } from './timeline.ts'
 
 /** How the network behaves when nothing is cut. Chances in parts per million, times in microseconds. */
 export interface Weather {
+  /** The shortest delay of a message; default 50. */
   readonly delayUsMin: number
+  /** The longest delay outside a spike; default 500. */
   readonly delayUsMax: number
   /** Now and then a message takes up to this long. */
   readonly spikeUsMax: number
+  /** The chance of such a spike. */
   readonly spikePpm: number
+  /** The chance that a message is lost. */
   readonly lossPpm: number
+  /** The chance that a message arrives twice. */
   readonly duplicatePpm: number
   /** A message may overtake those before it. */
   readonly reorderPpm: number

@@ -30,7 +30,9 @@ export interface SimulatedClusterOptions {
   readonly seed?: number
   /** Delays in microseconds and chances in parts per million; default a calm network. */
   readonly weather?: Partial<Weather>
+  /** Time between two heartbeats of the leader; default 100. */
   readonly heartbeatMs?: number
+  /** The election timeout; default 1000. */
   readonly electionMs?: number
   /** Default null: members change only on request. */
   readonly autopilot?: RuntimeParts['autopilot']
@@ -39,7 +41,9 @@ export interface SimulatedClusterOptions {
 /** A request that was answered with an error; the fields are those of the client protocol. */
 export class SimulatedRequestError extends Error {
   override readonly name = 'SimulatedRequestError'
+  /** A node's code, or `no-answer` when the request's virtual time ran out. */
   readonly code: ErrorBody['code'] | 'no-answer'
+  /** The request may have taken effect in spite of the error. */
   readonly maybeApplied: boolean
 
   constructor(code: ErrorBody['code'] | 'no-answer', message: string, maybeApplied: boolean) {
@@ -55,6 +59,7 @@ const SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES).fill(1)
 const STEP_US = 10_000
 const REQUEST_MS = 30_000
 
+/** Production nodes on simulated disks, links and time. A node is named by its place, from 0. The same seed gives the same run. */
 export class SimulatedCluster {
   readonly #timeline = new Timeline()
   readonly #network: SimNetwork
@@ -224,10 +229,12 @@ export class SimulatedCluster {
     if (!machine.start() && machine.refusal !== null) throw machine.refusal
   }
 
+  /** Freezes the process, as SIGSTOP does. */
   pause(node: number): void {
     this.#machine(node).process?.pause()
   }
 
+  /** Lets a paused process go on. */
   resume(node: number): void {
     this.#machine(node).process?.resume()
   }

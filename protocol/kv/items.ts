@@ -2,7 +2,9 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts'
 
 export interface KvItem {
+  /** Keys are ordered by their bytes. */
   readonly key: Uint8Array
+  /** Empty in a list with `keysOnly`. */
   readonly value: Uint8Array
   /** Of the last change. */
   readonly revision: number

@@ -10,11 +10,14 @@ export type KvQuery = Readonly<ReturnType<typeof decodeKvQuery>>
 export type ItemQuery = Exclude<KvQuery, { readonly type: 'leases' }>
 
 export interface KvList {
+  /** In the order of the keys. */
   readonly items: readonly KvItem[]
+  /** Further keys follow the last item. */
   readonly more: boolean
 }
 
 export interface LeaseInfo {
+  /** The id that `grantLease` returned. */
   readonly lease: number
   /** As it was granted. */
   readonly ttlMs: number

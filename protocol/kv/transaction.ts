@@ -76,12 +76,19 @@ export type Step =
 
 /** By the name of the step. */
 export interface StepResults {
+  /** As the method `put` returns it. */
   readonly put: { readonly revision: number }
+  /** As the method `append` returns it. */
   readonly append: { readonly revision: number }
+  /** `value` is the counter after the step. */
   readonly increment: { readonly revision: number; readonly value: number }
+  /** `deleted`: the key existed. */
   readonly delete: { readonly revision: number; readonly deleted: boolean }
+  /** `deleted` counts the keys. */
   readonly deleteRange: { readonly revision: number; readonly deleted: number }
+  /** As of before the transaction; null when the key was absent. */
   readonly get: KvItem | null
+  /** One page, as of before the transaction. */
   readonly list: KvList
 }
 export type ResultsOf<Steps extends readonly Step[]> = {
@@ -91,7 +98,9 @@ export type ResultsOf<Steps extends readonly Step[]> = {
 export interface TransactionParts<Do extends readonly Step[], Else extends readonly Step[]> {
   /** All must hold. Without any, `do` runs. */
   readonly if?: readonly Compare[]
+  /** The steps that run when all comparisons hold. */
   readonly do: Do
+  /** The steps that run when one does not. */
   readonly else?: Else
 }
 

@@ -8,6 +8,7 @@ import { decodeJsonObject, encodeJson } from '../json.ts'
 
 /** Ordered: each role may do what those before it may. */
 export type ClientRole = 'read' | 'write' | 'admin'
+/** From the least to the most privileged. */
 export const CLIENT_ROLES: readonly ClientRole[] = ['read', 'write', 'admin']
 
 export interface ClientHello {

@@ -8,7 +8,7 @@ import { type ConnectionOptions, checkServerIdentity, connect, type TLSSocket } 
 
 export interface TlsTrust {
   /**
-   * PEM. Authorities that are trusted in place of the system's. A node's own certificate among them is accepted as it is, under any
+   * PEM. Authorities that are trusted in place of the runtime's list. A node's own certificate among them is accepted as it is, under any
    * name and address.
    */
   readonly ca?: string | undefined

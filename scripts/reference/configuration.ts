@@ -47,7 +47,7 @@ function meaningRows(): string[][] {
     code(takes === null ? `--${flag}` : `--${flag} ${takes}`),
     help,
     usual ?? '',
-    takes === null ? '' : wanted.replace(/ such as .*?, from/, ' from'),
+    / from \d.*/.exec(wanted)?.[0].replace(' from ', '') ?? '',
   ])
 }
 
@@ -69,7 +69,7 @@ export function configurationPage(source: Source): Page {
       'A flag of `raft-p2p join` wins over its environment variable, and the variable over the JSON file of `--config FILE`. ' +
         'An empty variable counts as unset. `--print-config` prints the result and exits.',
       'A duration `D` is `250ms`, `2s`, `10m` or `1h`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`.',
-      table(['flag', 'meaning', 'default', 'allowed values'], meaningRows()),
+      table(['flag', 'meaning', 'default', 'range'], meaningRows()),
       '## Variables, config keys and createNode names',
       'A switch is `true` or `false` in a variable or a file. A list is separated by commas, or is an array in a file or a program. ' +
         'An option of `createNode` wins over the environment. It takes the text of the flag, or a number in milliseconds or bytes.',

@@ -24,9 +24,13 @@ type Member = ts.Node & {
   readonly parameters?: readonly ts.ParameterDeclaration[]
   readonly postfixToken?: ts.Node
   readonly type?: ts.Node
-  readonly heritageClauses?: readonly ts.Node[]
+  readonly heritageClauses?: readonly ts.HeritageClause[]
   readonly members?: readonly Member[]
 }
+
+const LINE_CHARS_MAX = 80
+const TYPE_FORMAT =
+  NodeBuilderFlags.NoTruncation | NodeBuilderFlags.UseSingleQuotesForStringLiteralType
 
 export function declared(source: Source, node: Member): Declared {
   const name = node.name?.getText() ?? 'constructor'
@@ -34,9 +38,9 @@ export function declared(source: Source, node: Member): Declared {
   const line = file.text.slice(0, node.getStart()).split('\n').length
   const shown = [
     ...(node.typeParameters ?? []),
-    ...(node.heritageClauses ?? []),
+    ...basesOf(node),
     ...(node.parameters?.flatMap(({ type }) => type ?? []) ?? []),
-    ...(node.type === undefined ? [] : [node.type]),
+    ...(node.type === undefined || isComputed(node) ? [] : [node.type]),
   ]
   return {
     name,
@@ -68,13 +72,26 @@ function isImplementationOfOverloads(member: Member): boolean {
   return members.some((one) => one !== member && one.name?.getText() === member.name.getText())
 }
 
+function basesOf({ heritageClauses = [] }: Member): ts.Node[] {
+  return heritageClauses.filter(({ token }) => token === ts.SyntaxKind.ExtendsKeyword)
+}
+
+/** The type is derived with `typeof` or `Other['name']`, from something that a reader cannot look up. */
+function isComputed({ type, typeParameters, parameters }: Member): boolean {
+  if (type === undefined || typeParameters !== undefined || parameters !== undefined) return false
+  return descendants(type).some((one) => ts.isTypeQueryNode(one) || ts.isIndexedAccessTypeNode(one))
+}
+
 function signatureOf(source: Source, node: Member, name: string): string {
   const generics = node.typeParameters?.map((one) => one.getText()).join(', ')
   const head = generics === undefined ? name : `${name}<${generics}>`
-  if (ts.isTypeAliasDeclaration(node)) return node.getText().replace(/^export /, '')
+  if (ts.isTypeAliasDeclaration(node)) {
+    if (isComputed(node)) return `type ${name} = ${broken(typeOf(source, node))}`
+    return node.getText().replace(/^export /, '')
+  }
   if (node.members !== undefined) {
     const keyword = ts.isClassDeclaration(node) ? 'class' : 'interface'
-    return [keyword, head, ...(node.heritageClauses ?? []).map((one) => one.getText())].join(' ')
+    return [keyword, head, ...basesOf(node).map((one) => one.getText())].join(' ')
   }
   const optional = node.postfixToken?.kind === ts.SyntaxKind.QuestionToken ? '?' : ''
   if (node.parameters === undefined || ts.isGetAccessorDeclaration(node)) {
@@ -87,7 +104,9 @@ function signatureOf(source: Source, node: Member, name: string): string {
 }
 
 function parameterOf(source: Source, parameter: ts.ParameterDeclaration): string {
-  const name = ts.isIdentifier(parameter.name) ? parameter.name.text : 'options'
+  // A destructured parameter has no name: one of the type `NodeHooks` is called `hooks`.
+  const ofType = /[A-Z][a-z]+$/.exec(parameter.type?.getText() ?? '')?.[0].toLowerCase()
+  const name = ts.isIdentifier(parameter.name) ? parameter.name.text : (ofType ?? 'options')
   const rest = parameter.dotDotDotToken === undefined ? '' : '...'
   const given = parameter.initializer?.getText()
   const optional = parameter.questionToken !== undefined || given === '{}' ? '?' : ''
@@ -95,18 +114,25 @@ function parameterOf(source: Source, parameter: ts.ParameterDeclaration): string
   return `${rest}${name}${optional}: ${typeOf(source, parameter)}${usual}`
 }
 
-/** As written. The compiler fills in one that is inferred, or is taken from another type with `Other['name']`. */
+/** As written; the compiler fills in one that is inferred or computed. */
 function typeOf({ checker }: Source, node: Member): string {
-  if (node.type !== undefined && !ts.isIndexedAccessTypeNode(node.type)) return oneLine(node.type)
+  if (node.type !== undefined && !isComputed(node)) return oneLine(node.type)
   const type = present(checker.getTypeAtLocation(node), `the type of ${node.getText()}`)
-  return checker.typeToString(type, undefined, NodeBuilderFlags.NoTruncation)
+  const expand = ts.isTypeAliasDeclaration(node) ? NodeBuilderFlags.InTypeAlias : 0
+  return checker.typeToString(type, undefined, TYPE_FORMAT | expand)
 }
 
 function returnTypeOf({ checker }: Source, node: Member): string {
   if (node.type !== undefined) return oneLine(node.type)
   const signature = present(checker.getSignatureFromDeclaration(node), node.getText())
   const type = present(checker.getReturnTypeOfSignature(signature), node.getText())
-  return checker.typeToString(type, undefined, NodeBuilderFlags.NoTruncation)
+  return checker.typeToString(type, undefined, TYPE_FORMAT)
+}
+
+/** The compiler prints a type on one line. A long one gets a line for each property or tuple. */
+function broken(type: string): string {
+  if (type.length <= LINE_CHARS_MAX) return type
+  return type.replace(/ (?=readonly \w+\??:|\| readonly \[)/g, '\n  ').replace(/; }$/, ';\n}')
 }
 
 function oneLine(type: ts.Node): string {
@@ -118,7 +144,6 @@ function oneLine(type: ts.Node): string {
 }
 
 function mentionsIn(source: Source, type: ts.Node): TsSymbol[] {
-  if (ts.isIndexedAccessTypeNode(type)) return []
   const names = descendants(type).flatMap((node): ts.Node[] => {
     if (ts.isTypeReferenceNode(node)) return [node.typeName]
     return ts.isExpressionWithTypeArguments(node) ? [node.expression] : []

@@ -41,7 +41,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   quota: 'The write would grow the state beyond `max-state`.',
   removed: 'The cluster has removed this node. `raft-p2p rejoin` lets it enter as a new member.',
   'rolled-back-or-cloned':
-    'While the cluster formed, a peer showed a newer record of this node than its disk has: the data directory is an old copy.',
+    'While the cluster formed, a peer showed a record of this node that contradicts its disk: the data directory was copied or rolled back.',
   'session-expired':
     "The cluster has dropped the write's session. Read to see whether it was applied.",
   state: 'In `demo`: the node cannot be killed, paused or resumed in its present state.',

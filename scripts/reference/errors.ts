@@ -70,8 +70,8 @@ export function errorsPage(source: Source): Page {
       '`createNode` rejects with these, and `join` prints them and exits. [Recovery](../operating/recover.md) has the remedies.',
       meanings(start),
       '## Errors that stop a node',
-      'A running node logs the code in the event `node.failed`, and `join` exits with 1. A storage error of the table above can stop it too.',
-      meanings(fatal),
+      'A running node logs the code in the event `node.failed`, and `join` exits with 1. The code is one of the start errors, such as `io` or `removed`, or:',
+      meanings(fatal.filter((one) => !start.includes(one))),
       '## Errors of commands',
       'With `--json` a failed command prints `{ code, message, hint, retriable, maybeApplied }` on stdout. ' +
         'The code is one of those above, or:',

@@ -29,11 +29,12 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
   'client/unstorage.ts': { heading: 'raft-p2p/unstorage', what: 'The adapter for unstorage.' },
 }
 
-/** Functions first, then classes, constants and types. */
+/** `connect` first, then the other functions, classes, constants and types. */
 const ORDER = [SymbolFlags.Function, SymbolFlags.Class, SymbolFlags.Variable, SymbolFlags.Type]
 
 function sorted(symbols: Iterable<TsSymbol>): TsSymbol[] {
-  const rank = ({ flags }: TsSymbol): number => ORDER.findIndex((kind) => flags & kind)
+  const rank = ({ name, flags }: TsSymbol): number =>
+    name === 'connect' ? -1 : ORDER.findIndex((kind) => flags & kind)
   return [...symbols].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name, 'en'))
 }
 

@@ -48,7 +48,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
     'A second process of the `--machine-exec` program could not be started.',
   'machine.query-changed-state': 'A query of the `--machine-exec` program changed its state.',
   'machine.restarting': 'The `--machine-exec` program failed, and is started again.',
-  'machine.skipped': 'A command that the `--machine-exec` program could not run is skipped.',
+  'machine.skipped':
+    'The `--machine-exec` program answered a command with an error and `undo`: its changes are dropped.',
   'member.regressed': 'A `member` denies entries that it had acknowledged. Raises `restored-copy`.',
   'node.failed':
     'The node cannot start or go on. `code` is an [error code](errors.md#start-errors).',

@@ -47,8 +47,12 @@ function logEvents(source: Source): Logged[] {
   return [
     ...source.callsOf(/\b(log|note)$/).flatMap(([first, second]) => {
       const levels = strings(first).filter((one) => LEVELS.includes(one))
+      if (levels.length > 0) return pairs(levels, strings(second))
       // The transport names no level: all its events are for debugging.
-      return levels.length > 0 ? pairs(levels, strings(second)) : pairs(['debug'], strings(first))
+      return pairs(
+        ['debug'],
+        strings(first).filter((one) => one.includes('.')),
+      )
     }),
     ...source
       .callsOf(/\.event$/)

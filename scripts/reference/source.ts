@@ -34,14 +34,14 @@ function literalsOf(type: Type | undefined): string[] {
   return type?.isStringLiteralType() ? [type.value] : []
 }
 
-/** The docstring of a declaration, empty if it has none. */
+/** Empty if the declaration has none. User pages name no source files, so a pointer such as `(pieces.ts)` is left out. */
 export function docstringOf(node: ts.Node): string {
-  const comment = node.jsDoc?.at(-1)
-  if (comment === undefined) return ''
-  const text = node.getSourceFile().text.slice(comment.pos, comment.end).trim()
+  const before = node.getSourceFile().text.slice(node.pos, node.getStart())
+  // A comment that is followed by an empty line is the header of the file.
+  const [, text = ''] = /\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n?(?: *\/\/.*\n)* *$/.exec(before) ?? []
   return text
-    .slice(text.lastIndexOf('/**') + 3, -2)
     .replace(/^ *\* ?/gm, '')
+    .replace(/\s\([\w/-]+\.ts\)/g, '')
     .trim()
 }
 

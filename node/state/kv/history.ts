@@ -45,7 +45,9 @@ export interface Encoded {
 
 /** One event as it lies in the history: views, valid until the next change. */
 export interface Change {
+  /** All changes of one transaction have the same. */
   readonly revision: number
+  /** The key that was put or deleted. */
   readonly key: Uint8Array
   /** An encoded KvEvent with what was there before. */
   readonly event: Uint8Array

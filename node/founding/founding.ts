@@ -6,8 +6,7 @@
  * It must never send a record that is not durable, and never forget one.
  */
 
-import type { PeerIdentity } from '../raft/types.ts'
-import { Knowledge, type Mode, type PeerHello } from './knowledge.ts'
+import { Knowledge, type Mode, type ModeOptions, type PeerHello } from './knowledge.ts'
 import {
   blankConditions,
   type Condition,
@@ -49,16 +48,10 @@ const PLEDGE_PATIENCE_MS = 10_000
 const TICK_MS_MAX = 500
 const REVIEW_MS = 250
 
-export interface FoundingOptions {
-  readonly self: PeerIdentity & { readonly name: string; readonly urls: () => readonly string[] }
+export interface FoundingOptions extends ModeOptions {
   readonly bootId: string
   /** As recovered from disk, else blankRecord. */
   readonly record: FoundingRecord
-  readonly expect: number
-  readonly founders: readonly string[] | null
-  /** False for a node that was started with an invitation. */
-  readonly mayFound: boolean
-  readonly inviteClusterId: string | null
   readonly settings: Settings
   /** The highest feature level that this build supports (docs/operating/upgrades.md); default 1. */
   readonly featureLevel?: number

@@ -4,7 +4,6 @@
  */
 import type { PeerIdentity } from '../raft/types.ts'
 import { type Candidate, firstClique } from './candidates.ts'
-import type { FoundingOptions } from './founding.ts'
 import {
   diskOf,
   type Founder,
@@ -34,9 +33,18 @@ export interface Peer extends PeerIdentity, PeerHello {
   message: FoundingMessage | null
 }
 
+/** Who this node is, and with whom it may form a cluster. */
+export interface ModeOptions {
+  readonly self: PeerIdentity & { readonly name: string; readonly urls: () => readonly string[] }
+  readonly expect: number
+  readonly founders: readonly string[] | null
+  /** False for a node that was started with an invitation. */
+  readonly mayFound: boolean
+  readonly inviteClusterId: string | null
+}
+
 /** The options of founding that this node was started with. `founders` ascend. */
-export interface Mode
-  extends Pick<FoundingOptions, 'self' | 'expect' | 'founders' | 'mayFound' | 'inviteClusterId'> {
+export interface Mode extends ModeOptions {
   readonly foundersHash: string | null
   /** N: the number of `founders`, else `expect`. */
   readonly size: number

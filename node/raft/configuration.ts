@@ -15,7 +15,6 @@ import {
   type Shape,
   text,
 } from './shapes.ts'
-import type { Entry } from './types.ts'
 
 export const MEMBERS_MAX = 64
 /** Enough for years of replaced machines. A removed node that was forgotten comes back as a new member, which is harmless. */
@@ -40,7 +39,7 @@ export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Arr
 
 /** Of the last configuration in these entries, or of the snapshot before them. It need not be committed. */
 export function newestRecord(
-  entries: readonly Entry[],
+  entries: readonly { readonly kind: string; readonly payload: Uint8Array }[],
   snapshot: { readonly configuration: { readonly payload: Uint8Array } } | null,
 ): ConfigurationRecord | null {
   const newest =

@@ -7,8 +7,8 @@
  */
 import { parsePeerUrl } from '../options/config.ts'
 import type { Clock } from './clock.ts'
+import type { TransportLimits } from './limits.ts'
 import type { DialResult } from './peer-link.ts'
-import type { TransportLimits } from './peer-transport.ts'
 import type { DialHint } from './transport.ts'
 
 export interface DialerOptions

@@ -9,7 +9,7 @@
 import { FEATURE_LEVEL_FIRST } from '../members/feature-level.ts'
 import { peerIdOf } from '../raft/types.ts'
 import type { Clock } from './clock.ts'
-import type { PeerLink } from './peer-link.ts'
+import type { LinkEvents, PeerLink } from './peer-link.ts'
 import type {
   Hello,
   Link,
@@ -39,7 +39,7 @@ const REFUSAL_QUIET_MS = 30_000
 const REFUSALS_REMEMBERED_MAX = 1024
 const BOOTS_REMEMBERED_MAX = 4096
 
-export class LinkTable {
+export class LinkTable implements LinkEvents {
   readonly #options: LinkTableOptions
   #events: TransportEvents | null = null
   /** Every link that is not closed, in any stage. */

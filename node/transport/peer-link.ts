@@ -23,7 +23,6 @@ import {
 } from './codec.ts'
 import type { ExchangeTurns } from './exchange-turns.ts'
 import { decodeHello, encodeHello } from './hello.ts'
-import type { LinkTable } from './link-table.ts'
 import type { Hello, Link, PeerFrame, RefusalReason } from './transport.ts'
 
 export interface LinkOptions {
@@ -71,6 +70,17 @@ type Stage = 'noise' | 'proof' | 'hello' | 'up' | 'leaving' | 'closed'
 /** The other end knows the topic, and frames travel. */
 const PROVED: ReadonlySet<Stage> = new Set(['hello', 'up'])
 
+/** What a link tells the table of links. */
+export interface LinkEvents {
+  proved(link: PeerLink): void
+  helloAccepted(link: PeerLink): void
+  helloChanged(link: PeerLink): void
+  frame(link: PeerLink, frame: PeerFrame): void
+  refused(link: PeerLink, reason: RefusalReason, detail: string): void
+  oversized(link: PeerLink, frame: PeerFrame['type'], bytes: number): void
+  closed(link: PeerLink): void
+}
+
 export class PeerLink implements Link {
   readonly linkId: number
   readonly isInitiator: boolean
@@ -89,7 +99,7 @@ export class PeerLink implements Link {
   /** The other end or the network cut it off, instead of closing. */
   wasReset = false
   readonly #options: LinkOptions
-  readonly #events: LinkTable
+  readonly #events: LinkEvents
   readonly #expectedKey: string | null
   readonly #channel: Channel
   readonly #dialEnded: (result: DialResult, nodeKey: string | null) => void
@@ -122,7 +132,7 @@ export class PeerLink implements Link {
     /** Called once, however this link ends up. */
     dialEnded: (result: DialResult, nodeKey: string | null) => void
     options: LinkOptions
-    events: LinkTable
+    events: LinkEvents
   }) {
     this.linkId = parts.linkId
     this.isInitiator = parts.isInitiator

@@ -10,6 +10,7 @@ import type { PeerIdentity } from '../raft/types.ts'
 import type { Clock } from './clock.ts'
 import { Dialer, type DialTarget } from './dialer.ts'
 import { ExchangeTurns } from './exchange-turns.ts'
+import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { LinkTable } from './link-table.ts'
 import { type AcceptClient, type DialResult, type LinkOptions, PeerLink } from './peer-link.ts'
 import type {
@@ -24,33 +25,6 @@ import type {
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000
-
-export const TRANSPORT_LIMITS = {
-  /** From the first byte to the accepted hello. */
-  handshakeMs: 4000,
-  /** A link on which nothing was heard for this long, pings notwithstanding, is dead. */
-  linkTimeoutMs: 2000,
-  /** How often links are looked at, and the silence after which one is pinged. */
-  pingMs: 900,
-  /**
-   * Inbound connections that have proved neither the topic nor the key of a member. The gateway closes them earlier where it counts
-   * connections.
-   */
-  unprovenMax: 1024,
-  queueBytesMax: 64 * 1024 * 1024,
-  batchBytesMax: 1024 * 1024,
-  /** First pause after a failed dial, doubled up to the maximum, with jitter of half. */
-  redialMsMin: 100,
-  redialMsMax: 2000,
-  /** Pause before a node is dialled again that refused this one, or was refused. */
-  refusedMs: 5000,
-  hintsMax: 256,
-  dialsMax: 16,
-  /** Failures in a row after which a hint is forgotten. */
-  hintFailuresMax: 8,
-}
-
-export type TransportLimits = Readonly<typeof TRANSPORT_LIMITS>
 
 export interface TransportOptions
   extends Pick<Hello, 'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name'> {

@@ -19,16 +19,12 @@ import type { DialFailure } from '../../protocol/status.ts'
 import { parsePeerUrl } from '../options/config.ts'
 import { systemClock } from './clock.ts'
 import type { DialTarget } from './dialer.ts'
+import { TRANSPORT_LIMITS } from './limits.ts'
 import { dropOldest } from './link-table.ts'
-import {
-  type Network,
-  PeerTransport,
-  TRANSPORT_LIMITS,
-  type TransportOptions,
-} from './peer-transport.ts'
+import { type Network, PeerTransport, type TransportOptions } from './peer-transport.ts'
 import type { Transport } from './transport.ts'
 
-export type { TransportLimits, TransportOptions } from './peer-transport.ts'
+export type { TransportOptions } from './peer-transport.ts'
 
 /** How long closing waits for the system to report the end of every socket. */
 const CLOSE_MS_MAX = 1000

@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { newKeyPair } from '../../../node/options/key-pair.ts'
-import type { TransportLimits, TransportOptions } from '../../../node/transport/peer-transport.ts'
+import type { TransportLimits } from '../../../node/transport/limits.ts'
+import type { TransportOptions } from '../../../node/transport/peer-transport.ts'
 import type {
   Link,
   LinkDownReason,

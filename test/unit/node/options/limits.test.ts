@@ -14,7 +14,7 @@ import {
   FRAME_BYTES_MAX,
   frameBytes,
 } from '../../../../node/transport/codec.ts'
-import { TRANSPORT_LIMITS } from '../../../../node/transport/peer-transport.ts'
+import { TRANSPORT_LIMITS } from '../../../../node/transport/limits.ts'
 import {
   COMMAND_HEADER_BYTES,
   encodeCommand,

@@ -16,8 +16,6 @@ import { WebSocketServer } from 'ws'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import {
   CLIENT_PATH,
-  decodeLeaseResult,
-  encodeWideOperation,
   OPERATOR_SUBPROTOCOL,
   PEER_PATH,
   SUBPROTOCOL,
@@ -43,12 +41,17 @@ import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
 import { Exchange } from './http/exchange.ts'
-import { checkCluster, createDispatch, type Dispatch } from './http/routes.ts'
+import { createDispatch, type Dispatch } from './http/routes.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
-import { errorBody, Refusal, refuse, refuseOverloaded, TOO_MANY_CLIENTS } from './problem.ts'
-import { ReadTurns } from './requests/read-turns.ts'
-import { KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './requests/request-checks.ts'
-import { SessionWriter } from './requests/session-writer.ts'
+import {
+  errorBody,
+  Refusal,
+  refuse,
+  refuseOverloaded,
+  TOO_MANY_CLIENTS,
+} from './requests/refusal.ts'
+import { checkCluster, KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './requests/request-checks.ts'
+import { Store } from './requests/store.ts'
 import { Clients } from './ws/clients.ts'
 import { localWebSocket } from './ws/local-socket.ts'
 import { refuseUpgrade } from './ws/refuse-upgrade.ts'
@@ -108,8 +111,7 @@ export class Gateway {
   readonly #server: Server
   readonly #webSockets: WebSocketServer
   readonly #clients: Clients
-  readonly #reads: ReadTurns
-  readonly #writer: SessionWriter
+  readonly #store: Store
   readonly #dispatch: Dispatch
   readonly #isSameUser: IsSameUser
   /** Null: the state machine knows no leases. */
@@ -141,24 +143,20 @@ export class Gateway {
       askedMax: Math.ceil(sparesMax / 2),
     })
     const { service, keyValue = true } = options
-    this.#writer = new SessionWriter(service, {
-      pendingMax: limits.pendingWritesMax,
-      openTimeoutMs: limits.requestTimeoutMs,
-    })
+    this.#store = new Store(service, limits)
     this.#leaseHolders = keyValue
       ? new LeaseHolders({
           findPeerSocket,
           processes: options.processes ?? SYSTEM_PROCESSES,
-          revoke: (lease) => this.#revoke(lease),
+          revoke: (lease) => void this.#revoke(lease),
         })
       : null
-    this.#reads = new ReadTurns(limits)
     const checks = keyValue ? KEY_VALUE_CHECKS : OPAQUE_CHECKS
     const traced = options.traces?.ofClients(service) ?? service
-    this.#clients = new Clients(traced, limits, checks, this.#reads)
+    this.#clients = new Clients(traced, limits, checks, this.#store.reads)
     this.#dispatch = createDispatch({
       service,
-      writer: this.#writer,
+      store: this.#store,
       limits,
       keyValue,
       access: (request) => this.#access(request),
@@ -260,7 +258,7 @@ export class Gateway {
     for (const exchanges of this.#pipelines.values()) {
       for (const exchange of [...exchanges]) exchange.interrupt()
     }
-    this.#writer.close()
+    this.#store.close()
     const connections = this.#connections
     for (const socket of connections.sockets) if (!this.#isBusy(socket)) socket.destroy()
     await Promise.all([connections.emptied(closeMsMax), this.#clients.gone(closeMsMax)])
@@ -320,9 +318,13 @@ export class Gateway {
     const { socket } = request
     const { lingerMs, pipelinedMax } = this.#limits
     this.#connections.asked(socket)
-    const reader = this.#reads.open(() => socket.destroy())
     const { traces } = this.#options
-    const exchange = new Exchange(request, response, { lingerMs, reader, traces })
+    const call = this.#store.begin({
+      cutOff: () => socket.destroy(),
+      idempotencyKey: request.headers['idempotency-key']?.toString(),
+      traced: traces && ((effect, ask) => traces.ofHttp(effect, request.headers, ask)),
+    })
+    const exchange = new Exchange(request, response, { lingerMs, call })
     const pipeline = this.#pipelines.get(socket) ?? []
     if (pipeline.length >= pipelinedMax) {
       exchange.header({ connection: 'close' })
@@ -381,13 +383,16 @@ export class Gateway {
   }
 
   /** Its process is gone. If no leader takes the write in time, the lease ends by itself. */
-  #revoke(lease: number): void {
-    const operation = encodeWideOperation({ type: 'revokeLease', lease })
-    const { requestTimeoutMs: timeoutMs } = this.#limits
-    this.#writer.write({ operation, timeoutMs }, (answer) => {
-      if (!answer.ok || decodeLeaseResult(answer.body).refused !== undefined) return
+  async #revoke(lease: number): Promise<void> {
+    const call = this.#store.begin({ cutOff: () => {} })
+    try {
+      await this.#store.revokeLease(call, lease)
       this.#options.log('info', 'lease.ended', { lease, reason: 'its process is gone' })
-    })
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+    } finally {
+      call.end()
+    }
   }
 
   async #admit(request: IncomingMessage, path: string | undefined): Promise<Caller | Refusal> {

@@ -4,6 +4,9 @@ import { LIMITS } from '../options/config.ts'
 import { READ_LIMITS } from './requests/read-turns.ts'
 import { OPENING_LIMITS } from './requests/session-openings.ts'
 
+/** What is read from the file of a backup at once, and the size of one answer. */
+export const BACKUP_PART_BYTES = 256 * 1024
+
 export const GATEWAY_LIMITS = {
   ...READ_LIMITS,
   ...OPENING_LIMITS,

@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import { TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { TokenEpochs, Tokens } from '../../options/client-tokens.ts'
-import { Refusal, refuse } from '../problem.ts'
+import { Refusal, refuse } from '../requests/refusal.ts'
 import type { IsSameUser } from './same-user.ts'
 
 export interface AccessOptions extends TokenEpochs {

@@ -7,7 +7,7 @@ import { CLIENT_ROLES } from '../../../protocol/secure/client-hello.ts'
 import { flag, integer, isInteger, isObject, oneOf, text } from '../../raft/shapes.ts'
 import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { errorBody, errorBodyOf, Refusal, refuse } from '../problem.ts'
+import { errorBody, errorBodyOf, Refusal, refuse } from '../requests/refusal.ts'
 import type { Exchange } from './exchange.ts'
 
 /** A request names members and settings: far less than this. */
@@ -106,7 +106,7 @@ async function ask(
   args: object = {},
 ): Promise<unknown> {
   const effect = name === 'config.get' ? 'read' : 'write'
-  const outcome = await exchange.ask<Outcome>(effect, (done) => {
+  const outcome = await exchange.call.ask<Outcome>(effect, (done) => {
     const timer = setTimeout(() => {
       const message = 'no answer of the leader in time'
       done({ error: new Refusal(errorBody('timeout', message, effect === 'write')) })

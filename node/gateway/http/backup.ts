@@ -1,17 +1,15 @@
-/**
- * The whole state as one checksummed file, over HTTP and for clients that speak no HTTP. It leaves as fast as the client reads it.
- */
+/** The whole state as one checksummed file, over HTTP. It leaves as fast as the client reads it. */
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { Backup, Service } from '../../service.ts'
-import { errorBody, Refusal } from '../problem.ts'
+import { BACKUP_PART_BYTES } from '../limits.ts'
+import { Refusal } from '../requests/refusal.ts'
 import type { Exchange } from './exchange.ts'
-
-/** What is read from the file at once, and the size of one answer. */
-const PART_BYTES = 256 * 1024
 
 /** `GET /v1/snapshot`. */
 export async function sendBackup(service: Service, exchange: Exchange): Promise<void> {
-  const made = await exchange.ask<Backup | ErrorBody>('read', (answer) => service.backup(answer))
+  const made = await exchange.call.ask<Backup | ErrorBody>('read', (answer) =>
+    service.backup(answer),
+  )
   if ('code' in made) throw new Refusal(made)
   const { clusterId, index, sizeBytes, checksum } = made.info
   const headers = {
@@ -25,70 +23,11 @@ export async function sendBackup(service: Service, exchange: Exchange): Promise<
     headers,
     sizeBytes,
     next: (give) => {
-      made.read(offset, PART_BYTES, (bytes) => {
+      made.read(offset, BACKUP_PART_BYTES, (bytes) => {
         offset += bytes?.length ?? 0
         give(bytes)
       })
     },
     close: () => made.close(),
   })
-}
-
-/** The backup that a client pulls part by part over its connection. A client has one at a time, and it ends with the connection. */
-export class ClientBackup {
-  readonly #service: Service
-  #open: Backup | null = null
-  #cancel = (): void => {}
-  #ended = false
-  #isReading = false
-
-  constructor(service: Service) {
-    this.#service = service
-  }
-
-  /** Takes the place of an earlier one. */
-  open(answer: (info: Backup['info'] | ErrorBody) => void): void {
-    this.#release()
-    this.#cancel = this.#service.backup((made) => {
-      if ('code' in made) return answer(made)
-      if (this.#ended) return made.close()
-      this.#open = made
-      answer(made.info)
-    })
-  }
-
-  /** An empty part is the end. */
-  read(offset: unknown, answer: (part: Uint8Array | ErrorBody) => void): void {
-    const open = this.#open
-    if (open === null) {
-      return answer(errorBody('bad-request', 'no snapshot is open on this connection: begin again'))
-    }
-    if (this.#isReading) return answer(errorBody('overloaded', 'one part at a time'))
-    const { sizeBytes } = open.info
-    if (!Number.isSafeInteger(offset) || (offset as number) < 0 || (offset as number) > sizeBytes) {
-      return answer(errorBody('bad-request', 'an offset lies within the snapshot'))
-    }
-    const length = Math.min(PART_BYTES, sizeBytes - (offset as number))
-    if (length === 0) {
-      this.#release()
-      return answer(new Uint8Array())
-    }
-    this.#isReading = true
-    open.read(offset as number, length, (bytes) => {
-      this.#isReading = false
-      answer(bytes ?? errorBody('internal', 'the snapshot cannot be read any more'))
-    })
-  }
-
-  close(): void {
-    this.#ended = true
-    this.#release()
-  }
-
-  #release(): void {
-    this.#cancel()
-    this.#cancel = () => {}
-    this.#open?.close()
-    this.#open = null
-  }
 }

@@ -1,7 +1,7 @@
 /** ETags are revisions: `"17"`. Conditional requests become conditions of the state machine, checked where the write is applied. */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Condition } from '../../../protocol/protocol.ts'
-import { refuse } from '../problem.ts'
+import { refuse } from '../requests/refusal.ts'
 
 export function etagOf(revision: number): string {
   return `"${revision}"`

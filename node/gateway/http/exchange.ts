@@ -4,17 +4,19 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
-import type { Ask, Effect, ServiceAnswer, Traces } from '../../service.ts'
 import type { Caller } from '../access/access.ts'
-import { errorBody, problemOf, Refusal, refuse, tooLarge } from '../problem.ts'
-import type { Reader } from '../requests/read-turns.ts'
+import type { Call } from '../requests/call.ts'
+import { errorBody, Refusal, refuse, tooLarge } from '../requests/refusal.ts'
+import { etagOf } from './conditions.ts'
+import { type ProblemOptions, problemOf } from './problem.ts'
 import type { Target } from './request-target.ts'
 
 /** After an early answer the rest of the body is thrown away. Beyond this many bytes the connection is cut. */
 const LINGER_BYTES_MAX = 8 * 1024 * 1024
 
 const SMALL_BODY_BYTES = 64 * 1024
-const CROWDED = 'too many reads wait for their answers'
+
+export type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
 
 export interface Reply {
   readonly status: number
@@ -41,17 +43,14 @@ export interface StreamSource {
 
 interface ExchangeParts {
   readonly lingerMs: number
-  readonly reader: Reader
-  readonly traces: Traces | undefined
+  readonly call: Call
 }
 
 export class Exchange {
   readonly request: IncomingMessage
   readonly #response: ServerResponse
   readonly #lingerMs: number
-  readonly #traces: Traces | undefined
-  /** The account of this exchange. */
-  readonly reader: Reader
+  readonly call: Call
   target: Target = { path: '', query: new Map() }
   /** Null for requests that are open to every caller. */
   caller: Caller | null = null
@@ -59,9 +58,6 @@ export class Exchange {
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
   }
-  #answered = false
-  /** Ends what the handler waits for, with this error. */
-  #abandon: ((refusal: Refusal) => void) | null = null
   #continued = false
   #source: StreamSource | null = null
   #expired: ErrorBody | null = null
@@ -69,25 +65,23 @@ export class Exchange {
   constructor(
     request: IncomingMessage,
     response: ServerResponse,
-    { lingerMs, reader, traces }: ExchangeParts,
+    { lingerMs, call }: ExchangeParts,
   ) {
     this.request = request
     this.#response = response
     this.#lingerMs = lingerMs
-    this.#traces = traces
-    this.reader = reader
+    this.call = call
     // A client may go in the middle of a request. Without a listener Bun would end the process.
     request.on('error', () => {})
     response.on('error', () => {})
     response.on('close', () => {
-      this.#answered = true
-      reader.end()
-      this.#abandon?.(refuse('closing', 'the client has gone'))
+      call.end()
+      this.#source?.interrupt?.(errorBody('closing', 'the client has gone'))
     })
   }
 
   get answered(): boolean {
-    return this.#answered
+    return this.call.isOver
   }
 
   /** Headers of every answer, errors included. */
@@ -95,59 +89,12 @@ export class Exchange {
     this.#headers = { ...this.#headers, ...headers }
   }
 
-  /** Waits for one answer of the service; given up when the client goes or the node closes. */
-  ask<T>(effect: Effect, start: (answer: (answer: T) => void) => () => void): Promise<T> {
-    return this.#wait((resolve, _reject, onAbandon) => {
-      const cancel = start(resolve)
-      onAbandon(cancel)
-    }, effect === 'write')
-  }
-
-  /** `ask` for a request to the state machine, which may have a span. */
-  askMachine(effect: Effect, ask: Ask): Promise<ServiceAnswer> {
-    return this.ask(effect, this.#traces?.ofHttp(effect, this.request.headers, ask) ?? ask)
-  }
-
-  /** Calls `read` when there is room for its answer, whose size is `sizeOf`. `write`: the request has taken effect already. */
-  whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
-    const maybeApplied = effect === 'write'
-    return this.#wait((resolve, reject) => {
-      const isTaken = this.reader.ask(0, () => {
-        try {
-          const answer = read()
-          resolve(answer)
-          return sizeOf(answer)
-        } catch (error) {
-          reject(error)
-          return 0
-        }
-      })
-      if (!isTaken) reject(new Refusal(errorBody('overloaded', CROWDED, maybeApplied)))
-    }, maybeApplied)
-  }
-
-  /** Runs a long read in slices (read-turns.ts). */
-  inSlices(work: Generator<number, void>): Promise<void> {
-    return this.#wait((resolve, reject, onAbandon) => {
-      function* guarded(): Generator<number, void> {
-        try {
-          resolve(yield* work)
-        } catch (error) {
-          reject(error)
-        }
-      }
-      const slices = guarded()
-      onAbandon(() => slices.return())
-      this.reader.askInSlices(slices)
-    }, false)
-  }
-
   /** The whole body, which is `what`. Refuses before it holds more than `bytesMax`. */
   body(what: string, bytesMax: number): Promise<Uint8Array> {
     const { request } = this
     const announced = Number(request.headers['content-length'] ?? 0)
     if (announced > bytesMax) throw tooLarge(what, announced, bytesMax)
-    return this.#wait((resolve, reject, onAbandon) => {
+    return this.call.wait((resolve, reject, onAbandon) => {
       const chunks: Uint8Array[] = []
       let length = 0
       let resuming: ReturnType<typeof setImmediate> | undefined
@@ -157,7 +104,7 @@ export class Exchange {
         if (length > bytesMax) {
           stop()
           reject(tooLarge(what, length, bytesMax))
-        } else if (length > SMALL_BODY_BYTES && !this.reader.received(chunk.length)) {
+        } else if (length > SMALL_BODY_BYTES && !this.call.reader.received(chunk.length)) {
           // Node would read up to 2 MiB of each connection in one turn.
           request.pause()
           resuming = setImmediate(() => request.resume())
@@ -183,8 +130,8 @@ export class Exchange {
   }
 
   reply(reply: Reply): void {
-    if (this.#answered) return
-    this.#answered = true
+    if (this.answered) return
+    this.call.answered()
     const { parts = [], body = '' } = reply
     const partBytes = parts.reduce((sum, { length }) => sum + length, 0)
     const headers: OutgoingHttpHeaders = { ...this.#headers, ...reply.headers }
@@ -192,7 +139,7 @@ export class Exchange {
     if (reply.status !== 204 && reply.status !== 304) {
       headers['content-length'] = partBytes + Buffer.byteLength(body)
     }
-    this.reader.sent(partBytes + body.length)
+    this.call.reader.sent(partBytes + body.length)
     const unread = hasBody(this.request) && !this.request.complete
     if (unread) headers.connection = 'close'
     this.#response.writeHead(reply.status, headers)
@@ -203,8 +150,8 @@ export class Exchange {
 
   /** A body in parts, each made when the one before has left. It is cut off when a part cannot be made. */
   stream(source: StreamSource): void {
-    if (this.#answered) return source.close()
-    this.#answered = true
+    if (this.answered) return source.close()
+    this.call.answered()
     const response = this.#response
     const { sizeBytes } = source
     const headers = {
@@ -214,7 +161,6 @@ export class Exchange {
     }
     response.writeHead(200, headers)
     response.once('close', () => source.close())
-    this.#abandon = ({ body }) => source.interrupt?.(body)
     this.#source = source
     if (this.#expired !== null) source.interrupt?.(this.#expired)
     let left = this.request.method === 'HEAD' ? 0 : (sizeBytes ?? Number.POSITIVE_INFINITY)
@@ -226,8 +172,8 @@ export class Exchange {
         if (bytes?.length === 0 && sizeBytes === null) return void response.end()
         if (bytes === null || bytes.length === 0) return void response.destroy()
         left -= bytes.length
-        if (sizeBytes === null) this.reader.sent(bytes.length)
-        const taken = () => sizeBytes === null && this.reader.taken(bytes.length)
+        if (sizeBytes === null) this.call.reader.sent(bytes.length)
+        const taken = () => sizeBytes === null && this.call.reader.taken(bytes.length)
         if (response.write(bytes, taken)) step()
         else response.once('drain', step)
       })
@@ -252,8 +198,10 @@ export class Exchange {
     this.reply({ status: 200, headers, parts, body: '\n' })
   }
 
-  refuse(refusal: Refusal): void {
-    const { status, headers, text } = problemOf(refusal)
+  refuse(refusal: Refusal, options?: ProblemOptions): void {
+    const { revision } = refusal.details
+    if (revision !== undefined) this.header({ etag: etagOf(revision) })
+    const { status, headers, text } = problemOf(refusal, options)
     this.reply({ status, headers, body: text })
   }
 
@@ -261,47 +209,14 @@ export class Exchange {
   interrupt(): void {
     this.header({ connection: 'close' })
     const refusal = new Refusal(errorBody('closing', 'the node is stopping'))
-    if (this.#abandon === null) this.refuse(refusal)
-    else this.#abandon(refusal)
+    if (this.#source !== null) this.#source.interrupt?.(refusal.body)
+    else if (!this.call.abandon(refusal)) this.refuse(refusal)
   }
 
   /** The caller's token is not valid any more. What it has asked for is still answered, but a stream that has no end of its own ends. */
   expire(error: ErrorBody): void {
     this.#expired = error
     this.#source?.interrupt?.(error)
-  }
-
-  #wait<T>(
-    start: (
-      resolve: (value: T) => void,
-      reject: (error: unknown) => void,
-      onAbandon: (release: () => void) => void,
-    ) => void,
-    maybeApplied: boolean,
-  ): Promise<T> {
-    if (this.#answered) throw refuse('closing', 'the client has gone')
-    return new Promise((resolve, reject) => {
-      let release = (): void => {}
-      let settled = false
-      const settle = (): boolean => {
-        if (settled) return false
-        settled = true
-        this.#abandon = null
-        return true
-      }
-      this.#abandon = (refusal) => {
-        if (!settle()) return
-        release()
-        reject(new Refusal({ ...refusal.body, maybeApplied }))
-      }
-      start(
-        (value) => settle() && resolve(value),
-        (error) => settle() && reject(error),
-        (given) => {
-          release = given
-        },
-      )
-    })
   }
 
   /** True unless the client waits for `100 Continue`, which it will not get any more. */

@@ -2,21 +2,19 @@
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
 import { bytesJson, itemJson } from '../../../protocol/kv/kv-json.ts'
-import { decodeKvList, decodeLeaseList, type KvItem } from '../../../protocol/protocol.ts'
+import type { KvItem, KvList, LeaseList } from '../../../protocol/protocol.ts'
 
 const PIECE_ITEMS = 256
 /** A piece ends once it has this many characters, and takes no more bytes of a value. */
 const PIECE_LENGTH = 32 * 1024
 
-export function* keyListPieces(body: Uint8Array, revision: number): Generator<string> {
-  const { items, more } = decodeKvList(body)
+export function* keyListPieces({ items, more }: KvList, revision: number): Generator<string> {
   yield '{"items":['
   yield* elementPieces(items, itemTexts)
   yield `],"revision":${revision},"more":${more}}`
 }
 
-export function* leaseListPieces(body: Uint8Array): Generator<string> {
-  const { leases, more } = decodeLeaseList(body)
+export function* leaseListPieces({ leases, more }: LeaseList): Generator<string> {
   yield '{"leases":['
   yield* elementPieces(leases, (lease) => [JSON.stringify(lease)])
   yield `],"more":${more}}`

@@ -1,22 +1,38 @@
 /**
  * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths, methods and roles come from the router, and the
- * rest from the tables of the gateway. What no table has stands here: the form of each answer.
+ * rest from the tables of the gateway. The routes of the store describe themselves (store-routes.ts); the others are described here.
  */
-import {
-  ERROR_CODES,
-  type ErrorCode,
-  KV_OPERATION_TYPES,
-  KV_OPERATIONS,
-  LEASE_TTL_MS_MAX,
-  LEASE_TTL_MS_MIN,
-  RELATIONS,
-} from '../../../protocol/protocol.ts'
+
+import { STEP_TYPES } from '../../../protocol/kv/operation-table.ts'
+import { ERROR_CODES, type ErrorCode, RELATIONS } from '../../../protocol/protocol.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { MEANINGS } from '../problem.ts'
 import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
-import { IDEMPOTENCY_KEY_CHARS_MAX } from './idempotent-writes.ts'
+import {
+  ANY_WHOLE,
+  BASE64,
+  bytes,
+  COUNT,
+  FLAG,
+  HEADERS,
+  type HeaderName,
+  inHeader,
+  type Json,
+  json,
+  KEPT,
+  list,
+  type Operation,
+  object,
+  oneOfWords,
+  orNull,
+  ref,
+  request,
+  TEXT,
+  WHOLE,
+} from './openapi-parts.ts'
+import { MEANINGS, OTHER_REQUEST } from './problem.ts'
+import { STORE_ROUTES } from './store-routes.ts'
 
 export interface RouteRow {
   readonly method: string
@@ -25,80 +41,9 @@ export interface RouteRow {
   readonly role: ClientRole | null
 }
 
-type Json = Readonly<Record<string, unknown>>
-
-interface Operation {
-  readonly summary: string
-  readonly parameters?: readonly Json[]
-  /** The content of the request's body by media type. */
-  readonly body?: Json
-  readonly isBodyOptional?: boolean
-  /** The content of the answer with status 200. */
-  readonly answer: Json
-  readonly headers?: readonly HeaderName[]
-  /** What 304 means, if the request may have that answer. */
-  readonly unchanged?: string
-  readonly errors?: readonly ErrorCode[]
-}
-
 // --- schemas --------------------------------------------------------------------------------------------------------
 
-const TEXT = { type: 'string' }
-const FLAG = { type: 'boolean' }
-const WHOLE = { type: 'integer', minimum: 0 }
-const COUNT = { type: 'integer', minimum: 1 }
-const ANY_WHOLE = { type: 'integer' }
-const BASE64 = { type: 'string', contentEncoding: 'base64' }
-
-function oneOfWords(...words: readonly string[]): Json {
-  return { type: 'string', enum: words }
-}
-
-function orNull(schema: Json): Json {
-  return { anyOf: [schema, { type: 'null' }] }
-}
-
-function list(items: Json): Json {
-  return { type: 'array', items }
-}
-
-function object(properties: Json, optional: Json = {}): Json {
-  const all = { ...properties, ...optional }
-  return { type: 'object', properties: all, required: Object.keys(properties) }
-}
-
-/** The node refuses fields that it does not know. */
-function request(properties: Json, optional: Json = {}): Json {
-  return { ...object(properties, optional), additionalProperties: false }
-}
-
-function ref(name: string): Json {
-  return { $ref: `#/components/schemas/${name}` }
-}
-
-/** Bytes that are not UTF-8 stand under the second name. */
-function bytes(name: string): Json {
-  return { [name]: TEXT, [`${name}Base64`]: BASE64 }
-}
-
 const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
-const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
-const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
-
-const KEY_STEPS = KV_OPERATION_TYPES.map((type): [string, Json] => [
-  type,
-  { ...bytes('key'), ...(KV_OPERATIONS[type].hasValue && bytes('value')) },
-])
-const STEPS: Readonly<Record<string, Json>> = {
-  ...Object.fromEntries(KEY_STEPS),
-  // These two have other fields than key and value.
-  put: { ...bytes('key'), ...bytes('value'), lease: WHOLE, mediaType: TEXT },
-  increment: { ...bytes('key'), by: ANY_WHOLE },
-  deleteRange: { ...bytes('prefix'), ...bytes('from'), ...bytes('to') },
-  get: bytes('key'),
-  list: { ...bytes('prefix'), ...bytes('after'), limit: COUNT },
-}
-
 const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
 const DURATIONS = object({ count: COUNT, meanMs: { type: 'number' }, p99Ms: { type: 'number' } })
 const STATE_HASH = object({ index: WHOLE, hash: TEXT })
@@ -115,7 +60,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     },
   ),
   Step: {
-    oneOf: Object.entries(STEPS).map(([op, fields]) => request({ op: { const: op } }, fields)),
+    oneOf: STEP_TYPES.map((op) => request({ op: { const: op } }, STORE_ROUTES[op].step)),
   },
   Member: object({
     memberId: COUNT,
@@ -209,45 +154,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
 
 // --- parameters and headers -----------------------------------------------------------------------------------------
 
-function inQuery(name: string, schema: Json, description: string): Json {
-  return { name, in: 'query', schema, description }
-}
-
-function inHeader(name: string, schema: Json, description: string): Json {
-  return { name, in: 'header', schema, description }
-}
-
-const ETAG = { type: 'string', pattern: '^"\\d+"$' }
 const CLUSTER = inHeader('Raft-Cluster-Id', TEXT, 'refuse this if the node is in another cluster')
-const CONSISTENCY = inQuery(
-  'consistency',
-  { ...oneOfWords('linearizable', 'stale'), default: 'linearizable' },
-  'stale reads what this node has, also without a leader',
-)
-const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
-const MATCH = inHeader('If-Match', TEXT, 'only at this ETag; *: only if the key exists')
-const NONE_MATCH = inHeader('If-None-Match', TEXT, 'a write takes * only: if the key is absent')
-const KEPT = inHeader(
-  'Idempotency-Key',
-  { type: 'string', minLength: 1, maxLength: IDEMPOTENCY_KEY_CHARS_MAX },
-  'the write may be sent again with it for ten minutes, and runs once',
-)
-
-const HEADERS = {
-  ETag: { schema: ETAG, description: 'the revision of the key' },
-  'Raft-Lag-Ms': { schema: { type: 'integer' }, description: 'how old a stale answer may be' },
-  'Raft-Role': { schema: TEXT, description: 'the role of the caller' },
-  'Raft-Cluster-Id': { schema: TEXT, description: 'of the backup' },
-  'Raft-Index': { schema: { type: 'integer' }, description: 'what the backup covers of the log' },
-  'Raft-Snapshot-Sha256': { schema: TEXT, description: 'of the backup, in hex' },
-  'Retry-After': { schema: { type: 'integer' }, description: 'in seconds' },
-  'WWW-Authenticate': { schema: TEXT, description: 'asks for a token' },
-} as const satisfies Record<string, Json>
-
-type HeaderName = keyof typeof HEADERS
-
-/** The status when an `Idempotency-Key` came with another request. */
-const OTHER_REQUEST = 422
 /** A refused write names the present revision of its key, if there is one. */
 const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
   400: ['ETag'],
@@ -261,48 +168,13 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
 
 // --- operations -----------------------------------------------------------------------------------------------------
 
-function json(schema: Json): Json {
-  return { 'application/json': { schema } }
-}
-
 const PLAIN = { 'text/plain': { schema: TEXT } }
-const BYTES = { '*/*': {} }
-const REVISION = { revision: WHOLE }
 
 /** Of every request that needs a role. */
 const COMMON_ERRORS: readonly ErrorCode[] = [
   ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
   ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
 ]
-const WRITE_ERRORS: readonly ErrorCode[] = [
-  ...(['session-expired', 'too-large', 'disk-full', 'quota'] as const),
-]
-
-const KEY_WRITES = Object.fromEntries(
-  KV_OPERATION_TYPES.flatMap((type): [string, Operation][] => {
-    const { help, hasValue } = KV_OPERATIONS[type]
-    const method: string | null = KV_OPERATIONS[type].method
-    if (method === null) return []
-    const isCounter = type === 'increment'
-    const step = { 'text/plain': { schema: { type: 'string', pattern: '^-?\\d+$' } } }
-    const lease = inQuery('lease', COUNT, 'the key is deleted when this lease ends')
-    const result = {
-      ...REVISION,
-      ...(isCounter && { value: ANY_WHOLE }),
-      ...(type === 'delete' && { deleted: FLAG }),
-    }
-    const operation: Operation = {
-      summary: help,
-      parameters: [MATCH, NONE_MATCH, KEPT, ...(type === 'put' ? [lease] : [])],
-      ...(hasValue && { body: isCounter ? step : BYTES }),
-      answer: json(object(result)),
-      headers: type === 'delete' ? [] : ['ETag'],
-      errors: [...WRITE_ERRORS, 'compare-failed', 'not-found'],
-    }
-    return [[`${method} /v1/kv/{key}`, operation]]
-  }),
-)
-
 const FIELDS: Readonly<Record<Field, Json>> = {
   id: { type: ['string', 'integer'], description: 'a member: its id, name, or start of its key' },
   with: { type: ['string', 'integer'], description: 'the stand-by that votes instead' },
@@ -353,31 +225,13 @@ const VERB_OPERATIONS = Object.fromEntries(
   }),
 )
 
-function lease(summary: string, body: Json): Operation {
-  const answer = json(object({ lease: COUNT, ttlMs: WHOLE }))
-  const errors = [...WRITE_ERRORS, 'not-found'] as const
-  return { summary, parameters: [KEPT], body: json(request(body)), answer, errors }
-}
-
-function operationsWith({
-  listItemsDefault,
-  listItemsMax,
-  stepsMax,
-}: GatewayLimits): Readonly<Record<string, Operation>> {
-  const limit = inQuery(
-    'limit',
-    { ...COUNT, default: listItemsDefault },
-    `a page has at most ${listItemsMax}`,
-  )
-  const steps = { ...list(ref('Step')), maxItems: stepsMax }
-  const comparisons = { ...list(ref('Comparison')), maxItems: stepsMax }
-  const transaction = Object.fromEntries([
-    ['compare', comparisons],
-    ['then', steps],
-    ['else', steps],
+function operationsWith(limits: GatewayLimits): Readonly<Record<string, Operation>> {
+  const ofStore = Object.values(STORE_ROUTES).map(({ method, path, describe }) => [
+    `${method} ${path}`,
+    describe(limits),
   ])
   return {
-    ...KEY_WRITES,
+    ...Object.fromEntries(ofStore),
     ...VERB_OPERATIONS,
     'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
     'GET /healthz': { summary: 'the process lives', answer: PLAIN },
@@ -407,69 +261,6 @@ function operationsWith({
     'GET /v1/config': {
       summary: 'the settings that all nodes share',
       answer: json(object({ configIndex: WHOLE, settings: { type: 'object' } })),
-    },
-    'GET /v1/kv/{key}': {
-      summary: 'the value, as it was put, with its Content-Type',
-      parameters: [CONSISTENCY, MATCH, NONE_MATCH],
-      answer: BYTES,
-      headers: ['ETag', 'Raft-Lag-Ms'],
-      unchanged: 'the key is at the revision of If-None-Match',
-      errors: ['not-found', 'compare-failed', 'too-large'],
-    },
-    'GET /v1/kv': {
-      summary: 'keys and values, ordered by the bytes of the key',
-      parameters: [PREFIX, limit, inQuery('after', TEXT, 'the last key before'), CONSISTENCY],
-      answer: json(ITEMS),
-      headers: ['Raft-Lag-Ms'],
-      errors: ['too-large'],
-    },
-    'DELETE /v1/kv': {
-      summary: 'delete all keys that begin with the prefix; more: ask again',
-      parameters: [{ ...PREFIX, required: true }, KEPT],
-      answer: json(object({ ...REVISION, deleted: WHOLE, more: FLAG })),
-      errors: WRITE_ERRORS,
-    },
-    'POST /v1/txn': {
-      summary: 'several keys change together, or none does',
-      parameters: [KEPT],
-      body: json(request({}, transaction)),
-      answer: json(
-        object({
-          succeeded: { ...FLAG, description: 'true: `then` ran; false: `else` ran' },
-          ...REVISION,
-          results: {
-            ...list({ type: ['object', 'null'] }),
-            description: 'of each step that ran',
-          },
-        }),
-      ),
-      errors: [...WRITE_ERRORS, 'not-found'],
-    },
-    'POST /v1/leases/grant': lease('begin a lease', { ttlMs: LEASE_TIME }),
-    'POST /v1/leases/keepalive': lease('its time begins anew', { lease: COUNT }),
-    'POST /v1/leases/revoke': lease('end it now', { lease: COUNT }),
-    'GET /v1/leases': {
-      summary: 'all leases',
-      parameters: [inQuery('after', COUNT, 'the last lease before'), limit, CONSISTENCY],
-      answer: json(
-        object({
-          leases: list(object({ lease: COUNT, ttlMs: WHOLE, remainingMs: WHOLE, keys: WHOLE })),
-          more: FLAG,
-        }),
-      ),
-      headers: ['Raft-Lag-Ms'],
-    },
-    'GET /v1/watch': {
-      summary: 'server-sent events: {type, key, value, revision} for each change; no end',
-      parameters: [
-        PREFIX,
-        inQuery('key', TEXT, 'one key only'),
-        inQuery('from', WHOLE, 'the first revision of interest'),
-        inQuery('previous', oneOfWords('true', 'false'), 'with what the key held before'),
-        inHeader('Last-Event-ID', { type: 'string', pattern: '^\\d+$' }, 'go on behind this one'),
-      ],
-      answer: { 'text/event-stream': {} },
-      errors: ['compacted', 'too-large'],
     },
   }
 }

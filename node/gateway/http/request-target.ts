@@ -2,7 +2,7 @@
  * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..` in a key for a path, so this
  * file undoes percent-encoding itself.
  */
-import { refuse } from '../problem.ts'
+import { refuse } from '../requests/refusal.ts'
 
 export interface Target {
   /** Still percent-encoded. */

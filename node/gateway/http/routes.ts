@@ -1,29 +1,28 @@
 /** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/reference/http.md). */
 import type { IncomingMessage } from 'node:http'
-import findMyWay from 'find-my-way'
-import { KV_OPERATION_TYPES, KV_OPERATIONS } from '../../../protocol/protocol.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
 import { type Access, permits } from '../access/access.ts'
 import type { Priority } from '../connections.ts'
-import { errorBody, errorBodyOf, Refusal, refuse, refuseOverloaded } from '../problem.ts'
-import { ADMIN_VERBS, type AdminVerb, pathOfVerb, runVerb, showConfig } from './admin.ts'
+import { errorBodyOf, Refusal, refuse, refuseOverloaded } from '../requests/refusal.ts'
+import { checkCluster } from '../requests/request-checks.ts'
+import type { Store } from '../requests/store.ts'
+import {
+  ADMIN_VERBS,
+  type AdminParts,
+  type AdminVerb,
+  pathOfVerb,
+  runVerb,
+  showConfig,
+} from './admin.ts'
 import { sendBackup } from './backup.ts'
 import { sendDashboard } from './dashboard.ts'
-import type { Exchange } from './exchange.ts'
-import { getKey, KEY_PATH, type KvParts, listKeys, writeKey } from './kv.ts'
+import type { Exchange, Method } from './exchange.ts'
+import { KEY_PATH, KEY_ROUTE } from './kv.ts'
 import { openApiOf, type RouteRow } from './openapi.ts'
 import { parseTarget } from './request-target.ts'
-import { watchKeys } from './watch-stream.ts'
-import {
-  changeLease,
-  deleteKeys,
-  LEASE_VERB_NAMES,
-  listLeases,
-  runTransaction,
-} from './wide-operations.ts'
+import { STORE_ROUTES } from './store-routes.ts'
 
-type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']
 
 interface Route {
@@ -36,7 +35,8 @@ interface Route {
 
 export type Dispatch = (exchange: Exchange) => Promise<void>
 
-export interface RouteParts extends KvParts {
+export interface RouteParts extends AdminParts {
+  readonly store: Store
   readonly access: Access
   /** The state machine knows keys; without it there are no endpoints for them. */
   readonly keyValue: boolean
@@ -57,12 +57,12 @@ const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=ut
 
 /** The returned function answers every exchange and never rejects. */
 export function createDispatch(parts: RouteParts): Dispatch {
-  const router = findMyWay<findMyWay.HTTPVersion.V1>()
+  const routes = new Map<string, Route>()
   const rows: RouteRow[] = []
   const add = (methods: readonly Method[], path: string, route: Route): void => {
     for (const method of methods) {
-      router.on(method, path, () => {}, route)
-      rows.push({ method, path: path === KEY_PATH ? `${path}{key}` : path, role: route.role })
+      routes.set(`${method} ${path}`, route)
+      rows.push({ method, path, role: route.role })
     }
   }
   const show = (path: string, role: Route['role'], run: Route['run']): void =>
@@ -89,7 +89,10 @@ export function createDispatch(parts: RouteParts): Dispatch {
   })
   show('/v1/snapshot', 'admin', (exchange) => sendBackup(service, exchange))
   if (parts.keyValue) {
-    addKeys(parts, (methods, path, route) => add(methods, path, { ...route, isData: true }))
+    for (const { method, hasHead, path, role, run } of Object.values(STORE_ROUTES)) {
+      const route: Route = { role, isData: true, run: (exchange) => run(parts.store, exchange) }
+      add(hasHead ? [method, 'HEAD'] : [method], path, route)
+    }
   }
   const verb = (name: AdminVerb): Route => ({
     role: 'admin',
@@ -103,10 +106,10 @@ export function createDispatch(parts: RouteParts): Dispatch {
   add(['PUT'], '/v1/config', verb('config.set'))
 
   const find = (method: string, path: string): Route | null => {
-    const routed = path.startsWith(KEY_PATH) ? KEY_PATH : path
-    // The router would decode the path, and the checks above would see another path than the handler.
-    if (routed.includes('%')) return null
-    return (router.find(method as Method, routed)?.store as Route | undefined) ?? null
+    if (path.startsWith(KEY_PATH)) return routes.get(`${method} ${KEY_ROUTE}`) ?? null
+    // Only keys are percent-encoded. Behind any other path a fragment is ignored.
+    if (path.includes('%')) return null
+    return routes.get(`${method} ${path.split('#', 1)[0]}`) ?? null
   }
 
   return async (exchange) => {
@@ -116,28 +119,6 @@ export function createDispatch(parts: RouteParts): Dispatch {
       if (!(error instanceof Refusal)) parts.failed(error)
       exchange.refuse(error instanceof Refusal ? error : new Refusal(errorBodyOf(error)))
     }
-  }
-}
-
-function addKeys(
-  parts: KvParts,
-  add: (methods: readonly Method[], path: string, route: Route) => void,
-): void {
-  add(['GET', 'HEAD'], '/v1/kv', { role: 'read', run: (exchange) => listKeys(parts, exchange) })
-  add(['DELETE'], '/v1/kv', { role: 'write', run: (exchange) => deleteKeys(parts, exchange) })
-  add(['POST'], '/v1/txn', { role: 'write', run: (exchange) => runTransaction(parts, exchange) })
-  add(['GET', 'HEAD'], '/v1/leases', { role: 'read', run: (one) => listLeases(parts, one) })
-  for (const verb of LEASE_VERB_NAMES) {
-    const run = (exchange: Exchange) => changeLease(parts, exchange, verb)
-    add(['POST'], `/v1/leases/${verb}`, { role: 'write', run })
-  }
-  add(['GET'], '/v1/watch', { role: 'read', run: (exchange) => watchKeys(parts, exchange) })
-  // The key itself never reaches the router, which would decode it as UTF-8.
-  add(['GET', 'HEAD'], KEY_PATH, { role: 'read', run: (exchange) => getKey(parts, exchange) })
-  for (const type of KV_OPERATION_TYPES) {
-    const run = (exchange: Exchange) => writeKey(parts, exchange, type)
-    const method: Method | null = KV_OPERATIONS[type].method
-    if (method !== null) add([method], KEY_PATH, { role: 'write', run })
   }
 }
 
@@ -165,7 +146,7 @@ async function dispatch(
     exchange.header({ connection: 'close' })
     if (path !== METRICS_PATH) throw refuseOverloaded()
   }
-  if (route === null) throw unrouted(find, method, path)
+  if (route === null) return answerUnrouted(find, exchange)
   if (!permits(caller.role, route.role)) {
     throw refuse('unauthorised', `this needs the ${route.role} token, not the ${caller.role} one`)
   }
@@ -174,27 +155,14 @@ async function dispatch(
   return route.run(exchange)
 }
 
-/** Also for WebSockets. Null when the request names no cluster, or this one. */
-export function checkCluster(
-  service: Service,
-  wanted: string | string[] | undefined,
-): Refusal | null {
-  if (wanted === undefined) return null
-  const { clusterId } = service.status()
-  if (clusterId === wanted) return null
-  if (clusterId === null) return refuse('not-founded', 'this node has no cluster yet')
-  return refuse('wrong-cluster', `this node is in cluster ${clusterId}, not in ${wanted}`)
-}
-
-function unrouted(
+function answerUnrouted(
   find: (method: string, path: string) => Route | null,
-  method: string,
-  path: string,
-): Refusal {
-  const allowed = METHODS.filter((one) => find(one, path) !== null)
-  if (allowed.length === 0) return refuse('not-found', 'there is nothing at this path')
-  const error = errorBody('bad-request', `${method} is not possible here`)
-  return new Refusal(error, { status: 405, headers: { allow: allowed.join(', ') } })
+  exchange: Exchange,
+): void {
+  const allowed = METHODS.filter((one) => find(one, exchange.target.path) !== null)
+  if (allowed.length === 0) throw refuse('not-found', 'there is nothing at this path')
+  const refusal = refuse('bad-request', `${exchange.request.method} is not possible here`)
+  exchange.refuse(refusal, { status: 405, headers: { allow: allowed.join(', ') } })
 }
 
 function corsHeaders(origin: string): Record<string, string> {

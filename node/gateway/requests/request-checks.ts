@@ -7,20 +7,18 @@ import { equalBytes, MalformedError } from '../../../protocol/bytes.ts'
 import {
   type Command,
   decodeCommand,
-  decodeKvOperation,
   decodeKvQuery,
-  decodeWideOperation,
+  decodeOperation,
   type ErrorBody,
-  hasWideCode,
-  type ItemQuery,
   KEYED_HEADER_BYTES,
-  type KvOperation,
+  type KvQuery,
+  type Operation,
   operationOf,
-  type Transaction,
-  type WideOperation,
+  partsOf,
 } from '../../../protocol/protocol.ts'
+import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { Refusal, refuse, tooLarge } from '../problem.ts'
+import { Refusal, refuse, tooLarge } from './refusal.ts'
 
 export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | 'stepsMax'>
 
@@ -61,10 +59,19 @@ export function checkCommand(
 
 /** Null when the query may go on. */
 export function checkQuery(bytes: Uint8Array, limits: SizeLimits): ErrorBody | null {
-  return refusalOf(() => {
-    const query = decodeKvQuery(bytes)
-    if (query.type !== 'leases') requireQueried(query, limits)
-  })
+  return refusalOf(() => requireSizes(decodeKvQuery(bytes), limits))
+}
+
+/** Null when the request names no cluster, or this one. */
+export function checkCluster(
+  service: Service,
+  wanted: string | string[] | undefined,
+): Refusal | null {
+  if (wanted === undefined) return null
+  const { clusterId } = service.status()
+  if (clusterId === wanted) return null
+  if (clusterId === null) return refuse('not-founded', 'this node has no cluster yet')
+  return refuse('wrong-cluster', `this node is in cluster ${clusterId}, not in ${wanted}`)
 }
 
 /** The error of a check, or null. */
@@ -109,26 +116,28 @@ function requireOpaque(encoded: Uint8Array, limits: SizeLimits): void {
 }
 
 function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
-  const isWide = hasWideCode(encoded)
-  requireOperation(isWide ? decodeWideOperation(encoded) : decodeKvOperation(encoded), limits)
+  requireSizes(decodeOperation(encoded), limits)
 }
 
-function requireOperation(operation: KvOperation | WideOperation, limits: SizeLimits): void {
-  switch (operation.type) {
-    case 'deleteRange':
-      requireBound(operation.from, limits)
-      return requireBound(operation.to, limits)
-    case 'transaction':
-      return requireTransaction(operation, limits)
-    case 'grantLease':
-    case 'keepLease':
-    case 'revokeLease':
-      return
-    default: {
-      const { key, condition } = operation
-      requireKey(key, limits)
-      if ('value' in operation) requireValue(operation.value, limits)
-      if (condition.type === 'value') requireValue(condition.value, limits)
+export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): void {
+  if (request.type === 'transaction') requireSteps([request.if, request.do, request.else], limits)
+  for (const part of partsOf(request)) {
+    switch (part.kind) {
+      case 'key':
+        requireKey(part.bytes, limits)
+        break
+      case 'value':
+        requireSize('a value', part.bytes, limits.valueBytesMax)
+        break
+      case 'bound':
+        requireBound(part.bytes, limits)
+        break
+      case 'range':
+        requireBound(part.from, limits)
+        requireBound(part.to, limits)
+        break
+      default:
+        part satisfies never
     }
   }
 }
@@ -136,19 +145,6 @@ function requireOperation(operation: KvOperation | WideOperation, limits: SizeLi
 export function requireSteps(lists: readonly unknown[], { stepsMax }: SizeLimits): void {
   if (lists.some((list) => Array.isArray(list) && list.length > stepsMax)) {
     throw refuse('too-large', `a transaction has at most ${stepsMax} comparisons and steps`)
-  }
-}
-
-function requireTransaction(transaction: Transaction, limits: SizeLimits): void {
-  const { if: comparisons, do: steps, else: otherSteps } = transaction
-  requireSteps([comparisons, steps, otherSteps], limits)
-  for (const { key, target, operand } of comparisons) {
-    requireKey(key, limits)
-    if (target === 'value') requireValue(operand, limits)
-  }
-  for (const step of [...steps, ...otherSteps]) {
-    if (step.type === 'get' || step.type === 'list') requireQueried(step, limits)
-    else requireOperation(step, limits)
   }
 }
 
@@ -164,19 +160,9 @@ function requireHash({ kind, operation }: Command): void {
   throw refuse('bad-request', 'the hash in a keyed command is not that of its operation')
 }
 
-function requireQueried(query: ItemQuery, limits: SizeLimits): void {
-  if (query.type === 'get') return requireKey(query.key, limits)
-  requireBound(query.prefix, limits)
-  requireBound(query.after, limits)
-}
-
 export function requireKey(key: Uint8Array, limits: SizeLimits): void {
   if (key.length === 0) throw refuse('bad-request', 'a key has at least one byte')
   requireBound(key, limits)
-}
-
-function requireValue(value: Uint8Array, limits: SizeLimits): void {
-  requireSize('a value', value, limits.valueBytesMax)
 }
 
 /** A prefix or a bound of a range: like a key, but it may be empty. */

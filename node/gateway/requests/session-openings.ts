@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { COMMAND_HEADER_BYTES, decodeCommand, encodeCommand } from '../../../protocol/protocol.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
-import { errorBody } from '../problem.ts'
+import { errorBody } from './refusal.ts'
 
 export const OPENING_LIMITS = {
   /** Sessions that a new connection may open at once. */

@@ -17,7 +17,7 @@ import {
 } from '../../../protocol/session.ts'
 import type { Index } from '../../raft/types.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
-import { errorBody } from '../problem.ts'
+import { errorBody } from './refusal.ts'
 
 /** `body`: the machine's result. */
 export type WriteAnswer =

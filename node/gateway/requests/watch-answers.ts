@@ -4,8 +4,8 @@
  */
 import { cursorAt, type ErrorBody, type WatchCursor } from '../../../protocol/protocol.ts'
 import type { Service, WatchRead } from '../../service.ts'
-import { errorBody } from '../problem.ts'
 import type { Reader } from './read-turns.ts'
+import { errorBody } from './refusal.ts'
 
 const NO_QUERY = new Uint8Array(0)
 

@@ -19,14 +19,14 @@ import type { TokenEpochs } from '../../options/client-tokens.ts'
 import type { LeaderInfo, Service, ServiceAnswer } from '../../service.ts'
 import { permits, TOKEN_EXPIRED, withoutAdmin } from '../access/access.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
-import { ClientBackup } from '../http/backup.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { errorBody, errorBodyOf, refuse } from '../problem.ts'
 import type { Reader, ReadTurns } from '../requests/read-turns.ts'
+import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
 import { type Checks, refusalOf, requireBound } from '../requests/request-checks.ts'
 import { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
 import { answerWatch } from '../requests/watch-answers.ts'
+import { ClientBackup } from './client-backup.ts'
 
 /** The last is HTTP's 401 in the range that is free for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const

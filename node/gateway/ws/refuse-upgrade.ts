@@ -7,7 +7,8 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { SUBPROTOCOL } from '../../../protocol/protocol.ts'
-import { problemOf, type Refusal } from '../problem.ts'
+import { problemOf } from '../http/problem.ts'
+import type { Refusal } from '../requests/refusal.ts'
 
 const CLOSE_TRY_LATER = 1013
 const CLOSE_UNAUTHORISED = 4401

@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { parseArguments } from '../../../node/gateway/http/admin.ts'
-import { Refusal } from '../../../node/gateway/problem.ts'
+import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import { UsageError } from '../../../node/options/config.ts'
 import { readSettings } from '../../../node/options/settings.ts'
 import { printable } from '../../support/code-point.ts'

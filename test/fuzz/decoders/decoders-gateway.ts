@@ -7,6 +7,7 @@ import type { WebSocket } from 'ws'
 import { type Caller, createClaims } from '../../../node/gateway/access/access.ts'
 import { readHeldLeases } from '../../../node/gateway/access/lease-holders.ts'
 import { etagOf, readStatus, writeCondition } from '../../../node/gateway/http/conditions.ts'
+import { problemOf } from '../../../node/gateway/http/problem.ts'
 import {
   decodePercent,
   parseTarget,
@@ -14,8 +15,8 @@ import {
   wordOf,
 } from '../../../node/gateway/http/request-target.ts'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
-import { problemOf, Refusal } from '../../../node/gateway/problem.ts'
 import { ReadTurns } from '../../../node/gateway/requests/read-turns.ts'
+import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import {
   checkCommand,
   checkQuery,

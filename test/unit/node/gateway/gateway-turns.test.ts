@@ -7,6 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { keyListPieces } from '../../../../node/gateway/http/list-json.ts'
 import {
+  decodeKvList,
   encodeKvList,
   encodeKvOperation,
   encodeKvQuery,
@@ -244,7 +245,10 @@ turns('the pieces of a list are the JSON of the whole', () => {
       ...field('value', value),
       revision: 7,
     }))
-    return [...keyListPieces(body, 9)].join('') === JSON.stringify({ items, revision: 9, more })
+    return (
+      [...keyListPieces(decodeKvList(body), 9)].join('') ===
+      JSON.stringify({ items, revision: 9, more })
+    )
   })
   fc.assert(property, { seed: 1, numRuns: 100 })
 })

@@ -2,8 +2,10 @@
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { problemOf, refuse } from '../../../../node/gateway/problem.ts'
-import { ERROR_CODES, KV_OPERATION_TYPES, KV_OPERATIONS } from '../../../../protocol/protocol.ts'
+import { problemOf } from '../../../../node/gateway/http/problem.ts'
+import { STORE_ROUTES } from '../../../../node/gateway/http/store-routes.ts'
+import { refuse } from '../../../../node/gateway/requests/refusal.ts'
+import { ERROR_CODES, KV_OPERATION_TYPES } from '../../../../protocol/protocol.ts'
 import { closeLabs, http, openLab, TOKENS } from '../../../support/gateway-lab.ts'
 
 const page = readFileSync(new URL('../../../../docs/reference/http.md', import.meta.url), 'utf8')
@@ -38,16 +40,12 @@ documented('each request exists, and needs the role that the page names', async 
   }
 })
 
-documented('each operation on a key stands there with its method', () => {
-  const methods = [...page.matchAll(/^\| `([A-Z]+) \/v1\/kv\/{key}` \| write \|/gm)].map(
-    ([, one]) => one,
-  )
-  assert.equal(
-    methods.sort(),
-    Object.values(KV_OPERATIONS)
-      .flatMap(({ method }: { readonly method: string | null }) => method ?? [])
-      .sort(),
-  )
+documented('each route of the store stands there with its method and role', () => {
+  const withoutQueries = page.replace(/\?\w+=`/g, '`')
+  const missing = Object.values(STORE_ROUTES)
+    .map(({ method, path, role }) => `| \`${method} ${path}\` | ${role} |`)
+    .filter((row) => !withoutQueries.includes(row))
+  assert.equal(missing, [])
 })
 
 documented('each operation stands there as a step of a transaction', () => {

@@ -1,8 +1,7 @@
 /** Errors as the outside sees them: one status for each code, and `application/problem+json` (RFC 9457). */
 import type { OutgoingHttpHeaders } from 'node:http'
-import { type ErrorBody, type ErrorCode, errorBody, errorBodyIn } from '../../protocol/protocol.ts'
-
-export { errorBody } from '../../protocol/protocol.ts'
+import type { ErrorCode } from '../../../protocol/protocol.ts'
+import type { Refusal } from '../requests/refusal.ts'
 
 interface Meaning {
   readonly status: number
@@ -31,44 +30,13 @@ export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
   quota: { status: 507, title: 'The state has reached its limit' },
 }
 
-/** Thrown by a handler to end its request with this error. */
-export class Refusal extends Error {
-  override readonly name = 'Refusal'
-  readonly body: ErrorBody
-  /** When it is not the code's own, such as 405. */
-  readonly status: number
-  readonly headers: OutgoingHttpHeaders
+/** The status when an `Idempotency-Key` came with another request. */
+export const OTHER_REQUEST = 422
 
-  constructor(
-    body: ErrorBody,
-    more: { readonly status?: number; readonly headers?: OutgoingHttpHeaders } = {},
-  ) {
-    super(body.message)
-    this.body = body
-    this.status = more.status ?? MEANINGS[body.code].status
-    this.headers = more.headers ?? {}
-  }
-}
-
-export function refuse(code: ErrorCode, message: string): Refusal {
-  return new Refusal(errorBody(code, message))
-}
-
-export function tooLarge(what: string, length: number, bytesMax: number): Refusal {
-  return refuse('too-large', `${what} has at most ${bytesMax} bytes, not ${length}`)
-}
-
-export const TOO_MANY_CLIENTS = 'too many clients; try again, or another node'
-
-export function refuseOverloaded(): Refusal {
-  return refuse('overloaded', TOO_MANY_CLIENTS)
-}
-
-/** The ErrorBody of a thrown value. An unknown one becomes `internal`, and the answer says nothing about the inside of the node. */
-export function errorBodyOf(thrown: unknown): ErrorBody {
-  if (thrown instanceof Refusal) return thrown.body
-  const message = 'the request failed inside the node; its log says why'
-  return errorBodyIn(thrown) ?? errorBody('internal', message, true)
+/** For an answer whose status is not that of its code, such as 405. */
+export interface ProblemOptions {
+  readonly status?: number
+  readonly headers?: OutgoingHttpHeaders
 }
 
 export interface ProblemAnswer {
@@ -77,15 +45,16 @@ export interface ProblemAnswer {
   readonly text: string
 }
 
-export function problemOf(refusal: Refusal): ProblemAnswer {
+export function problemOf(refusal: Refusal, options: ProblemOptions = {}): ProblemAnswer {
   const { code, message, retriable, maybeApplied } = refusal.body
   const { title } = MEANINGS[code]
-  const { status } = refusal
+  const status =
+    options.status ?? (refusal.details.isKeyReused ? OTHER_REQUEST : MEANINGS[code].status)
   const type = `urn:raft-p2p:error:${code}`
   const problem = { type, title, status, code, detail: message, retriable, maybeApplied }
   const headers: OutgoingHttpHeaders = {
     'content-type': 'application/problem+json',
-    ...refusal.headers,
+    ...options.headers,
   }
   if (status === 401) headers['www-authenticate'] = 'Bearer realm="raft-p2p"'
   if (status === 429 || status === 503) headers['retry-after'] = '1'

@@ -1,5 +1,5 @@
 /**
- * Writes under an `Idempotency-Key`: the cluster, and not this node, remembers the key with the request and its answer, so that the
+ * Writes under an idempotency key: the cluster, and not this node, remembers the key with the request and its answer, so that the
  * same request may come again through any node, after any failure. It needs no session.
  */
 import { createHash } from 'node:crypto'
@@ -10,18 +10,15 @@ import {
   NO_SESSION_KEY,
 } from '../../../protocol/protocol.ts'
 import type { Service } from '../../service.ts'
-import { errorBody, Refusal, refuse } from '../problem.ts'
-import type { Exchange } from './exchange.ts'
+import type { Call } from './call.ts'
+import { errorBody, Refusal, refuse } from './refusal.ts'
 
 /** A UUID has 36 characters; a name made of a few fields still fits. */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255
 
-/** The key that a request names, or null. Refuses what is no key rather than make a promise that is not kept. */
-export function idempotencyKeyOf(header: string | readonly string[] | undefined): string | null {
-  if (header === undefined) return null
-  if (typeof header === 'string' && /^[\x21-\x7e]+$/.test(header)) {
-    if (header.length <= IDEMPOTENCY_KEY_CHARS_MAX) return header
-  }
+/** Refuses what is no key rather than make a promise that is not kept. */
+function requireName(name: string): void {
+  if (/^[\x21-\x7e]+$/.test(name) && name.length <= IDEMPOTENCY_KEY_CHARS_MAX) return
   throw refuse(
     'bad-request',
     `Idempotency-Key is 1 to ${IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters without spaces`,
@@ -31,10 +28,11 @@ export function idempotencyKeyOf(header: string | readonly string[] | undefined)
 /** Returns the machine's result: that of the first time, if this very request came under this key before. */
 export async function writeKeyed(
   service: Pick<Service, 'request' | 'timeMoves'>,
-  exchange: Exchange,
+  call: Call,
   write: { readonly name: string; readonly operation: Uint8Array; readonly timeoutMs: number },
 ): Promise<Uint8Array> {
   const { name, operation, timeoutMs } = write
+  requireName(name)
   const command = encodeCommand({
     kind: 'keyed',
     session: 0,
@@ -43,7 +41,7 @@ export async function writeKeyed(
     firstOutstanding: 0,
     operation: Buffer.concat([sha256(name), sha256(operation), operation]),
   })
-  const answer = await exchange.askMachine('write', (done) =>
+  const answer = await call.askMachine('write', (done) =>
     service.request({ type: 'command', command, timeoutMs }, done),
   )
   if (!answer.ok) throw new Refusal(answer.error)
@@ -53,7 +51,7 @@ export async function writeKeyed(
       return body
     case 'conflict': {
       const message = 'this Idempotency-Key came with another request before; nothing was written'
-      throw new Refusal(errorBody('bad-request', message), { status: 422 })
+      throw new Refusal(errorBody('bad-request', message), { isKeyReused: true })
     }
     case 'full':
       throw new Refusal(tooManyKeys())

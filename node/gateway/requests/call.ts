@@ -1,0 +1,148 @@
+/**
+ * One request of a front end while it is under way: what it waits for, and its account in the read budget (read-turns.ts). It waits for one
+ * thing at a time, and each wait rejects with a Refusal when the call is given up.
+ */
+import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
+import type { Reader } from './read-turns.ts'
+import { errorBody, Refusal, refuse } from './refusal.ts'
+
+const CROWDED = 'too many reads wait for their answers'
+/** Converted at once. More waits for its share of a turn. */
+const BRIEF_BYTES_MAX = 2048
+const GONE = 'the client has gone'
+
+export interface CallOptions {
+  /** Ends the connection of a client that does not take its answers. */
+  readonly cutOff: () => void
+  /** As the client gave it: a write checks it, and runs once however often it comes with this key. */
+  readonly idempotencyKey?: string | undefined
+  /** Puts a span around a request to the state machine. */
+  readonly traced?: ((effect: Effect, ask: Ask) => Ask) | undefined
+}
+
+export class Call {
+  /** The front end tells it which bytes were sent and taken. */
+  readonly reader: Reader
+  readonly idempotencyKey: string | undefined
+  readonly #traced: CallOptions['traced']
+  #isOver = false
+  /** Ends what the call waits for, with this error. */
+  #abandon: ((refusal: Refusal) => void) | null = null
+
+  constructor(reader: Reader, { idempotencyKey, traced }: CallOptions) {
+    this.reader = reader
+    this.idempotencyKey = idempotencyKey
+    this.#traced = traced
+  }
+
+  /** It has its answer, or its client has gone. */
+  get isOver(): boolean {
+    return this.#isOver
+  }
+
+  /** The answer is on its way: no further wait begins. */
+  answered(): void {
+    this.#isOver = true
+  }
+
+  /** Gives up what the call waits for. False: it waits for nothing. */
+  abandon(refusal: Refusal): boolean {
+    if (this.#abandon === null) return false
+    this.#abandon(refusal)
+    return true
+  }
+
+  /** The answer has left, or the client has gone. Every call must end so. */
+  end(): void {
+    this.#isOver = true
+    this.reader.end()
+    this.#abandon?.(refuse('closing', GONE))
+  }
+
+  /** Waits for one answer of the service; given up when the client goes or the node closes. */
+  ask<T>(effect: Effect, start: (answer: (answer: T) => void) => () => void): Promise<T> {
+    return this.wait((resolve, _reject, onAbandon) => {
+      const cancel = start(resolve)
+      onAbandon(cancel)
+    }, effect === 'write')
+  }
+
+  /** `ask` for a request to the state machine, which may have a span. */
+  askMachine(effect: Effect, ask: Ask): Promise<ServiceAnswer> {
+    return this.ask(effect, this.#traced?.(effect, ask) ?? ask)
+  }
+
+  /** Calls `read` when there is room for its answer, whose size is `sizeOf`. `write`: the request has taken effect already. */
+  whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
+    const maybeApplied = effect === 'write'
+    return this.wait((resolve, reject) => {
+      const isTaken = this.reader.ask(0, () => {
+        try {
+          const answer = read()
+          resolve(answer)
+          return sizeOf(answer)
+        } catch (error) {
+          reject(error)
+          return 0
+        }
+      })
+      if (!isTaken) reject(new Refusal(errorBody('overloaded', CROWDED, maybeApplied)))
+    }, maybeApplied)
+  }
+
+  /** Runs a long read in slices (read-turns.ts). */
+  inSlices(work: Generator<number, void>): Promise<void> {
+    return this.wait((resolve, reject, onAbandon) => {
+      function* guarded(): Generator<number, void> {
+        try {
+          resolve(yield* work)
+        } catch (error) {
+          reject(error)
+        }
+      }
+      const slices = guarded()
+      onAbandon(() => slices.return())
+      this.reader.askInSlices(slices)
+    }, false)
+  }
+
+  /** Runs `work`, whose cost grows with `sizeBytes`: a conversion from or to the front end's format. */
+  convert<T>(effect: Effect, sizeBytes: number, work: () => T): T | Promise<T> {
+    if (sizeBytes <= BRIEF_BYTES_MAX) return work()
+    return this.whenRoom(effect, work, () => sizeBytes)
+  }
+
+  /** Waits for anything. `maybeApplied` is for the refusal when the call is given up meanwhile. */
+  wait<T>(
+    start: (
+      resolve: (value: T) => void,
+      reject: (error: unknown) => void,
+      onAbandon: (release: () => void) => void,
+    ) => void,
+    maybeApplied: boolean,
+  ): Promise<T> {
+    if (this.#isOver) throw refuse('closing', GONE)
+    return new Promise((resolve, reject) => {
+      let release = (): void => {}
+      let settled = false
+      const settle = (): boolean => {
+        if (settled) return false
+        settled = true
+        this.#abandon = null
+        return true
+      }
+      this.#abandon = (refusal) => {
+        if (!settle()) return
+        release()
+        reject(new Refusal({ ...refusal.body, maybeApplied }))
+      }
+      start(
+        (value) => settle() && resolve(value),
+        (error) => settle() && reject(error),
+        (given) => {
+          release = given
+        },
+      )
+    })
+  }
+}

@@ -1,0 +1,263 @@
+/**
+ * The key-value store as a front end sees it: typed requests and results, and a Refusal for all that fails. Every check, limit, session and
+ * the read budget lie behind it, so a front end only parses and prints. It must never know the protocol of a front end.
+ *
+ * Results that may be large go to a `print` function of the caller, which runs inside the read budget (read-turns.ts). WebSocket clients
+ * send requests that are already encoded, in sessions of their own: they share the checks and the budget, and skip this interface.
+ */
+import {
+  type Consistency,
+  decodeKvGot,
+  decodeKvList,
+  decodeKvResult,
+  decodeLeaseList,
+  decodeLeaseResult,
+  decodeRangeDeleteResult,
+  decodeTransactionResult,
+  encodeKvOperation,
+  encodeKvQuery,
+  encodeWideOperation,
+  errorOfRefusal,
+  type KeyRange,
+  type KvItem,
+  type KvList,
+  type KvOperation,
+  type KvQuery,
+  type KvResult,
+  LEASE_TTL_MS_MAX,
+  type LeaseList,
+  type LeaseResult,
+  type RangeDeleteResult,
+  type ResultRefusal,
+  type Transaction,
+  type TransactionResult,
+  type WideOperation,
+} from '../../../protocol/protocol.ts'
+import type { Service } from '../../service.ts'
+import type { GatewayLimits } from '../limits.ts'
+import { Call, type CallOptions } from './call.ts'
+import { writeKeyed } from './idempotent-writes.ts'
+import { ReadTurns } from './read-turns.ts'
+import { errorBody, Refusal, refuse } from './refusal.ts'
+import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
+import { SessionWriter } from './session-writer.ts'
+import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './watch.ts'
+
+/** The answer to a query, and the state that it was read from. */
+export interface Read<Value> {
+  readonly value: Value
+  /** Of the last change of keys. A watch from this revision + 1 misses no change. */
+  readonly revision: number
+  /** How old a stale read may be. Null for a linearizable one, and when the node does not know. */
+  readonly lagMs: number | null
+}
+
+export interface PageRequest {
+  /** Null: the default. One above the maximum is no mistake: the page says `more`. */
+  readonly limit: number | null
+  readonly consistency: Consistency
+}
+
+/** Prints a page in slices of about a millisecond, and yields the bytes that each has made. */
+export type PrintPage<Page> = (read: Read<Page>) => Iterable<number>
+
+/** From `Store.checkTransaction`. */
+export interface CheckedTransaction {
+  readonly encoded: Uint8Array
+}
+
+interface Refusable {
+  readonly refused?: ResultRefusal
+}
+
+export class Store {
+  readonly limits: GatewayLimits
+  /** The read budget of the node, over all front ends. */
+  readonly reads: ReadTurns
+  readonly #service: Service
+  readonly #writer: SessionWriter
+
+  constructor(service: Service, limits: GatewayLimits) {
+    this.limits = limits
+    this.reads = new ReadTurns(limits)
+    this.#service = service
+    this.#writer = new SessionWriter(service, {
+      pendingMax: limits.pendingWritesMax,
+      openTimeoutMs: limits.requestTimeoutMs,
+    })
+  }
+
+  /** One for each request. The front end ends it. */
+  begin(options: CallOptions): Call {
+    return new Call(this.reads.open(options.cutOff), options)
+  }
+
+  /** Refuses the writes that wait for a session, and all later ones that need it. Idempotent. */
+  close(): void {
+    this.#writer.close()
+  }
+
+  /** A put, or another operation on a single key. A condition that does not hold is the refusal `compare-failed`. */
+  async writeKey(call: Call, operation: KvOperation): Promise<KvResult> {
+    const encoded = checkedOperation(() => encodeKvOperation(operation), this.limits)
+    const result = decodeKvResult(await this.#write(call, encoded))
+    if (result.succeeded) return result
+    const { revision, refused } = result
+    const details = revision === 0 ? {} : { revision }
+    if (refused !== undefined) throw new Refusal(errorOfRefusal(refused), details)
+    const present = revision === 0 ? 'absent' : `at revision ${revision}`
+    throw new Refusal(errorBody('compare-failed', `the key is ${present}`), details)
+  }
+
+  /** Any operation on several keys or none, with the decoder of its result. */
+  async writeWide<Result extends Refusable>(
+    call: Call,
+    operation: WideOperation,
+    decode: (body: Uint8Array) => Result,
+  ): Promise<Result> {
+    return accepted(decode(await this.#write(call, this.#encodeWide(operation))))
+  }
+
+  deleteRange(call: Call, { from, to }: KeyRange): Promise<RangeDeleteResult> {
+    return this.writeWide(call, { type: 'deleteRange', from, to }, decodeRangeDeleteResult)
+  }
+
+  grantLease(call: Call, wantedMs: number): Promise<LeaseResult> {
+    // The encoding has no room for every number, and the check behind it must still see one that is too large.
+    const ttlMs = Math.min(wantedMs, LEASE_TTL_MS_MAX + 1)
+    return this.writeWide(call, { type: 'grantLease', ttlMs }, decodeLeaseResult)
+  }
+
+  keepLease(call: Call, lease: number): Promise<LeaseResult> {
+    return this.writeWide(call, { type: 'keepLease', lease }, decodeLeaseResult)
+  }
+
+  revokeLease(call: Call, lease: number): Promise<LeaseResult> {
+    return this.writeWide(call, { type: 'revokeLease', lease }, decodeLeaseResult)
+  }
+
+  /** A step of its own, because its cost grows with the transaction: a front end runs it in the same `Call.convert` as its parser. */
+  checkTransaction(transaction: Transaction): CheckedTransaction {
+    return { encoded: this.#encodeWide(transaction) }
+  }
+
+  async transact<Printed>(
+    call: Call,
+    { encoded }: CheckedTransaction,
+    print: (result: TransactionResult) => Printed,
+  ): Promise<Printed> {
+    const body = await this.#write(call, encoded)
+    const result = accepted(decodeTransactionResult(body))
+    return call.convert('write', body.length, () => print(result))
+  }
+
+  /** The value is null when the key is absent. The item holds views: copy what must outlive this turn. */
+  async get(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<KvItem | null>> {
+    const read = await this.#prepareRead(call, { type: 'get', key }, consistency)
+    const given = await call.whenRoom('read', read, ({ value }) => value.length)
+    return { ...given, value: decodeKvGot(given.value) }
+  }
+
+  async list(
+    call: Call,
+    request: PageRequest & { readonly prefix: Uint8Array; readonly after: Uint8Array | null },
+    print: PrintPage<KvList>,
+  ): Promise<void> {
+    const { prefix, after, consistency } = request
+    const limit = this.#limitOf(request)
+    const query: KvQuery = { type: 'list', prefix, after, limit, keysOnly: false }
+    return this.#readPage(call, { query, consistency, decode: decodeKvList }, print)
+  }
+
+  /** Those with a higher id than `after`. */
+  async listLeases(
+    call: Call,
+    request: PageRequest & { readonly after: number },
+    print: PrintPage<LeaseList>,
+  ): Promise<void> {
+    const { after, consistency } = request
+    const query: KvQuery = { type: 'leases', after, limit: this.#limitOf(request) }
+    return this.#readPage(call, { query, consistency, decode: decodeLeaseList }, print)
+  }
+
+  async watch(call: Call, request: WatchRequest, print: PrintChanges): Promise<Watch> {
+    requireBound(request.target, this.limits)
+    const { requestTimeoutMs: timeoutMs } = this.limits
+    const parts = { service: this.#service, reader: call.reader, timeoutMs }
+    return beginWatch(parts, call, request, print)
+  }
+
+  #encodeWide(operation: WideOperation): Uint8Array {
+    return checkedOperation(() => encodeWideOperation(operation), this.limits)
+  }
+
+  /** Returns the machine's result. */
+  async #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
+    const { requestTimeoutMs: timeoutMs } = this.limits
+    const name = call.idempotencyKey
+    if (name !== undefined) return writeKeyed(this.#service, call, { name, operation, timeoutMs })
+    const answer = await call.askMachine('write', (done) =>
+      this.#writer.write({ operation, timeoutMs }, done),
+    )
+    if (!answer.ok) throw new Refusal(answer.error)
+    return answer.body
+  }
+
+  #limitOf({ limit }: PageRequest): number {
+    if (limit !== null && limit < 1) throw refuse('bad-request', 'limit is a number of at least 1')
+    return Math.min(limit ?? this.limits.listItemsDefault, this.limits.listItemsMax)
+  }
+
+  /** Waits until the query may be answered. The returned function reads the answer from the state of that moment. */
+  async #prepareRead(
+    call: Call,
+    query: KvQuery,
+    consistency: Consistency,
+  ): Promise<() => Read<Uint8Array>> {
+    requireSizes(query, this.limits)
+    const service = this.#service
+    const { requestTimeoutMs: timeoutMs } = this.limits
+    const encoded = encodeKvQuery(query)
+    const isDeferred = true
+    const answer = await call.askMachine('read', (done) =>
+      service.request({ type: 'query', query: encoded, consistency, timeoutMs, isDeferred }, done),
+    )
+    if (!answer.ok) throw new Refusal(answer.error)
+    return () => {
+      // Both in one step: a watch that begins behind this revision must miss no change.
+      const revision = service.revision()
+      const given = answer.read?.() ?? answer
+      if (!given.ok) throw new Refusal(given.error)
+      return {
+        value: given.body,
+        revision,
+        lagMs: consistency === 'stale' ? service.lagMs() : null,
+      }
+    }
+  }
+
+  /** The state is read in one step, so the page is of one revision. */
+  async #readPage<Page>(
+    call: Call,
+    request: {
+      readonly query: KvQuery
+      readonly consistency: Consistency
+      readonly decode: (body: Uint8Array) => Page
+    },
+    print: PrintPage<Page>,
+  ): Promise<void> {
+    const { query, consistency, decode } = request
+    const read = await this.#prepareRead(call, query, consistency)
+    function* slices(): Generator<number, void> {
+      const given = read()
+      yield given.value.length
+      yield* print({ ...given, value: decode(given.value) })
+    }
+    await call.inSlices(slices())
+  }
+}
+
+function accepted<Result extends Refusable>(result: Result): Result {
+  if (result.refused !== undefined) throw new Refusal(errorOfRefusal(result.refused))
+  return result
+}

@@ -1,0 +1,55 @@
+/** A watch whose cursor the node keeps, for front ends that stream changes. A WebSocket client keeps its own cursor (watch-answers.ts). */
+import {
+  type Changes,
+  decodeChanges,
+  type ErrorBody,
+  type WatchCursor,
+  type WatchPlace,
+} from '../../../protocol/protocol.ts'
+import type { Call } from './call.ts'
+import { Refusal } from './refusal.ts'
+import { answerWatch, type WatchParts } from './watch-answers.ts'
+
+/** In one part of a stream: printing them takes a few milliseconds. */
+const EVENTS_MAX = 1500
+
+export type WatchRequest = Omit<WatchCursor, 'skip' | 'isBrief'>
+
+/** Makes a part of the stream. It runs inside the read, so that its time counts towards the budget of the turn. */
+export type PrintChanges = (changes: Changes) => Uint8Array
+
+export interface Watch {
+  /** The changes that were there at the start; there may be none. */
+  readonly first: Uint8Array
+  /** Answers once, with the next part or with the error that ends the watch. Returns a function that cancels. */
+  readonly next: (answer: (given: Uint8Array | ErrorBody) => void) => () => void
+}
+
+/** The first answer comes at once, so that a watch that cannot begin is refused before its stream starts. */
+export async function beginWatch(
+  parts: WatchParts,
+  call: Call,
+  request: WatchRequest,
+  print: PrintChanges,
+): Promise<Watch> {
+  let cursor: WatchCursor = { ...request, skip: 0, isBrief: true }
+  const next: Watch['next'] = (answer) =>
+    answerWatch(parts, cursor, (given) => {
+      if ('code' in given) return answer(given)
+      const changes = firstOf(decodeChanges(given.body), cursor)
+      cursor = { ...cursor, from: changes.from, skip: changes.skip, isBrief: false }
+      answer(print(changes))
+    })
+  const first = await call.ask('read', next)
+  if ('code' in first) throw new Refusal(first)
+  return { first, next }
+}
+
+/** At most EVENTS_MAX of the changes that were read from `start`. The next read finds the others again. */
+function firstOf(changes: Changes, start: WatchPlace): Changes {
+  const from = changes.events[EVENTS_MAX]?.item.revision
+  if (from === undefined) return changes
+  const events = changes.events.slice(0, EVENTS_MAX)
+  const sent = events.filter(({ item }) => item.revision === from).length
+  return { from, skip: sent + (from === start.from ? start.skip : 0), events }
+}

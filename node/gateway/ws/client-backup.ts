@@ -1,0 +1,63 @@
+/** The backup that a client pulls part by part over its connection. A client has one at a time, and it ends with the connection. */
+import type { ErrorBody } from '../../../protocol/protocol.ts'
+import type { Backup, Service } from '../../service.ts'
+import { BACKUP_PART_BYTES } from '../limits.ts'
+import { errorBody } from '../requests/refusal.ts'
+
+export class ClientBackup {
+  readonly #service: Service
+  #open: Backup | null = null
+  #cancel = (): void => {}
+  #ended = false
+  #isReading = false
+
+  constructor(service: Service) {
+    this.#service = service
+  }
+
+  /** Takes the place of an earlier one. */
+  open(answer: (info: Backup['info'] | ErrorBody) => void): void {
+    this.#release()
+    this.#cancel = this.#service.backup((made) => {
+      if ('code' in made) return answer(made)
+      if (this.#ended) return made.close()
+      this.#open = made
+      answer(made.info)
+    })
+  }
+
+  /** An empty part is the end. */
+  read(offset: unknown, answer: (part: Uint8Array | ErrorBody) => void): void {
+    const open = this.#open
+    if (open === null) {
+      return answer(errorBody('bad-request', 'no snapshot is open on this connection: begin again'))
+    }
+    if (this.#isReading) return answer(errorBody('overloaded', 'one part at a time'))
+    const { sizeBytes } = open.info
+    if (!Number.isSafeInteger(offset) || (offset as number) < 0 || (offset as number) > sizeBytes) {
+      return answer(errorBody('bad-request', 'an offset lies within the snapshot'))
+    }
+    const length = Math.min(BACKUP_PART_BYTES, sizeBytes - (offset as number))
+    if (length === 0) {
+      this.#release()
+      return answer(new Uint8Array())
+    }
+    this.#isReading = true
+    open.read(offset as number, length, (bytes) => {
+      this.#isReading = false
+      answer(bytes ?? errorBody('internal', 'the snapshot cannot be read any more'))
+    })
+  }
+
+  close(): void {
+    this.#ended = true
+    this.#release()
+  }
+
+  #release(): void {
+    this.#cancel()
+    this.#cancel = () => {}
+    this.#open?.close()
+    this.#open = null
+  }
+}

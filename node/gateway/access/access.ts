@@ -5,7 +5,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import { TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
+import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { TokenEpochs, Tokens } from '../../options/client-tokens.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
@@ -43,8 +43,14 @@ export function isExpired(epoch: number | undefined, valid: TokenEpochs): boolea
   return epoch !== valid.epoch && epoch !== valid.earlier?.epoch
 }
 
-export function permits(role: ClientRole, wanted: ClientRole): boolean {
+function permits(role: ClientRole, wanted: ClientRole): boolean {
   return CLIENT_ROLES.indexOf(role) >= CLIENT_ROLES.indexOf(wanted)
+}
+
+/** Null when `role` is enough for what needs `wanted`. */
+export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
+  if (permits(role, wanted)) return null
+  return errorBody('unauthorised', `this needs the ${wanted} token, not the ${role} one`)
 }
 
 export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
-import { type Access, permits } from '../access/access.ts'
+import { type Access, refusalWithout } from '../access/access.ts'
 import type { Priority } from '../connections.ts'
 import { errorBodyOf, Refusal, refuse, refuseOverloaded } from '../requests/refusal.ts'
 import { checkCluster } from '../requests/request-checks.ts'
@@ -147,9 +147,8 @@ async function dispatch(
     if (path !== METRICS_PATH) throw refuseOverloaded()
   }
   if (route === null) return answerUnrouted(find, exchange)
-  if (!permits(caller.role, route.role)) {
-    throw refuse('unauthorised', `this needs the ${route.role} token, not the ${caller.role} one`)
-  }
+  const forbidden = refusalWithout(caller.role, route.role)
+  if (forbidden !== null) throw new Refusal(forbidden)
   const wrongCluster = checkCluster(parts.service, request.headers['raft-cluster-id'])
   if (wrongCluster !== null) throw wrongCluster
   return route.run(exchange)

@@ -415,7 +415,7 @@ const CLIENTS: readonly AnyRow[] = [
   }),
   row<Uint8Array, unknown>({
     name: 'frame of a client',
-    covers: ['node/gateway/ws/clients.ts'],
+    covers: ['node/gateway/ws/client-connection.ts'],
     kind: 'bytes',
     values: frames,
     // Node's own sockets and timers ask for some.

@@ -1,0 +1,417 @@
+/**
+ * One client's WebSocket: frames of protocol/protocol.ts in, answers out. A client may be hostile: what it can make the node keep is
+ * bounded by the limits, and a malformed frame ends it.
+ */
+import { MalformedError } from '../../../protocol/bytes.ts'
+import { decodeJson, encodeJson } from '../../../protocol/json.ts'
+import {
+  type Answer,
+  type ErrorBody,
+  HOLD_LEASES,
+  type Request,
+  readRequests,
+} from '../../../protocol/protocol.ts'
+import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import type { TokenEpochs } from '../../options/client-tokens.ts'
+import type { Service, ServiceAnswer } from '../../service.ts'
+import { refusalWithout, TOKEN_EXPIRED, withoutAdmin } from '../access/access.ts'
+import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
+import type { GatewayLimits } from '../limits.ts'
+import type { Reader, ReadTurns } from '../requests/read-turns.ts'
+import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
+import { type Checks, refusalOf, requireBound } from '../requests/request-checks.ts'
+import type { RequestShares } from '../requests/request-shares.ts'
+import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
+import { answerWatch } from '../requests/watch-answers.ts'
+import { ClientBackup } from './client-backup.ts'
+import { type ClientSocket, Outbox } from './outbox.ts'
+import { type Asked, CROWDED, Runs } from './runs.ts'
+
+/** The last is HTTP's 401 in the range that is free for applications. */
+const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
+const UNWATCHED = 'the client has ended this watch'
+/** Encoded once: under overload there are many. */
+const OVER_SHARE = encodeJson(errorBody('overloaded', 'this client has its share of a busy node'))
+
+/** What a node tells about itself. */
+export type Report = 'status' | 'metrics'
+
+export interface AdmittedClient {
+  readonly role: ClientRole
+  /** Of the token or secret by which it was let in. */
+  readonly epoch: number | undefined
+  /** Those that share it may be one caller (session-openings.ts). */
+  readonly origin: string
+  /** Absent when the node cannot know the client's process. */
+  readonly leaseHolder?: LeaseHolder | undefined
+}
+
+interface ClientParts {
+  readonly service: Service
+  readonly limits: GatewayLimits
+  readonly checks: Checks
+  readonly reads: ReadTurns
+  readonly shares: RequestShares
+  readonly reportJson: (report: Report) => Uint8Array
+  readonly ended: () => void
+}
+
+/** A request without an answer: given up when the client disconnects, refused when the node closes. */
+interface Pending extends Asked {
+  readonly cancel: () => void
+}
+
+export class ClientConnection {
+  readonly #socket: ClientSocket
+  #role: ClientRole
+  #epoch: number | undefined
+  /** Its token or secret is of an epoch that is not valid any more. */
+  #isExpired = false
+  readonly #leaseHolder: LeaseHolder | undefined
+  readonly #parts: ClientParts
+  readonly #reader: Reader
+  readonly #outbox: Outbox
+  readonly #runs: Runs
+  readonly #openings: SessionOpenings
+  readonly #pending = new Set<Pending>()
+  /** Those of `#pending` that watch, by their ids. */
+  readonly #watches = new Map<number, Pending>()
+  readonly #backup: ClientBackup
+  #ended = false
+
+  constructor(socket: ClientSocket, admitted: AdmittedClient, parts: ClientParts) {
+    const { role, epoch, origin, leaseHolder } = admitted
+    this.#socket = socket
+    this.#role = role
+    this.#epoch = epoch
+    this.#leaseHolder = leaseHolder
+    this.#openings = new SessionOpenings(parts.service, origin, parts.limits)
+    this.#parts = parts
+    this.#backup = new ClientBackup(parts.service)
+    this.#reader = parts.reads.open(() => this.terminate())
+    this.#outbox = new Outbox(socket, this.#reader, parts.limits.queueBytesMax)
+    this.#runs = new Runs({
+      service: parts.service,
+      shares: parts.shares,
+      reader: this.#reader,
+      answer: (asked, answer) => {
+        this.#answer(asked, answer)
+        this.#closeIfExpired()
+      },
+    })
+    socket.on('message', (frame, isBinary) => this.#receive(frame, isBinary))
+    // `close` always follows, with the reason. A frame over the limit closes with 1009.
+    socket.on('error', () => {})
+    socket.on('close', () => this.#end())
+  }
+
+  send(answer: Answer): void {
+    this.#outbox.send(answer)
+  }
+
+  ping(): void {
+    this.#outbox.ping()
+  }
+
+  renew({ epoch, earlier, clientKey = null }: TokenEpochs): void {
+    if (this.#epoch === undefined || epoch === undefined || this.#epoch === epoch) return
+    // Only a client of the epoch before gets the new key. A client of an older epoch was shut out, and stays out.
+    if (clientKey !== null && this.#epoch === epoch - 1 && this.#socket.tellKey !== undefined) {
+      this.#socket.tellKey(clientKey)
+      this.#epoch = epoch
+      return
+    }
+    this.#role = withoutAdmin(this.#role)
+    if (this.#epoch === earlier?.epoch) return
+    this.#isExpired = true
+    for (const { requestId } of [...this.#watches.values()]) {
+      this.#endWatch(requestId, errorBody('unauthorised', TOKEN_EXPIRED))
+    }
+    this.#closeIfExpired()
+  }
+
+  /** What was asked before is still answered: it may be the very request that renewed the secret. */
+  #closeIfExpired(): void {
+    if (this.#isExpired && this.#openRequests() === 0) this.leave(CLOSE.unauthorised, TOKEN_EXPIRED)
+  }
+
+  leave(code: number = CLOSE.goingAway, reason = 'the node is stopping'): void {
+    const refuseAsked = ({ requestId, isWrite }: Asked): void =>
+      this.send(errorAnswer(requestId, errorBody('closing', reason, isWrite)))
+    for (const pending of this.#pending) {
+      pending.cancel()
+      refuseAsked(pending)
+    }
+    this.#runs.cancel(refuseAsked)
+    this.#forgetRequests()
+    this.#outbox.flush()
+    this.#socket.close(code, reason)
+  }
+
+  terminate(): void {
+    this.#end()
+    this.#socket.terminate()
+  }
+
+  #receive(frame: Buffer, isBinary: boolean): void {
+    if (this.#ended) return
+    let requests: Request[]
+    try {
+      if (!isBinary) throw new MalformedError('a text message; the protocol is binary')
+      // Not the Buffer itself, whose slice() is no copy.
+      requests = readRequests(new Uint8Array(frame.buffer, frame.byteOffset, frame.length))
+    } catch (error) {
+      if (!(error instanceof MalformedError)) throw error
+      this.#closeMalformed(error.message)
+      return
+    }
+    for (const request of requests) {
+      if (this.#ended) return
+      if (!isGathered(request)) this.#runs.submit()
+      this.#take(request)
+    }
+    this.#runs.submit()
+  }
+
+  #closeMalformed(reason: string): void {
+    this.send(errorAnswer(0, errorBody('bad-request', reason)))
+    this.#outbox.flush()
+    this.#end()
+    this.#socket.close(CLOSE.malformed, 'malformed frame')
+  }
+
+  #take(request: Request): void {
+    const { requestId } = request
+    if (request.type === 'unwatch') {
+      return this.#endWatch(requestId, errorBody('closing', UNWATCHED))
+    }
+    if (this.#isExpired)
+      return this.send(errorAnswer(requestId, errorBody('unauthorised', TOKEN_EXPIRED)))
+    if (this.#openRequests() >= this.#parts.limits.inFlightMax) {
+      const error = errorBody('overloaded', 'too many requests of this client without an answer')
+      this.send(errorAnswer(requestId, error))
+      return
+    }
+    if (isGathered(request) && !this.#runs.hasShare()) {
+      return this.send({ type: 'error', requestId, json: OVER_SHARE })
+    }
+    switch (request.type) {
+      case 'command':
+        return this.#command(request)
+      case 'query':
+        return this.#query(request)
+      case 'status':
+        return this.#report(requestId, 'status')
+      case 'admin':
+        return this.#admin(request)
+      case 'watch':
+        return this.#watch(request)
+      default:
+        request satisfies never
+    }
+  }
+
+  #command(request: Request & { type: 'command' }): void {
+    const { limits, checks } = this.#parts
+    const { requestId, command } = request
+    const checked = refusalWithout(this.#role, 'write') ?? checks.command(command, limits)
+    if ('code' in checked) return this.send(errorAnswer(requestId, checked))
+    const timeoutMs = this.#timeout(request.timeoutMs)
+    if (isOpening(command)) {
+      this.#runs.submit()
+      const opening = { command: command.slice(), timeoutMs }
+      return this.#open(requestId, opening)
+    }
+    this.#runs.addCommand({ requestId, timeoutMs, bytes: command }, checked)
+  }
+
+  #open(requestId: number, opening: Parameters<SessionOpenings['request']>[0]): void {
+    const cancel = this.#openings.request(opening, (answer) => {
+      this.#pending.delete(pending)
+      this.#answer({ requestId, isWrite: true }, answer)
+      this.#closeIfExpired()
+    })
+    const pending: Pending = { requestId, isWrite: true, cancel }
+    this.#pending.add(pending)
+  }
+
+  #openRequests(): number {
+    return this.#pending.size + this.#runs.open
+  }
+
+  #forgetRequests(): void {
+    this.#pending.clear()
+    this.#watches.clear()
+    this.#runs.forget()
+  }
+
+  #query(request: Request & { type: 'query' }): void {
+    const { limits, checks } = this.#parts
+    const { requestId, consistency, query } = request
+    const error = checks.query(query, limits)
+    if (error !== null) return this.send(errorAnswer(requestId, error))
+    const timeoutMs = this.#timeout(request.timeoutMs)
+    this.#runs.addQuery({ requestId, timeoutMs, bytes: query }, consistency)
+  }
+
+  #watch({ requestId, cursor }: Request & { type: 'watch' }): void {
+    const { service, limits } = this.#parts
+    const { watchesMax } = limits
+    const error = refusalOf(() => {
+      requireBound(cursor.target, limits)
+      if (this.#watches.size >= watchesMax) {
+        throw refuse('too-large', `a client has at most ${watchesMax} watches`)
+      }
+      if (this.#watches.has(requestId)) throw refuse('bad-request', 'this id is in use')
+    })
+    if (error !== null) return this.send(errorAnswer(requestId, error))
+    let cancel = (): void => {}
+    const pending: Pending = { requestId, isWrite: false, cancel: () => cancel() }
+    this.#pending.add(pending)
+    this.#watches.set(requestId, pending)
+    const parts = { service, reader: this.#reader, timeoutMs: limits.requestTimeoutMs }
+    cancel = answerWatch(parts, cursor, (given) => {
+      if ('code' in given) return this.#endWatch(requestId, given)
+      this.#forgetWatch(pending)
+      this.send({ type: 'result', requestId, index: 0, body: given.body })
+    })
+  }
+
+  /** The answer is an error. Does nothing when there is no such watch. */
+  #endWatch(requestId: number, error: ErrorBody): void {
+    const pending = this.#watches.get(requestId)
+    if (pending === undefined) return
+    pending.cancel()
+    this.#forgetWatch(pending)
+    this.send(errorAnswer(requestId, error))
+  }
+
+  #forgetWatch(pending: Pending): void {
+    this.#watches.delete(pending.requestId)
+    this.#pending.delete(pending)
+  }
+
+  /** Waits for room like a read: a report is small, but the request for it is far smaller. */
+  #report(requestId: number, report: Report): void {
+    const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
+    this.#pending.add(pending)
+    const isTaken = this.#reader.ask(0, () => {
+      if (!this.#pending.delete(pending)) return 0
+      const json = this.#parts.reportJson(report)
+      this.send({ type: 'json', requestId, json })
+      this.#closeIfExpired()
+      return json.length
+    })
+    if (isTaken) return
+    this.#pending.delete(pending)
+    this.send(errorAnswer(requestId, CROWDED))
+  }
+
+  #answer({ requestId, isWrite }: Asked, answer: ServiceAnswer): void {
+    if (!answer.ok) {
+      this.send(errorAnswer(requestId, answer.error))
+      return
+    }
+    const { index, body } = answer
+    // Reads have waited for room, so this answer is very large, or a state machine answered a write with much data. The client may ask again.
+    if (
+      body.length > 256 &&
+      this.#outbox.unreadBytes() + body.length > this.#parts.limits.queueBytesMax
+    ) {
+      const message = 'read the earlier answers first, then ask again'
+      const error = errorBody('overloaded', message, isWrite)
+      this.send(errorAnswer(requestId, error))
+      return
+    }
+    this.send({ type: 'result', requestId, index, body })
+  }
+
+  #admin(request: Request & { type: 'admin' }): void {
+    const { requestId } = request
+    const name = new TextDecoder().decode(request.name)
+    const error = refusalWithout(this.#role, roleFor(name))
+    const args = request.json.length === 0 ? null : decodeJson(request.json)
+    if (error !== null || args === undefined) {
+      this.send(errorAnswer(requestId, error ?? errorBody('bad-request', 'malformed JSON')))
+      return
+    }
+    if (name === 'snapshot.open' || name === 'snapshot.read') {
+      return this.#snapshot(requestId, name, args)
+    }
+    if (name === 'metrics') return this.#report(requestId, name)
+    if (name === HOLD_LEASES) return this.#holdLeases(requestId, args)
+    const pending: Pending = { requestId, isWrite: true, cancel: () => {} }
+    this.#pending.add(pending)
+    const settle = (answer: Answer): void => {
+      if (this.#pending.delete(pending)) this.send(answer)
+      this.#closeIfExpired()
+    }
+    this.#parts.service.admin(name, args).then(
+      (result) => settle({ type: 'json', requestId, json: encodeJson(result ?? null) }),
+      (failure) => settle(errorAnswer(requestId, errorBodyOf(failure))),
+    )
+  }
+
+  /** The client says which leases may end with its process. Answers whether this node can see that process. */
+  #holdLeases(requestId: number, args: unknown): void {
+    const read = readHeldLeases(args)
+    if (read === null) {
+      return this.send(errorAnswer(requestId, errorBody('bad-request', 'malformed leases')))
+    }
+    const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
+    this.#pending.add(pending)
+    const told = this.#leaseHolder?.tell(read.pid, read.held) ?? Promise.resolve(false)
+    void told.then((isSeen) => {
+      if (!this.#pending.delete(pending)) return
+      this.send({ type: 'json', requestId, json: encodeJson(isSeen) })
+      this.#closeIfExpired()
+    })
+  }
+
+  /** The whole state as a file, which the client pulls part by part. */
+  #snapshot(requestId: number, name: 'snapshot.open' | 'snapshot.read', args: unknown): void {
+    const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
+    this.#pending.add(pending)
+    const settle = (given: Uint8Array | ErrorBody): void => {
+      if (!this.#pending.delete(pending)) return
+      const answer: ServiceAnswer =
+        'code' in given ? { ok: false, error: given } : { ok: true, index: 0, body: given }
+      this.#answer(pending, answer)
+    }
+    if (name === 'snapshot.read') {
+      this.#backup.read((args as { readonly offset?: unknown } | null)?.offset, settle)
+    } else this.#backup.open((info) => settle('code' in info ? info : encodeJson(info)))
+  }
+
+  #timeout(wantedMs: number): number {
+    const { requestTimeoutMs, requestTimeoutMsMax } = this.#parts.limits
+    return wantedMs === 0 ? requestTimeoutMs : Math.min(wantedMs, requestTimeoutMsMax)
+  }
+
+  #end(): void {
+    if (this.#ended) return
+    this.#ended = true
+    this.#outbox.end()
+    this.#reader.end()
+    for (const { cancel } of [...this.#pending]) cancel()
+    this.#runs.cancel()
+    this.#forgetRequests()
+    this.#backup.close()
+    if (!this.#isExpired) this.#leaseHolder?.closed()
+    this.#parts.ended()
+  }
+}
+
+function isGathered({ type }: Request): boolean {
+  return type === 'command' || type === 'query'
+}
+
+/** For a verb. As over HTTP, the role that reads the status may read settings and metrics. */
+function roleFor(name: string): ClientRole {
+  if (name === 'config.get' || name === 'metrics') return 'read'
+  return name === HOLD_LEASES ? 'write' : 'admin'
+}
+
+function errorAnswer(requestId: number, error: ErrorBody): Answer {
+  return { type: 'error', requestId, json: encodeJson(error) }
+}

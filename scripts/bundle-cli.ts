@@ -5,17 +5,17 @@
  * library stays as the compiler wrote it.
  */
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
-import { COMMANDS } from '../cli/table.ts'
+import { KEY_COMMANDS } from '../cli/keys/commands.ts'
+import { LOCK_COMMANDS } from '../cli/locks/commands.ts'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const SOURCE = join(ROOT, 'cli/cli.ts')
-const TABLE = join(ROOT, 'cli/table.ts')
 const OUT = join(ROOT, 'dist/node')
-/** The commands of the short bundle, by the modules that the table loads for them. */
-const SHORT_MODULES = ['./keys/arguments.ts', './locks/lock.ts']
+/** The commands of the short bundle, by the folder that declares them. */
+const SHORT_COMMANDS = { keys: KEY_COMMANDS, locks: LOCK_COMMANDS }
 const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 
 /** A module finds other files from its own place in dist/, as it does without the bundle. */
@@ -50,11 +50,11 @@ const requirePackages: Plugin = {
 const onlyShortCommands: Plugin = {
   name: 'only short commands',
   setup({ onResolve }) {
-    onResolve({ filter: /^\./ }, ({ kind, importer, path }) =>
-      kind === 'dynamic-import' && importer === TABLE && !SHORT_MODULES.includes(path)
-        ? { external: true }
-        : null,
-    )
+    onResolve({ filter: /^\./ }, ({ kind, importer }) => {
+      const isOther =
+        basename(importer) === 'commands.ts' && !(basename(dirname(importer)) in SHORT_COMMANDS)
+      return kind === 'dynamic-import' && isOther ? { external: true } : null
+    })
   },
 }
 
@@ -85,9 +85,9 @@ function writeProgram(name: string, lines: readonly string[]): void {
 
 await Promise.all([bundle('cli.cjs', []), bundle('cli-short.cjs', [onlyShortCommands])])
 
-const shortCommands = COMMANDS.filter(({ load }) =>
-  SHORT_MODULES.some((path) => String(load).includes(path)),
-).map(({ usage }) => usage.split(' ')[0])
+const shortCommands = Object.values(SHORT_COMMANDS)
+  .flat()
+  .map(({ usage }) => usage.split(' ')[0])
 writeProgram('raft-p2p.cjs', [
   `const isShort = ${JSON.stringify(shortCommands)}.includes(process.argv[2])`,
   "require(isShort ? './cli-short.cjs' : './cli.cjs')",

@@ -1,29 +1,293 @@
-/** The commands for the operations on a single key, on the command line and in the shell. */
+/**
+ * The commands for keys, transactions, leases and state machines of one's own. A new one needs only an entry in KEY_COMMANDS: a short `run`
+ * may stand right there, and a longer one is imported when it runs.
+ */
+import type { FlagSpec } from '../../node/options/config.ts'
+import { KV_OPERATION_TYPES } from '../../protocol/protocol.ts'
+import { switchFlag, UsageError } from '../command.ts'
+import { type ClientCommand, type CommandSpec, clientCommand } from '../declaration.ts'
+import { CLIENT, type Flags, flagsOf } from '../flags.ts'
+import { wholeNumber } from '../output/words.ts'
+import {
+  comparisonFrom,
+  endAfterKey,
+  keyFrom,
+  onlyKeyFrom,
+  rangeFrom,
+  takeSwitch,
+} from '../shell/arguments.ts'
+import { comparisonOf, consistencyOf, numberOf, transactionText } from './arguments.ts'
+import type { CallArguments } from './calls.ts'
+import { givenValue } from './given-value.ts'
+import type { Exchange, GetArguments, WatchArguments, WriteArguments } from './keys.ts'
+import type { ListArguments } from './list.ts'
 
-/** `flag`: what may stand before the key, with or without a number. */
-export const WRITE_COMMANDS = {
-  put: {
-    command: 'put',
+const STALE: Flags = { stale: 'read the state of the connected node, which may be behind' }
+
+/** The same as the body of `POST /v1/txn`. */
+const TRANSACTION_FORM = [
+  '',
+  'The file is JSON. `then` runs if all of `compare` hold, `else` if not; each may be left out:',
+  '',
+  '  {',
+  '    "compare": [{ "key": "stock", "target": "value", "op": "=", "value": "1" }],',
+  '    "then": [{ "op": "put", "key": "stock", "value": "0" }, { "op": "increment", "key": "orders" }],',
+  '    "else": [{ "op": "get", "key": "stock" }]',
+  '  }',
+  '',
+  'target: value, revision, createRevision, version, lease, or exists with true or false.',
+  `op of a comparison: = != < >. op of a step: ${KV_OPERATION_TYPES.join(' ')} deleteRange get list.`,
+  'Exit code 3: a comparison failed. --json prints the result of each step.',
+]
+
+export const KEY_COMMANDS: readonly CommandSpec[] = [
+  writeCommand({
+    name: 'put',
     argument: '<value...>',
     help: 'write a value',
     flag: { flag: 'lease', takes: 'LEASE', help: 'the key is deleted when this lease ends' },
-  },
-  delete: {
-    command: 'del',
-    argument: null,
+    shellAliases: ['SET'],
+    operations: ['put'],
+    run: async (...given) => (await import('./keys.ts')).put(...given),
+  }),
+  writeCommand({
+    name: 'del',
     help: 'delete a key, if it exists',
     flag: { flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' },
-  },
-  append: {
-    command: 'append',
+    shellAliases: ['DELETE'],
+    operations: ['delete', 'deleteRange'],
+    run: async (...given) => (await import('./keys.ts')).del(...given),
+  }),
+  writeCommand({
+    name: 'append',
     argument: '<value...>',
     help: 'add to the end of a value; an absent key is made',
-    flag: null,
-  },
-  increment: {
-    command: 'increment',
+    operations: ['append'],
+    run: async (...given) => (await import('./keys.ts')).append(...given),
+  }),
+  writeCommand({
+    name: 'increment',
     argument: '[by]',
     help: 'add a whole number to a counter; an absent key counts as 0',
-    flag: null,
+    operations: ['increment'],
+    run: async (...given) => (await import('./keys.ts')).increment(...given),
+  }),
+  clientCommand<GetArguments>({
+    usage: 'get <key>',
+    help: 'print a value',
+    flags: STALE,
+    operations: ['get'],
+    role: 'read',
+    read: (invocation) => ({ key: invocation.args[0] ?? '', ...consistencyOf(invocation) }),
+    shell: {
+      usage: 'GET key',
+      help: 'print the value of a key',
+      takesKey: true,
+      read: (line) => ({ key: onlyKeyFrom(line) }),
+    },
+    run: async (...given) => (await import('./keys.ts')).get(...given),
+  }),
+  clientCommand<ListArguments>({
+    usage: 'list [prefix]',
+    help: 'print keys and values, in the order of the keys',
+    flags: {
+      'limit N': 'print at most N keys (default: all)',
+      'keys-only': 'print no values',
+      all: 'without a prefix: also the keys of locks, elections, once, schedules and functions',
+      ...STALE,
+    },
+    operations: ['list'],
+    role: 'read',
+    read: (invocation) => ({
+      prefix: Buffer.from(invocation.args[0] ?? ''),
+      keysOnly: switchFlag(invocation, 'keys-only'),
+      all: switchFlag(invocation, 'all'),
+      limit: numberOf(invocation, 'limit'),
+      ...consistencyOf(invocation),
+    }),
+    shell: {
+      usage: 'LIST [prefix] [LIMIT n] [--keys-only] [--all]',
+      help: 'keys and values, in order; --all: those of locks and functions too',
+      aliases: ['LS'],
+      takesKey: true,
+      read(line) {
+        const words = line.words()
+        const [keysOnly, all] = [takeSwitch(words, '--keys-only'), takeSwitch(words, '--all')]
+        const { prefix, numbers } = rangeFrom(words, 'LIST', ['LIMIT'])
+        const { LIMIT: limit = null } = numbers
+        return { prefix, limit, keysOnly, all }
+      },
+    },
+    run: async (...given) => (await import('./list.ts')).list(...given),
+  }),
+  functionCommand('call', {
+    help: 'run a command of your own state machine (join --machine); each argument is JSON or text',
+    shellHelp: 'run a command of your own state machine; each argument is JSON or text',
+  }),
+  functionCommand('ask', { help: 'ask a query of your own state machine' }),
+  clientCommand<WatchArguments>({
+    usage: 'watch [prefix]',
+    help: 'print each change of the keys, in order and without a gap; --json prints a JSON value for each',
+    flags: {
+      'from REVISION': 'begin with the changes of this revision (default: the next change)',
+      'limit N': 'end after N changes (default: no end)',
+    },
+    role: 'read',
+    read: (invocation) => ({
+      prefix: invocation.args[0] ?? '',
+      from: numberOf(invocation, 'from'),
+      limit: numberOf(invocation, 'limit'),
+    }),
+    shell: {
+      usage: 'WATCH [prefix] [FROM revision] [LIMIT n]',
+      help: 'print each change of the keys, until Ctrl-C',
+      takesKey: true,
+      read(line) {
+        const { prefix, numbers } = rangeFrom(line.words(), 'WATCH', ['FROM', 'LIMIT'])
+        const { FROM: from = null, LIMIT: limit = null } = numbers
+        return { prefix, from, limit }
+      },
+    },
+    run: async (...given) => (await import('./keys.ts')).watch(...given),
+  }),
+  clientCommand<Exchange>({
+    usage: 'cas <key> <values...>',
+    help: 'compare and set: write a value only if the comparison holds',
+    forms: {
+      'cas <key> <expected> <new>': 'if the key holds the expected value',
+      'cas --revision N <key> <new>': 'if the key is at revision N',
+      'cas --absent <key> <new>': 'if the key does not exist',
+    },
+    flags: {
+      'revision N': 'write only if the key is at this revision',
+      absent: 'write only if the key does not exist',
+    },
+    role: 'write',
+    read: comparisonOf,
+    shell: {
+      usage: 'CAS key expected value...',
+      help: 'set a key if it holds the expected value; also CAS --absent key value, CAS --revision N key value',
+      takesKey: true,
+      read(line) {
+        const { key, expected } = comparisonFrom(line)
+        if (line.atEnd) throw new UsageError('CAS needs a key, the expected value and a new one')
+        return { key, expected, value: line.rest() }
+      },
+    },
+    run: async (...given) => (await import('./keys.ts')).cas(...given),
+  }),
+  clientCommand<Uint8Array>({
+    usage: 'txn',
+    help: 'change several keys together or not at all, as the file on stdin says: txn < FILE',
+    notes: TRANSACTION_FORM,
+    operations: ['transaction'],
+    role: 'write',
+    read: transactionText,
+    shell: {
+      usage: 'TXN json',
+      help: 'change several keys together or not at all; raft-p2p txn --help shows the form',
+      read: (line) => new TextEncoder().encode(line.rest()),
+    },
+    run: async (...given) => (await import('./transaction.ts')).txn(...given),
+  }),
+  {
+    usage: 'lease <action> [value]',
+    help: 'leases: keys that are put with one are deleted when it ends',
+    forms: {
+      'lease grant <duration>': 'begin a lease, and print its number for `put --lease`',
+      'lease keepalive <lease>': 'its time begins anew',
+      'lease revoke <lease>': 'it ends now',
+      'lease list': 'all leases, with the time that is left',
+    },
+    flags: CLIENT,
+    operations: ['grantLease', 'keepLease', 'revokeLease', 'leases'],
+    load: async () => (await import('./leases.ts')).lease,
+    shell: {
+      usage: 'LEASE GRANT duration | KEEPALIVE lease | REVOKE lease | LIST',
+      help: 'keys that are put with a lease are deleted when it ends',
+      load: async () => (await import('./leases.ts')).leaseLine,
+    },
   },
-} as const
+]
+
+interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'operations' | 'run'> {
+  readonly name: string
+  /** What follows the key. */
+  readonly argument?: '<value...>' | '[by]'
+  /** In the shell it stands before the key. */
+  readonly flag?: FlagSpec
+  readonly shellAliases?: readonly string[]
+}
+
+/** A write to a single key: `put <key> <value...>`. */
+function writeCommand(command: WriteCommand): CommandSpec {
+  const { name, argument, flag, shellAliases = [], ...shared } = command
+  const takesBytes = argument === '<value...>'
+  const shellName = name.toUpperCase()
+  const flags = flagsOf(flag === undefined ? [] : [flag])
+  const forms = {
+    [`${name} <key> <value...>`]: 'several words are joined by a space',
+    [`${name} <key> -`]: 'the bytes of stdin, a last newline included',
+    [`${name} <key> --file FILE`]: 'the bytes of a file',
+  }
+  return clientCommand<WriteArguments>({
+    ...shared,
+    usage: `${name} <key> ${takesBytes ? '[value...]' : (argument ?? '')}`.trim(),
+    ...(takesBytes && { forms }),
+    flags: takesBytes ? { 'file FILE': 'read the value from this file', ...flags } : flags,
+    role: 'write',
+    async read(invocation) {
+      const [key = '', ...words] = invocation.args
+      const lease = numberOf(invocation, 'lease') ?? undefined
+      const value = takesBytes ? await givenValue(invocation) : words.join(' ')
+      return { key, value, lease, isPrefix: switchFlag(invocation, 'prefix') }
+    },
+    shell: {
+      usage: `${shellName} key ${takesBytes ? 'value...' : (argument ?? '')}`.trim(),
+      aliases: shellAliases,
+      help: [
+        shared.help,
+        takesBytes && 'the value is the rest of the line',
+        flag && `with --${flag.flag}${flag.takes === null ? '' : ' n'}: ${flag.help}`,
+      ]
+        .filter(Boolean)
+        .join('; '),
+      takesKey: true,
+      read(line) {
+        const first = keyFrom(line)
+        const isFlag = !first.quoted && flag !== undefined && first.text === `--${flag.flag}`
+        const lease =
+          isFlag && flag.flag === 'lease' ? wholeNumber(line.word()?.text, '--lease') : undefined
+        const key = (isFlag ? keyFrom(line) : first).bytes
+        if (takesBytes && line.atEnd) throw new UsageError(`${shellName} needs a key and a value`)
+        if (argument === undefined) endAfterKey(line)
+        return { key, value: line.rest(), lease, isPrefix: isFlag && flag.flag === 'prefix' }
+      },
+    },
+  })
+}
+
+function functionCommand(
+  how: 'call' | 'ask',
+  { help, shellHelp = help }: { readonly help: string; readonly shellHelp?: string },
+): CommandSpec {
+  const shellName = how.toUpperCase()
+  return clientCommand<CallArguments>({
+    usage: `${how} <function> [arguments...]`,
+    help,
+    role: how === 'call' ? 'write' : 'read',
+    read: ({ args: [name = '', ...args] }) => ({ name, args }),
+    shell: {
+      usage: `${shellName} function [argument...]`,
+      help: shellHelp,
+      listedBefore: 'LEASE',
+      read(line) {
+        const [name, ...args] = line.words().map(({ text }) => text)
+        if (name === undefined) throw new UsageError(`${shellName} needs the name of a function`)
+        return { name, args }
+      },
+    },
+    run: async (client, given, view) =>
+      (await import('./calls.ts')).callFunction(client, how, given, view),
+  })
+}

@@ -3,7 +3,6 @@ import pc from 'picocolors'
 import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
 import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
-import type { KvOperation } from '../../protocol/protocol.ts'
 import type { Action, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
@@ -19,7 +18,7 @@ interface ReadArguments {
 
 type Written = Pick<KvItem, 'key' | 'value' | 'revision'>
 
-interface WriteArguments {
+export interface WriteArguments {
   readonly key: BytesLike
   /** Empty when the operation has none. */
   readonly value: BytesLike
@@ -28,12 +27,12 @@ interface WriteArguments {
   readonly isPrefix?: boolean
 }
 
-const put: Action<WriteArguments> = async (client, { key, value, lease }, view) => {
+export const put: Action<WriteArguments> = async (client, { key, value, lease }, view) => {
   const { revision } = await client.put(key, value, { lease, signal: view.signal })
   return written(view, { key: bytesOf(key), value: bytesOf(value), revision })
 }
 
-const append: Action<WriteArguments> = async (client, { key, value }, view) => {
+export const append: Action<WriteArguments> = async (client, { key, value }, view) => {
   const { revision } = await client.append(key, value, { signal: view.signal })
   const name = shown(bytesOf(key))
   if (view.json) await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), revision }))
@@ -42,7 +41,7 @@ const append: Action<WriteArguments> = async (client, { key, value }, view) => {
   return EXIT.ok
 }
 
-const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
+export const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
   const step = by.length === 0 ? '1' : shown(bytesOf(by))
   if (!/^-?\d+$/.test(step))
     throw new UsageError(`a counter has whole numbers, not ${wordFor(bytesOf(step))}`)
@@ -50,7 +49,7 @@ const increment: Action<WriteArguments> = async (client, { key, value: by }, vie
   return written(view, { key: bytesOf(key), value: bytesOf(String(value)), revision })
 }
 
-type GetArguments = ReadArguments & { readonly key: BytesLike }
+export type GetArguments = ReadArguments & { readonly key: BytesLike }
 
 export const get: Action<GetArguments> = async (client, { key, consistency }, view) => {
   const item = await client.getItem(key, { signal: view.signal, consistency })
@@ -62,7 +61,7 @@ export const get: Action<GetArguments> = async (client, { key, consistency }, vi
   return EXIT.ok
 }
 
-const del: Action<WriteArguments> = async (client, { key, isPrefix }, view) => {
+export const del: Action<WriteArguments> = async (client, { key, isPrefix }, view) => {
   if (isPrefix) return deletePrefix(client, key, view)
   const { deleted, revision } = await client.delete(key, { signal: view.signal })
   const name = shown(bytesOf(key))
@@ -83,14 +82,6 @@ const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
   return EXIT.ok
 }
 
-/** The command of each operation. */
-export const WRITES: Readonly<Record<KvOperation['type'], Action<WriteArguments>>> = {
-  put,
-  delete: del,
-  append,
-  increment,
-}
-
 /** What `cas` compares and writes. */
 export interface Exchange {
   readonly key: BytesLike
@@ -109,7 +100,7 @@ export const cas: Action<Exchange> = async (client, { key, expected, value }, vi
   )
 }
 
-interface WatchArguments {
+export interface WatchArguments {
   readonly prefix: BytesLike
   /** The first revision; null: what changes from now on. */
   readonly from: number | null

@@ -4,14 +4,23 @@ import type { LeaseInfo } from '../../client/client.ts'
 import { EXIT, UsageError } from '../../protocol/command-error.ts'
 import { parseDurationMs } from '../../protocol/duration.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
-import type { ShellClient, View } from '../output/types.ts'
+import type { Run } from '../command.ts'
+import { withClient } from '../connect/with-client.ts'
+import type { ReadLine } from '../declaration.ts'
+import type { ShellClient, View, Work } from '../output/types.ts'
 import { wholeNumber } from '../output/words.ts'
 import { jsonLine, success } from './keys.ts'
 
-type Run = (client: ShellClient, view: View) => Promise<number>
+export const lease: Run = async (invocation) => {
+  const run = leaseCommand(invocation.args)
+  const role = invocation.args[0] === 'list' ? 'read' : 'write'
+  return withClient(invocation, role, run)
+}
+
+export const leaseLine: ReadLine = (line) => leaseCommand(line.words().map(({ text }) => text))
 
 /** Reads the words behind `lease`. Throws UsageError. */
-export function leaseCommand(words: readonly string[]): Run {
+function leaseCommand(words: readonly string[]): Work {
   const [name = '', value, ...more] = words
   const verb = name.toLowerCase()
   if (more.length > 0 || (verb === 'list' && value !== undefined)) {

@@ -1,18 +1,9 @@
 /** What the shell is given, and what every command prints through. Types only. */
 
 import type { Client } from '../../client/client.ts'
-import type { KvOperation } from '../../protocol/protocol.ts'
 
-/** What commands need of a client (client/client.ts). */
-export type ShellClient = Pick<
-  Client,
-  | KvOperation['type']
-  | ('getItem' | 'listBytes' | 'watch' | 'cas' | 'txn' | 'deleteRange')
-  | ('grantLease' | 'keepLease' | 'revokeLease' | 'leases')
-  | ('elect' | 'elected')
-  | ('call' | 'ask')
-  | ('status' | 'leader' | 'admin')
->
+/** Commands are lent a client, and leave it open. */
+export type ShellClient = Omit<Client, 'close'>
 
 /** A command that only this shell has, such as the demo's `.kill`. */
 export interface DotCommand {
@@ -25,6 +16,8 @@ export interface DotCommand {
   /** Completes the last of `words`, which are those after the command's name. */
   complete?(words: readonly string[]): readonly string[] | Promise<readonly string[]>
 }
+
+export type DotCommands = ReadonlyMap<string, DotCommand>
 
 export interface ShellOptions {
   readonly client: ShellClient
@@ -73,3 +66,6 @@ export type Action<Arguments> = (
   given: Arguments,
   view: View,
 ) => Promise<number>
+
+/** An action whose arguments have been read. */
+export type Work = (client: ShellClient, view: View) => Promise<number>

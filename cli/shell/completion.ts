@@ -2,7 +2,7 @@
 
 import type { DotCommand, ShellClient } from '../output/types.ts'
 import { textOf, unquote, wordFor } from '../output/words.ts'
-import { COMMANDS, commandOf } from './commands.ts'
+import { commandOf, nameOf, SHELL_COMMANDS } from './dispatch.ts'
 
 /** After a longer wait the terminal would seem to hang. */
 const TIMEOUT_MS = 500
@@ -45,7 +45,7 @@ export async function complete(
 function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotCommand>): Completion {
   const isDotted = partial.startsWith('.')
   const isLower = partial !== '' && partial === partial.toLowerCase()
-  const names = Object.keys(COMMANDS).map((name) => {
+  const names = SHELL_COMMANDS.map(nameOf).map((name) => {
     const cased = isLower ? name.toLowerCase() : name
     return isDotted ? `.${cased}` : cased
   })

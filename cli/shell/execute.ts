@@ -4,7 +4,7 @@ import { EXIT, failureOf, failureText } from '../../protocol/command-error.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { harmless } from '../output/words.ts'
-import { findCommand } from './commands.ts'
+import { findCommand, type LineReaders } from './dispatch.ts'
 
 /** Hints name commands of the command line. These are commands of the shell as well. */
 const OWN_COMMAND = /raft-p2p (status|members|leader)\b(?! -)/g
@@ -14,6 +14,7 @@ export interface Session {
   readonly client: ShellClient
   readonly view: View
   readonly printError: (text: string) => Promise<void>
+  readonly readers: LineReaders
   readonly dotCommands: ReadonlyMap<string, DotCommand>
 }
 
@@ -28,9 +29,9 @@ export async function execute(
   line: string,
   signal: AbortSignal,
 ): Promise<LineEnd> {
-  const { client, view, dotCommands } = session
+  const { client, view, readers, dotCommands } = session
   try {
-    const found = findCommand(line, dotCommands)
+    const found = findCommand(line, readers, dotCommands)
     if (found.type !== 'run') return { exitCode: EXIT.ok, leave: found.type === 'leave' }
     return { exitCode: await found.run(client, { ...view, signal }), leave: false }
   } catch (error) {

@@ -4,6 +4,7 @@
  */
 import { EXIT } from '../../protocol/command-error.ts'
 import type { ShellOptions, View } from '../output/types.ts'
+import { loadLineReaders } from './dispatch.ts'
 import { execute, type Session } from './execute.ts'
 import { runInteractive } from './interactive.ts'
 
@@ -31,6 +32,7 @@ export async function runShell(options: ShellOptions): Promise<number> {
     client: options.client,
     view,
     printError: (text) => write(errorOutput, text),
+    readers: await loadLineReaders(),
     dotCommands: new Map(
       Object.entries(options.dotCommands ?? {}).map(([name, command]) => [
         `.${name.replace(/^\./, '').toLowerCase()}`,

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { LineReader, textOf, unquote, wordFor } from '../../../cli/output/words.ts'
-import { findCommand } from '../../../cli/shell/commands.ts'
+import { findCommand, loadLineReaders } from '../../../cli/shell/dispatch.ts'
 import { Addresses, clientUrl } from '../../../client/connection/addresses.ts'
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../../protocol/bytes.ts'
 import { readResult } from '../../../protocol/calls.ts'
@@ -51,6 +51,8 @@ const some = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
 const sequence = fc.nat({ max: SEQUENCE_MAX })
 const sessionKey = fc.constantFrom(SESSION_KEY, SESSION_KEY, SESSION_KEY, OTHER_KEY)
+
+const lineReaders = await loadLineReaders()
 
 export const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
@@ -301,11 +303,11 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<string, string>({
     name: 'command of the shell',
-    covers: ['cli/shell/commands.ts#findCommand'],
+    covers: ['cli/shell/dispatch.ts#findCommand'],
     kind: 'text',
     values: fc.constantFrom('nothing', 'leave', 'run'),
     encode: (type) => ({ nothing: ' # x', leave: '.quit', run: 'get a' })[type] as string,
-    decode: throwing((line) => findCommand(line, new Map()).type, UsageError),
+    decode: throwing((line) => findCommand(line, lineReaders, new Map()).type, UsageError),
     noise: lineText,
   }),
   row<Uint8Array, string>({

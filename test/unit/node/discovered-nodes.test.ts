@@ -10,6 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocketServer } from 'ws'
 import type { Io, Run } from '../../../cli/command.ts'
+import { COMMANDS, type CommandSpec } from '../../../cli/table.ts'
 import { type CombinedDiscovery, discover } from '../../../discovery/all.ts'
 import { createNode, type LocalNode } from '../../../node/node.ts'
 import { newKeyPair } from '../../../node/options/key-pair.ts'
@@ -76,9 +77,13 @@ async function run(
   }
 }
 
+function declared(name: string): CommandSpec {
+  return COMMANDS.find(({ usage }) => usage.startsWith(`${name} `)) as CommandSpec
+}
+
 const commands = {
-  get: async () => (await import('../../../cli/keys/arguments.ts')).get,
-  put: async () => (await import('../../../cli/keys/arguments.ts')).write('put'),
+  get: () => declared('get').load(),
+  put: () => declared('put').load(),
   status: async () => (await import('../../../cli/cluster/cluster.ts')).status,
   members: async () => (await import('../../../cli/cluster/cluster.ts')).members,
   config: async () => (await import('../../../cli/cluster/cluster.ts')).config,

@@ -1,0 +1,50 @@
+/** How the shell reads STATUS, MEMBERS, LEADER and CONFIG. */
+import { UsageError } from '../../protocol/command-error.ts'
+import type { ReadLine } from '../declaration.ts'
+import type { LineReader } from '../output/words.ts'
+import { alone, takeSwitch } from '../shell/arguments.ts'
+import {
+  changeMembers,
+  changeSettings,
+  memberChangeOf,
+  showSettings,
+  transferLeader,
+} from './changes.ts'
+import { showLeader, showMembers, showStatus } from './status.ts'
+
+const TRANSFER_MS_MAX = 10_000
+
+export const status: ReadLine = alone(showStatus)
+
+export const members: ReadLine = (line) => {
+  const { words, dryRun } = wordsOf(line)
+  if (words.length === 0) return showMembers
+  const change = memberChangeOf(words)
+  return (client, view) => changeMembers(client, { change, options: { dryRun } }, view)
+}
+
+export const leader: ReadLine = (line) => {
+  const [action, to = null, ...more] = line.words().map(({ text }) => text)
+  if (action === undefined) return showLeader
+  if (action.toUpperCase() !== 'TRANSFER' || more.length > 0) {
+    throw new UsageError('LEADER takes TRANSFER and, if you choose, a member')
+  }
+  return (client, view) => transferLeader(client, { to, timeoutMs: TRANSFER_MS_MAX }, view)
+}
+
+export const config: ReadLine = (line) => {
+  const { words, dryRun } = wordsOf(line)
+  const [name, value, ...more] = words
+  if (name === undefined) return (client, view) => showSettings(client, null, view)
+  if (value === undefined || more.length > 0) {
+    throw new UsageError('CONFIG takes a name and a value')
+  }
+  const change = { settings: { [name]: value }, options: { dryRun } }
+  return (client, view) => changeSettings(client, change, view)
+}
+
+function wordsOf(line: LineReader): { words: string[]; dryRun: boolean } {
+  const words = line.words()
+  const dryRun = takeSwitch(words, '--dry-run')
+  return { words: words.map(({ text }) => text), dryRun }
+}

@@ -1,0 +1,22 @@
+/** The command that saves how clusters are reached. */
+import type { CommandSpec } from '../declaration.ts'
+import { CLUSTER, COMMON } from '../flags.ts'
+
+export const CONTEXT: CommandSpec = {
+  usage: 'context [action] [name]',
+  help: 'give clusters names, and choose the one that commands go to',
+  forms: {
+    'context list': 'all contexts; * marks the one in use',
+    'context add <name>': 'save the given flags under this name',
+    'context use <name>': 'commands go there from now on; `local` is this machine',
+    'context remove <name>': 'forget a context',
+  },
+  // Only flags are saved, so the help names no variable of the environment.
+  flags: {
+    ...Object.fromEntries(
+      Object.entries(CLUSTER).map(([flag, help]) => [flag, help.replace(/ \(or .*/, '')]),
+    ),
+    ...COMMON,
+  },
+  load: async () => (await import('./context.ts')).context,
+}

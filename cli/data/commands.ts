@@ -1,0 +1,65 @@
+/** The commands for data directories and backups. */
+import { JOIN_FLAGS } from '../../node/options/config.ts'
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT, COMMON, DATA, flagsOf, TOPIC, YES } from '../flags.ts'
+
+const MACHINE = flagsOf(JOIN_FLAGS.filter(({ flag }) => flag.startsWith('machine')))
+
+export const WAL_DUMP: CommandSpec = {
+  usage: 'wal dump <dir>',
+  help: 'print the log in a data directory, record by record',
+  flags: COMMON,
+  load: async () => (await import('./wal.ts')).dump,
+}
+
+export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'recover [name]',
+    help: 'after a lost quorum, on one stopped node: begin a new cluster with its data',
+    flags: {
+      ...DATA,
+      'confirm DIGITS': 'confirm with the first 8 digits of the old clusterId',
+      ...MACHINE,
+      ...TOPIC,
+      ...COMMON,
+    },
+    load: async () => (await import('./recover.ts')).recover,
+  },
+  {
+    usage: 'founding abandon [name]',
+    help: 'on a stopped node that waits for a founder that is lost for good: start over',
+    flags: {
+      ...DATA,
+      'confirm DIGITS': 'confirm with the first 8 digits of the promised clusterId',
+      ...TOPIC,
+      ...COMMON,
+    },
+    load: async () => (await import('./founding-abandon.ts')).abandon,
+  },
+  {
+    usage: 'snapshot save <file>',
+    help: 'back up the whole state into a file, while writes go on',
+    flags: CLIENT,
+    load: async () => (await import('./snapshot-save.ts')).save,
+  },
+  {
+    usage: 'snapshot restore <file>',
+    help: 'make a data directory that begins a new cluster from a backup',
+    flags: {
+      ...DATA,
+      'name NAME': "name of the node; without it one from the host's name",
+      ...MACHINE,
+      ...YES,
+      ...TOPIC,
+      ...COMMON,
+    },
+    load: async () => (await import('./snapshot-restore.ts')).restore,
+  },
+]
+
+/** Describes the first word of the commands of two words. */
+export const GROUPS: Readonly<Record<string, string>> = {
+  founding: 'give up a founding that cannot end',
+  snapshot: 'save the whole state in a file, or begin a new cluster from one',
+  wal: 'print a log directory',
+}

@@ -1,0 +1,39 @@
+/** The commands for locks and elections. */
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT, type Flags } from '../flags.ts'
+
+const HOLDING: Flags = {
+  'ttl D': 'others wait this long after the holder has vanished (default: 10s)',
+  'wait D': 'give up when it is not free by then',
+}
+
+export const LOCK_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'lock <name> [command...]',
+    help: 'run a command while no other process holds the lock, and end it when the lock is lost',
+    forms: {
+      'lock <name> -- <command> <args...>': 'the command finds its token in RAFT_P2P_LOCK_TOKEN',
+      'lock <name>': 'print the token, and hold the lock until this process ends',
+    },
+    flags: { ...HOLDING, ...CLIENT },
+    load: async () => (await import('./lock.ts')).lock,
+  },
+  {
+    usage: 'elect <name> [value] [command...]',
+    help: 'show the leader of an election, or have this process elected',
+    forms: {
+      'elect <name>': 'print the value of the leader; exit code 3: there is none',
+      'elect <name> --watch': 'print it now and after each change',
+      'elect <name> <value>': 'wait to be elected, and lead until this process ends',
+      'elect <name> <value> -- <command> <args...>':
+        'run a command while leading; it finds its token in RAFT_P2P_ELECT_TOKEN',
+    },
+    flags: { watch: 'print each change of the leader', ...HOLDING, ...CLIENT },
+    load: async () => (await import('./lock.ts')).elect,
+    shell: {
+      usage: 'ELECT name [value...] | ELECT --watch name',
+      help: 'show the leader of an election, or lead it until Ctrl-C',
+      load: async () => (await import('./shell-line.ts')).elect,
+    },
+  },
+]

@@ -1,0 +1,17 @@
+/** How the shell reads ELECT. */
+import { UsageError } from '../../protocol/command-error.ts'
+import type { ReadLine } from '../declaration.ts'
+import { showElected, standForElection, watchElected } from './election.ts'
+
+export const elect: ReadLine = (line) => {
+  const first = line.word()
+  const isWatched = first?.quoted === false && first.text === '--watch'
+  const name = (isWatched ? line.word() : first)?.text ?? ''
+  if (name === '') throw new UsageError('the name of an election is missing')
+  if (line.atEnd) {
+    return (client, view) => (isWatched ? watchElected : showElected)(client, name, view)
+  }
+  if (isWatched) throw new UsageError('ELECT --watch takes one name')
+  const value = line.rest()
+  return (client, view) => standForElection(client, { name, value }, view)
+}

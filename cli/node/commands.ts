@@ -1,0 +1,42 @@
+/** The commands that run, stop or retire the node of this machine. */
+import { JOIN_FLAGS } from '../../node/options/config.ts'
+import type { CommandSpec } from '../declaration.ts'
+import { COMMON, DATA, flagsOf, TIMEOUT, TOPIC, YES } from '../flags.ts'
+
+export const JOIN: CommandSpec = {
+  usage: 'join [topic]',
+  help: "run a node: join the topic's cluster, or help to found it",
+  flags: {
+    ...flagsOf(JOIN_FLAGS),
+    'config FILE': 'read options from JSON with flag names as keys',
+    'print-config': 'print the resulting options and end',
+    json: 'the same as --log json',
+  },
+  notes: [
+    'Each flag is also an environment variable: --max-voters is RAFT_P2P_MAX_VOTERS.',
+    'A flag wins over the environment, and the environment over --config.',
+  ],
+  load: async () => (await import('./join.ts')).join,
+}
+
+export const REJOIN: CommandSpec = {
+  usage: 'rejoin [name]',
+  help: "archive the data of this machine's stopped node; its next start enters as a new member",
+  flags: { ...DATA, ...YES, ...TOPIC, ...COMMON },
+  load: async () => (await import('./own-node.ts')).rejoin,
+}
+
+export const ENDING_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'leave [name]',
+    help: "this machine's node leaves its cluster for good and stops; its data is archived",
+    flags: { ...DATA, ...YES, ...TIMEOUT, ...TOPIC, ...COMMON },
+    load: async () => (await import('./own-node.ts')).leave,
+  },
+  {
+    usage: 'stop [name]',
+    help: "stop this machine's node; it stays a member",
+    flags: { ...DATA, all: 'stop every node of this user, or of the topic', ...TOPIC, ...COMMON },
+    load: async () => (await import('./own-node.ts')).stop,
+  },
+]

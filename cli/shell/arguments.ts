@@ -1,0 +1,79 @@
+/** Reads the arguments in a line of the shell. What is wrong with them is a UsageError. */
+import type { Expected } from '../../client/client.ts'
+import { UsageError } from '../../protocol/command-error.ts'
+import type { Work } from '../output/types.ts'
+import { type LineReader, type Word, wholeNumber } from '../output/words.ts'
+
+/** A command without arguments. */
+export function alone(run: Work): (line: LineReader) => Work {
+  return (line) => {
+    if (!line.atEnd) throw new UsageError('this command takes no arguments')
+    return run
+  }
+}
+
+export function keyFrom(line: LineReader): Word {
+  const key = line.word()
+  if (key === null || key.bytes.length === 0) throw new UsageError('a key is missing')
+  return key
+}
+
+export function onlyKeyFrom(line: LineReader): Uint8Array {
+  const key = keyFrom(line)
+  endAfterKey(line)
+  return key.bytes
+}
+
+export function endAfterKey(line: LineReader): void {
+  if (line.atEnd) return
+  throw new UsageError('this command takes one key', 'Write a key with spaces in quotes: "a key"')
+}
+
+/** `key expected`, or `--absent key`, or `--revision N key`, as the command `cas` has it. */
+export function comparisonFrom(line: LineReader): { key: Uint8Array; expected: Expected } {
+  const first = keyFrom(line)
+  if (!first.quoted && first.text === '--absent') {
+    return { key: keyFrom(line).bytes, expected: null }
+  }
+  if (!first.quoted && first.text === '--revision') {
+    const revision = wholeNumber(line.word()?.text, '--revision')
+    return { key: keyFrom(line).bytes, expected: { revision } }
+  }
+  const expected = line.word()
+  if (expected === null) throw new UsageError('CAS needs the expected value and a new one')
+  return { key: first.bytes, expected: expected.bytes }
+}
+
+/** A prefix, and numbers that stand behind their names. */
+export function rangeFrom<Name extends string>(
+  words: readonly Word[],
+  command: string,
+  names: readonly Name[],
+): { prefix: Uint8Array; numbers: { [name in Name]?: number } } {
+  const nameAt = (at: number): Name | undefined => {
+    const { quoted = true, text = '' } = words[at] ?? {}
+    return names.find((name) => !quoted && text.replace(/^--/, '').toUpperCase() === name)
+  }
+  const numbers: { [name in Name]?: number } = {}
+  let at = nameAt(0) === undefined ? 1 : 0
+  const prefix = at === 0 ? undefined : words[0]
+  for (; at < words.length; at += 2) {
+    const name = nameAt(at)
+    if (name === undefined || numbers[name] !== undefined) {
+      const wanted = ['a prefix', ...names.map((one) => `${one} n`)]
+      throw new UsageError(
+        `${command} takes ${wanted.slice(0, -1).join(', ')} and ${wanted.at(-1)}`,
+        'Quote a prefix that has spaces',
+      )
+    }
+    numbers[name] = wholeNumber(words[at + 1]?.text, name)
+  }
+  return { prefix: prefix?.bytes ?? new Uint8Array(0), numbers }
+}
+
+/** Removes the switch from `words`, and returns whether it was there. */
+export function takeSwitch(words: Word[], name: string): boolean {
+  const at = words.findIndex(({ quoted, text }) => !quoted && text.toLowerCase() === name)
+  if (at !== -1) words.splice(at, 1)
+  return at !== -1
+}

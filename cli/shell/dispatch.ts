@@ -1,0 +1,125 @@
+/** Finds the command that a line of the shell names: one of the table, one of the shell's own, or a dot command. */
+import pc from 'picocolors'
+import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { wrapped } from '../cluster/status-screen.ts'
+import type { ReadLine, ShellSpec } from '../declaration.ts'
+import { jsonLine } from '../keys/keys.ts'
+import type { DotCommand, DotCommands, View, Work } from '../output/types.ts'
+import { harmless, LineReader } from '../output/words.ts'
+import { COMMANDS } from '../table.ts'
+import { alone } from './arguments.ts'
+
+/** Where the help of a command begins. A longer usage has a line of its own. */
+const HELP_COLUMN = 27
+
+type ShellCommand = ShellSpec & { readonly help: string }
+export type LineReaders = ReadonlyMap<ShellCommand, ReadLine>
+
+const OWN_COMMANDS: readonly ShellCommand[] = [
+  {
+    usage: 'HELP',
+    aliases: ['?'],
+    help: 'this list',
+    load: async () => (line, dotCommands) => alone((_, view) => showHelp(view, dotCommands))(line),
+  },
+  {
+    usage: 'CLEAR',
+    help: 'clear the screen',
+    load: async () => alone((_, view) => clear(view)),
+  },
+  {
+    usage: 'EXIT',
+    aliases: ['QUIT'],
+    help: 'leave; also QUIT or Ctrl-D',
+    load: async () => () => async () => EXIT.ok,
+  },
+]
+
+/** In the order of HELP. */
+export const SHELL_COMMANDS: readonly ShellCommand[] = [
+  ...COMMANDS.flatMap(({ shell, help }) => (shell === undefined ? [] : [{ help, ...shell }])),
+  ...OWN_COMMANDS,
+].flatMap((command, _, all) =>
+  command.listedBefore === undefined
+    ? [...all.filter(({ listedBefore }) => listedBefore === nameOf(command)), command]
+    : [],
+)
+
+/** The shell loads them once, when it starts. */
+export async function loadLineReaders(): Promise<LineReaders> {
+  const readers = new Map<ShellCommand, ReadLine>()
+  for (const command of SHELL_COMMANDS) readers.set(command, await command.load())
+  return readers
+}
+
+export type Found =
+  | { readonly type: 'nothing' }
+  | { readonly type: 'leave' }
+  | { readonly type: 'run'; readonly run: Work }
+
+/** Reads one line. Throws UsageError. */
+export function findCommand(text: string, readers: LineReaders, dotCommands: DotCommands): Found {
+  const line = new LineReader(text)
+  const [first = ''] = text.trim().split(/[ \t]/, 1)
+  if (first === '' || first.startsWith('#')) return { type: 'nothing' }
+  line.word()
+  const dot = dotCommands.get(first.toLowerCase())
+  if (dot !== undefined) {
+    const words = line.words().map((word) => word.text)
+    return { type: 'run', run: (_, view) => runDot(dot, words, view) }
+  }
+  const hint = 'HELP lists the commands.'
+  const command = commandOf(first)
+  const read = command && readers.get(command)
+  if (command === undefined || read === undefined)
+    throw new UsageError(`there is no command ${harmless(first)}`, hint)
+  if (nameOf(command) === 'EXIT') return { type: 'leave' }
+  try {
+    return { type: 'run', run: read(line, dotCommands) }
+  } catch (error) {
+    if (!(error instanceof UsageError) || error.hint !== null) throw error
+    throw new UsageError(error.message, `Usage: ${command.usage}`)
+  }
+}
+
+/** The command that a word names, in any case, also with a dot before it. */
+export function commandOf(word: string): ShellCommand | undefined {
+  const name = word.replace(/^\./, '').toUpperCase()
+  return SHELL_COMMANDS.find((one) => nameOf(one) === name || one.aliases?.includes(name))
+}
+
+export function nameOf({ usage }: ShellSpec): string {
+  return usage.split(' ', 1)[0] ?? ''
+}
+
+async function runDot(command: DotCommand, words: readonly string[], view: View): Promise<number> {
+  const result = await command.run(words)
+  const lines = typeof result === 'string' ? [result] : (result ?? [])
+  if (view.json) await view.print(jsonLine(lines))
+  else for (const one of lines) await view.print(`${harmless(one, 'layout')}\n`)
+  return EXIT.ok
+}
+
+async function showHelp(view: View, dotCommands: DotCommands): Promise<number> {
+  const rows = [
+    ...SHELL_COMMANDS.map(({ usage, help }) => ({ usage, help })),
+    ...[...dotCommands].map(([name, { usage, help }]) => ({ usage: usage ?? name, help })),
+  ]
+  if (view.json) await view.print(jsonLine(rows))
+  else {
+    const { bold, dim } = pc.createColors(view.color)
+    for (const { usage, help } of rows) {
+      const text = wrapped(' '.repeat(HELP_COLUMN), help, view).join('\n')
+      const fitsBefore = usage.length + 2 <= HELP_COLUMN
+      await view.print(`${bold(usage)}${fitsBefore ? text.slice(usage.length) : `\n${text}`}\n`)
+    }
+    const note = 'Upper and lower case are the same. Quote a key with spaces: PUT "a key" value'
+    await view.print(`${dim(note)}\n`)
+  }
+  return EXIT.ok
+}
+
+async function clear(view: View): Promise<number> {
+  if (view.isTerminal) await view.print('\u001b[2J\u001b[3J\u001b[H')
+  return EXIT.ok
+}

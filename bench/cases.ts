@@ -15,12 +15,12 @@ const WORDS: Readonly<Record<Operation, string>> = {
   put: 'put',
   get: 'linearizable get',
   stale: 'stale get',
-  mix: 'nine gets, one put',
+  mix: '90% gets, 10% puts',
   txn: 'transaction of two puts',
-  watch: 'one change for all',
+  watch: 'watch fan-out',
 }
 const FORM = /^(\w+):(\d+)\/(\d+)(?:@(\d+))?(?:#(\d+))?$/
-const VALUE_BYTES = 256
+export const VALUE_BYTES = 256
 const KEYS = 100_000
 
 export const STANDARD_SET = 'throughput'

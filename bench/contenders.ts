@@ -1,7 +1,6 @@
-/** Starts what the benchmark compares, each as three or more processes on this machine: raft-p2p, etcd, and the floor. */
-import { type ChildProcess, execFileSync, fork } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { connect, createServer } from 'node:net'
+/** Starts what the benchmark compares, each as three or more processes on this machine: raft-p2p, etcd, and the baseline. */
+import { type ChildProcess, execFileSync, fork, spawnSync } from 'node:child_process'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
@@ -14,10 +13,10 @@ import {
   startCluster,
   temporaryDirectory,
 } from '../test/process/harness.ts'
-import type { LoadResult } from './figures.ts'
+import { VALUE_BYTES } from './cases.ts'
 import type { LoadCase, LoadOutcome, LoadReport, LoadRequest } from './load.ts'
 
-export type ContenderName = 'raft-p2p' | 'base' | 'etcd' | 'floor'
+export type ContenderName = 'raft-p2p' | 'base' | 'etcd' | 'baseline'
 
 export interface Contender {
   readonly name: ContenderName
@@ -40,17 +39,12 @@ export interface StartOptions {
   readonly profiles: string | null
   /** Another checkout of this project, which is built, or null. */
   readonly base: string | null
+  /** The program; by default `etcd` on the PATH. */
+  readonly etcd?: string | undefined
 }
 
-const FLOOR = join(ROOT, '../shared/tools/floor')
-/** Of the floor's own load generator. */
-const FLOOR_WARM_UP_MS = 1500
-const FLOOR_VALUE_BYTES = 256
-const FLOOR_KEYS = 100_000
 /** Room for all versions of the keys that a long run writes. */
 const ETCD_QUOTA_BYTES = 8 * 1024 ** 3
-
-const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
 function freePort(): Promise<number> {
   return new Promise((resolve) => {
@@ -61,22 +55,21 @@ function freePort(): Promise<number> {
   })
 }
 
-function isListening(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => resolve(true))
-    socket.once('connect', () => socket.destroy()).once('error', () => resolve(false))
-  })
+/** A program of bench/ as one file of JavaScript. So it runs without the compiler that runs this one, which would slow it down. */
+function compiled(program: string): string {
+  const outfile = join(temporaryDirectory(), 'program.mjs')
+  const entryPoints = [join(ROOT, 'bench', program)]
+  buildSync({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node' })
+  return outfile
 }
 
-/** The process of load.ts. It runs without the compiler that runs this one, which would slow it down. */
+/** The process of load.ts. */
 class LoadGenerator {
   readonly #process: ChildProcess
 
   constructor(args: readonly string[], profiled: NodeJS.ProcessEnv = {}) {
-    const file = join(temporaryDirectory(), 'load.mjs')
-    const entryPoints = [join(ROOT, 'bench/load.ts')]
-    buildSync({ entryPoints, outfile: file, bundle: true, format: 'esm', platform: 'node' })
-    this.#process = fork(file, args, { execArgv: [], env: { ...process.env, ...profiled } })
+    const env = { ...process.env, ...profiled }
+    this.#process = fork(compiled('load.ts'), args, { execArgv: [], env })
   }
 
   ask(request: LoadRequest, edge: (client: number) => void = () => {}): Promise<LoadOutcome> {
@@ -118,11 +111,11 @@ async function startRaft(
   const urls = await Promise.all(cluster.map((node) => node.url()))
   const library = pathToFileURL(join(root, 'dist/client/node.js')).href
   const addresses = urls.map((url) => url.replace(/^http/, 'ws')).join(',')
-  const revision = execFileSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root })
+  const revision = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root })
   const pids = cluster.map((node) => node.pid)
   return loadedBy(new LoadGenerator(['raft-p2p', addresses, library], env), {
     name,
-    version: revision.toString().trim(),
+    version: revision.status === 0 ? revision.stdout.toString().trim() : 'unknown',
     urls: addresses.split(','),
     servers: [...pids.splice(leader, 1), ...pids],
     resignations: () =>
@@ -133,12 +126,12 @@ async function startRaft(
   })
 }
 
-async function startEtcd({ nodes }: StartOptions): Promise<Contender | string> {
+async function startEtcd({ nodes, etcd = 'etcd' }: StartOptions): Promise<Contender | string> {
   let version: string
   try {
-    version = /Version: (\S+)/.exec(execFileSync('etcd', ['--version']).toString())?.[1] ?? '?'
+    version = /Version: (\S+)/.exec(execFileSync(etcd, ['--version']).toString())?.[1] ?? '?'
   } catch {
-    return 'no etcd: there is no such program on the PATH'
+    return `no etcd: \`${etcd} --version\` fails`
   }
   const members = await Promise.all(
     Array.from({ length: nodes }, async (_, at) => {
@@ -160,7 +153,7 @@ async function startEtcd({ nodes }: StartOptions): Promise<Contender | string> {
       ...{ 'initial-cluster': cluster, 'quota-backend-bytes': ETCD_QUOTA_BYTES },
     }
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-    return new Running({ command: ['etcd', ...args] })
+    return new Running({ command: [etcd, ...args] })
   })
   const leader = await eventually('an etcd member that leads', async () => {
     for (const { url, port } of members) {
@@ -186,55 +179,34 @@ async function startEtcd({ nodes }: StartOptions): Promise<Contender | string> {
   })
 }
 
-/** The floor brings its own load generator, which has fixed sizes and runs anew for each case. */
-async function startFloor({ nodes }: StartOptions): Promise<Contender | string> {
-  if (!existsSync(FLOOR)) return 'no floor: its programs are not beside this project'
-  if (nodes !== 3) return 'no floor: it has three nodes only'
-  const env = { TMPDIR: temporaryDirectory() }
-  const start = async (role: string, followers: readonly number[]) => {
-    const port = await freePort()
-    const command = [
-      process.execPath,
-      join(FLOOR, 'node.mjs'),
-      role,
-      String(port),
-      ...followers.map(String),
-    ]
-    const { pid } = new Running({ command, env })
-    await eventually(`the floor's ${role}`, () => isListening(port))
-    return { port, pid }
+async function startBaseline({ nodes }: StartOptions): Promise<Contender | string> {
+  if (nodes !== 3) return 'no baseline: it has three nodes only'
+  const program = compiled('baseline/node.ts')
+  const startNode = async (followerPorts: readonly string[]) => {
+    const log = join(temporaryDirectory(), 'log')
+    const running = new Running({ command: [process.execPath, program, log, ...followerPorts] })
+    const port = await eventually(
+      () => `the port of a baseline node\n${running.tail()}`,
+      () => /^(\d+)\n/.exec(running.stdout)?.[1],
+    )
+    return { port, pid: running.pid }
   }
-  const followers = [await start('follower', []), await start('follower', [])]
-  const leader = await start(
-    'leader',
-    followers.map(({ port }) => port),
-  )
-  const run = (load: LoadCase, seconds: number) => {
-    const { operation, clients, connections } = load
-    const args = [operation, clients, connections, seconds, leader.port].map(String)
-    return new Running({ command: [process.execPath, join(FLOOR, 'load.mjs'), ...args] })
-  }
-  return {
-    name: 'floor',
+  const followers = [await startNode([]), await startNode([])]
+  const leader = await startNode(followers.map(({ port }) => port))
+  const baseline = loadedBy(new LoadGenerator(['baseline', leader.port]), {
+    name: 'baseline',
     version: process.version,
-    urls: [],
+    urls: [`tcp://127.0.0.1:${leader.port}`],
     servers: [leader, ...followers].map(({ pid }) => pid),
     resignations: () => [],
-    fill: async (load) => void (await run({ ...load, operation: 'put' }, 2).ended()),
-    measure: async (load, edge) => {
-      const { operation, valueBytes, keys, measureMs } = load
-      const isKnown = operation === 'put' || operation === 'get'
-      if (!isKnown || valueBytes !== FLOOR_VALUE_BYTES || keys !== FLOOR_KEYS) return null
-      const loading = run(load, measureMs / 1000)
-      // It takes a moment to start, and ends as soon as its time is over.
-      await sleep(FLOOR_WARM_UP_MS + 300)
-      edge(loading.pid)
-      await sleep(measureMs * 0.7)
-      edge(loading.pid)
-      await loading.ended()
-      const { perSecond, p50Ms, p99Ms } = JSON.parse(loading.stdout) as Omit<LoadResult, 'failures'>
-      return { perSecond, p50Ms, p99Ms, failures: 0, errors: [] }
-    },
+  })
+  return {
+    ...baseline,
+    // It copies large frames again with each chunk, so with large values it would be no lower bound.
+    measure: async (load, edge) =>
+      ['put', 'get'].includes(load.operation) && load.valueBytes <= VALUE_BYTES
+        ? baseline.measure(load, edge)
+        : null,
   }
 }
 
@@ -242,5 +214,7 @@ async function startFloor({ nodes }: StartOptions): Promise<Contender | string> 
 export function start(name: ContenderName, options: StartOptions): Promise<Contender | string> {
   if (name === 'raft-p2p') return startRaft(name, ROOT, options)
   if (name === 'base') return startRaft(name, options.base ?? ROOT, options)
-  return name === 'etcd' ? startEtcd(options) : startFloor(options)
+  if (name === 'etcd') return startEtcd(options)
+  if (name === 'baseline') return startBaseline(options)
+  throw new Error(`not a contender: ${name}`)
 }

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from '../test/process/harness.ts'
 import { type Case, readCase, SETS } from './cases.ts'
-import { barChart, type CaseResult, lineOf, TITLES } from './report.ts'
+import { barChart, lineOf, type Run, TITLES } from './report.ts'
 
 interface Axis {
   readonly title: string
@@ -58,12 +58,6 @@ const AXES: Readonly<Record<string, Axis>> = {
     cases: SETS.values ?? [],
     label: ({ valueBytes }) => `${count(valueBytes)} B`,
   },
-}
-
-interface Run {
-  readonly machine: { readonly processor: string; readonly processors: number }
-  readonly notes: readonly string[]
-  readonly results: readonly CaseResult[]
 }
 
 function measure(nodes: number, { cases, seconds = SECONDS }: Axis): Run {

@@ -3,6 +3,7 @@
  * case after the other. Closed loop: each client has one request under way and sends the next one when it has the answer.
  */
 import type { Client } from '../client/node.ts'
+import { BaselineConnection } from './baseline/client.ts'
 import type { Case } from './cases.ts'
 import { EtcdConnection } from './etcd-client.ts'
 import { type LoadResult, percentile } from './figures.ts'
@@ -50,6 +51,7 @@ const names: string[] = []
 
 async function open(): Promise<Connection> {
   if (contender === 'etcd') return EtcdConnection.open(Number(address))
+  if (contender === 'baseline') return BaselineConnection.open(Number(address))
   const { connect } = (await import(clientLibrary)) as typeof import('../client/node.ts')
   const client: Client = await connect(address.split(','))
   return {

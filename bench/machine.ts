@@ -1,6 +1,6 @@
 /** What Linux says in /proc about processes, disks and the whole machine. */
 import { closeSync, fdatasyncSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
-import { availableParallelism, cpus, release } from 'node:os'
+import { availableParallelism, cpus, release, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { median, type Sample } from './figures.ts'
 
@@ -110,6 +110,7 @@ export function describeMachine(directory: string) {
   return {
     processor: cpus()[0]?.model.trim() ?? 'unknown',
     processors: PROCESSORS,
+    memoryGb: Math.round(totalmem() / 1024 ** 3),
     kernel: `Linux ${release().replace(/-.*/, '')}`,
     flushMs: Number(flushMs(directory).toFixed(2)),
     node: process.version,

@@ -1,13 +1,35 @@
-/** The results of a run as lines of text, as a table for Markdown, and as a chart. */
+/** The results of a run as lines of text and as a chart. */
 import { describeCase } from './cases.ts'
 import type { ContenderName } from './contenders.ts'
 import type { Figures } from './figures.ts'
+import type { describeMachine } from './machine.ts'
 
 export interface CaseResult {
   /** `put:64/8`: 64 clients on 8 connections. */
   readonly case: string
   readonly contender: ContenderName
   readonly figures: Figures
+}
+
+export interface Setup {
+  readonly machine: ReturnType<typeof describeMachine>
+  readonly versions: Readonly<Partial<Record<ContenderName, string>>>
+  readonly nodes: number
+}
+
+export interface Run extends Setup {
+  readonly rounds: number
+  readonly seconds: number
+  /** What disturbed the run. */
+  readonly notes: readonly string[]
+  readonly results: readonly CaseResult[]
+}
+
+export function describeSetup({ machine, versions, nodes }: Setup): string {
+  const { processors, processor, memoryGb, flushMs, kernel, node } = machine
+  const hardware = `${processors} x ${processor}, ${memoryGb} GB, fdatasync ${flushMs} ms`
+  const etcd = versions.etcd === undefined ? '' : `, etcd ${versions.etcd}`
+  return `${nodes} nodes and the load on one machine (${hardware}), ${kernel}, Node ${node.slice(1)}${etcd}`
 }
 
 const COLUMNS: readonly (readonly [title: string, text: (figures: Figures) => string])[] = [
@@ -41,7 +63,7 @@ export function lineOf({ case: name, contender, figures }: CaseResult): string {
   )
 }
 
-function byCase(results: readonly CaseResult[]): Map<string, Map<ContenderName, Figures>> {
+export function byCase(results: readonly CaseResult[]): Map<string, Map<ContenderName, Figures>> {
   const cases = new Map<string, Map<ContenderName, Figures>>()
   for (const { case: name, contender, figures } of results) {
     cases.set(name, (cases.get(name) ?? new Map()).set(contender, figures))
@@ -49,51 +71,11 @@ function byCase(results: readonly CaseResult[]): Map<string, Map<ContenderName, 
   return cases
 }
 
-/** What this project wants to reach, as a ratio to another contender of the same run. */
-const TARGETS: Readonly<Record<string, readonly [ratio: number, to: 'etcd' | 'floor']>> = {
-  'put:1000/100': [0.5, 'floor'],
-  'put:256/32': [0.5, 'floor'],
-  'put:64/8': [0.6, 'floor'],
-  'put:1/1': [1.5, 'etcd'],
-  'get:256/32': [6, 'etcd'],
-}
-
-function verdictOf(name: string, of: ReadonlyMap<ContenderName, Figures>): string {
-  const target = TARGETS[name]
-  if (target === undefined) return ''
-  const [ratio, to] = target
-  const [own, other] = [of.get('raft-p2p'), of.get(to)]
-  if (own === undefined || other === undefined) return ''
-  const verdict = own.perSecond >= ratio * other.perSecond ? 'met' : '**missed**'
-  return `${ratio} ${to === 'etcd' ? 'times etcd' : 'of the floor'}: ${verdict}`
-}
-
-/** Rates, and raft-p2p as a ratio to the others. */
-export function markdownTable(results: readonly CaseResult[]): string {
-  const rows = [...byCase(results)].map(([name, of]) => {
-    const rate = (contender: ContenderName) => of.get(contender)?.perSecond
-    const text = (value: number | undefined) =>
-      value === undefined ? '' : `${Number(value.toPrecision(2)).toLocaleString('en-US')}/s`
-    const ratio = (contender: ContenderName) => {
-      const other = rate(contender)
-      const own = rate('raft-p2p')
-      return own === undefined || other === undefined ? '' : (own / other).toFixed(2)
-    }
-    const cells = [text(rate('raft-p2p')), text(rate('etcd')), ratio('etcd'), ratio('floor')]
-    return `| ${describeCase(name)} | ${cells.join(' | ')} | ${verdictOf(name, of)} |`
-  })
-  const head = [
-    '| | raft-p2p | etcd | times etcd | of the floor | target |',
-    '|---|---|---|---|---|---|',
-  ]
-  return [...head, ...rows].join('\n')
-}
-
 const COLOURS: Readonly<Record<ContenderName, string>> = {
   'raft-p2p': '#2f6f9f',
   base: '#7fb2d6',
   etcd: '#c98a2b',
-  floor: '#9aa5ad',
+  baseline: '#9aa5ad',
 }
 const WIDTH = 820
 const BAR_X = 230

@@ -1,9 +1,9 @@
 /**
- * How many operations a second three real nodes of the built product do, and what each costs, beside etcd and the floor in the same run.
+ * How many operations a second three real nodes of the built product do, and what each costs, beside etcd and the baseline in the same run.
  * `npm run bench -- --help` lists the flags, docs/reference/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
  * this machine.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { cleanUp, eventually, ROOT, temporaryDirectory } from '../test/process/harness.ts'
@@ -13,15 +13,17 @@ import { type Figures, figuresOf, medianFigures, type Sample } from './figures.t
 import type { LoadCase } from './load.ts'
 import { describeMachine, PROCESSORS, quiet, sample } from './machine.ts'
 import { summariseFile } from './profile.ts'
-import { type CaseResult, chart, lineOf, markdownTable, TITLES } from './report.ts'
+import { publish, whyNotPublished } from './publish.ts'
+import { type CaseResult, chart, describeSetup, lineOf, type Run, TITLES } from './report.ts'
 
 const HELP = `npm run bench -- [flags]: puts and gets a second, and what each costs
 
-  --quick               the same as --set quick --seconds 1, without etcd, and the floor only once
+  --quick               the same as --set quick --seconds 1, without etcd, and the baseline only once
   --set NAME            ${Object.keys(SETS).join(', ')} (default: ${STANDARD_SET})
   --cases LIST          in place of a set: OPERATION:CLIENTS/CONNECTIONS[@VALUE_BYTES][#KEYS],... with the operations put,
-                        get (linearizable), stale and mix (nine gets, one put)
-  --with LIST           raft-p2p, etcd (the program on the PATH), floor (default: all that are here)
+                        get (linearizable), stale, mix (90% gets, 10% puts), txn and watch (fan-out)
+  --with LIST           raft-p2p, base, etcd, baseline (default: all that are here)
+  --etcd FILE           the etcd program (default: etcd on the PATH)
   --base DIR            another checkout of this project, which is built, takes its turns as "base": did a change help?
   --nodes N             3, 5 or 7 (default: 3)
   --seconds N           that count, in each round (default: 2)
@@ -29,18 +31,14 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
   --wait N              seconds to wait for a quiet machine (default: 60)
   --json                one object instead of the table
   --profile DIR         profiles leader, a follower and client in each case, and prints where their time goes
-  --out DIR             writes throughput.json and throughput.svg there; a run without flags writes to docs/benchmarks
-                        and renews the part about speed in README.md
+  --out DIR             writes throughput.json and throughput.svg there
+
+A run with no flag but --etcd writes its table into docs/reference/benchmarks.md and its headline figures into
+README.md, if etcd is 3.5 or newer.
 
 "server us" and "client us" are microseconds of processor time an operation, of all nodes together and of the load
 generator. They change less than the rate when other programs disturb.`
 
-const README_TEXT = `## How fast it is
-
-Three nodes share one machine with their clients. So do the members of etcd, and the *floor*: the least that a Node program must do for the
-same promise. [How it is measured](docs/reference/benchmarks.md); \`npm run bench\` renews this table.`
-const PUBLISHED = join(ROOT, 'docs/benchmarks')
-/** As long as the floor's own load generator takes. */
 const WARM_UP_MS = 1500
 /** Until each client has its first answer. */
 const WARM_UP_MS_A_CLIENT = 0.02
@@ -48,12 +46,14 @@ const FILLING = { clients: 256, warmUpMs: 0, measureMs: 0 } as const
 
 process.env.RAFT_P2P_DHT = 'private'
 
-const { values } = parseArgs({
+const { values, tokens } = parseArgs({
+  tokens: true,
   options: {
     quick: { type: 'boolean', default: false },
     set: { type: 'string' },
     cases: { type: 'string' },
     with: { type: 'string' },
+    etcd: { type: 'string' },
     nodes: { type: 'string', default: '3' },
     seconds: { type: 'string' },
     rounds: { type: 'string', default: '3' },
@@ -66,9 +66,11 @@ const { values } = parseArgs({
   },
 })
 const isQuick = values.quick
+const isStandardRun = tokens.every((token) => token.kind === 'option' && token.name === 'etcd')
 const seconds = Number(values.seconds ?? (isQuick ? 1 : 2))
 const profiles = values.profile === undefined ? null : resolve(values.profile)
 const base = values.base === undefined ? null : resolve(values.base)
+const etcd = values.etcd === undefined ? undefined : resolve(values.etcd)
 /** The processes of the last profile: the nodes, the leader first, and the load generator. */
 let profiled: readonly number[] = []
 /** Keys that exist. */
@@ -112,7 +114,7 @@ async function showProfiles(name: string, folder: string): Promise<void> {
 async function startAll(names: readonly ContenderName[], notes: string[]): Promise<Contender[]> {
   const contenders: Contender[] = []
   for (const name of names) {
-    const started = await start(name, { nodes: Number(values.nodes), profiles, base })
+    const started = await start(name, { nodes: Number(values.nodes), profiles, base, etcd })
     if (typeof started === 'string') notes.push(started)
     else contenders.push(started)
   }
@@ -136,7 +138,7 @@ async function measureCase(
   const rounds = new Map<ContenderName, Figures[]>()
   for (let round = 0; round < Number(values.rounds); round++) {
     for (const contender of contenders) {
-      if (isQuick && round > 0 && contender.name === 'floor') continue
+      if (isQuick && round > 0 && contender.name === 'baseline') continue
       const figures = await measure(contender, load, notes)
       if (figures === null) continue
       rounds.set(contender.name, [...(rounds.get(contender.name) ?? []), figures])
@@ -149,35 +151,28 @@ async function measureCase(
   }))
 }
 
-/** README.md has its part about speed between two marks. */
-function save(folder: string, run: { readonly results: readonly CaseResult[] }, caption: string) {
+function save(run: Run, folder: string): void {
   mkdirSync(folder, { recursive: true })
   writeFileSync(join(folder, 'throughput.json'), `${JSON.stringify(run, null, 2)}\n`)
-  writeFileSync(join(folder, 'throughput.svg'), chart(run.results, caption))
-  if (folder !== PUBLISHED) return
-  const readme = join(ROOT, 'README.md')
-  const marked = /(<!-- bench -->\n)[\s\S]*(<!-- \/bench -->)/
-  const part = `${README_TEXT}\n\n${markdownTable(run.results)}`
-  writeFileSync(readme, readFileSync(readme, 'utf8').replace(marked, `$1${part}\n$2`))
+  writeFileSync(join(folder, 'throughput.svg'), chart(run.results, describeSetup(run)))
 }
 
 async function main(): Promise<void> {
   const notes: string[] = []
-  const others = isQuick ? ['floor'] : ['etcd', 'floor']
+  const others = isQuick ? ['baseline'] : ['etcd', 'baseline']
   const all = ['raft-p2p', ...(base === null ? [] : ['base']), ...others]
   const wanted = (values.with?.split(',') ?? all) as ContenderName[]
   const isQuiet = await quiet(Number(values.wait ?? (isQuick ? 5 : 60)) * 1000)
   if (profiles !== null) mkdirSync(profiles, { recursive: true })
   const machine = describeMachine(temporaryDirectory())
-  const { processor, processors, flushMs } = machine
-  const caption =
-    `${values.nodes} nodes and the load on one machine: ${processors} x ${processor}, a flush takes ${flushMs} ms, ` +
-    `Node ${machine.node.slice(1)}`
   const print = values.json ? () => {} : console.log
-  print(caption)
   const contenders = await startAll(wanted, notes)
   const versions = Object.fromEntries(contenders.map(({ name, version }) => [name, version]))
-  if (!isQuiet) notes.push('The machine was not quiet: compare processor times, not rates.')
+  const setup = { machine, versions, nodes: Number(values.nodes) }
+  print(describeSetup(setup))
+  const refusal = whyNotPublished(versions.etcd)
+  if (isStandardRun && refusal !== null) print(refusal)
+  if (!isQuiet) notes.push('The machine was not quiet: compare CPU time, not throughput.')
   for (const note of notes) print(note)
   print(TITLES)
   const results: CaseResult[] = []
@@ -191,12 +186,10 @@ async function main(): Promise<void> {
     notes.push(...[...notesOfCase].map((note) => `${name}: ${note}`))
     if (profiles !== null) await showProfiles(name, profiles)
   }
-  const [nodes, rounds] = [Number(values.nodes), Number(values.rounds)]
-  const run = { machine, versions, nodes, rounds, seconds, notes, results }
+  const run = { ...setup, rounds: Number(values.rounds), seconds, notes, results }
   if (values.json) console.log(JSON.stringify(run, null, 2))
-  const unasked = process.argv.length === 2 ? PUBLISHED : null
-  const folder = values.out === undefined ? unasked : resolve(values.out)
-  if (folder !== null) save(folder, run, caption)
+  if (values.out !== undefined) save(run, resolve(values.out))
+  if (isStandardRun && refusal === null) publish(run, ROOT)
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {

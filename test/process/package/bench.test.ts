@@ -2,8 +2,11 @@
 /** The benchmark runs, and its figures are complete. How large they are is not asserted. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { BaselineConnection } from '../../../bench/baseline/client.ts'
+import { start } from '../../../bench/contenders.ts'
 import { cleanUp, ROOT, Running, temporaryDirectory } from '../harness.ts'
 
 const bench = suite('bench')
@@ -13,7 +16,7 @@ bench.after(cleanUp)
 bench('measures a real cluster', async () => {
   const flags = [
     '--with',
-    'raft-p2p',
+    'raft-p2p,baseline',
     '--cases',
     'put:8/2#200,get:8/2#200,txn:8/2#200,watch:8/2#200',
     '--wait',
@@ -31,13 +34,44 @@ bench('measures a real cluster', async () => {
   assert.ok(machine.processors >= 1)
   assert.equal(
     results.map(({ case: name, contender }) => `${contender} ${name}`),
-    ['put', 'get', 'txn', 'watch'].map((operation) => `raft-p2p ${operation}:8/2#200`),
+    [
+      'raft-p2p put',
+      'baseline put',
+      'raft-p2p get',
+      'baseline get',
+      'raft-p2p txn',
+      'raft-p2p watch',
+    ].map((name) => `${name}:8/2#200`),
   )
   for (const { figures } of results) {
     assert.is(Object.values(figures).filter(Number.isFinite).length, 10)
     assert.ok((figures.perSecond ?? 0) > 0)
     assert.is(figures.failures, 0)
   }
+})
+
+bench('the baseline stores values, and answers only with a majority', async () => {
+  const baseline = await start('baseline', { nodes: 3, profiles: null, base: null })
+  if (typeof baseline === 'string') throw new Error(baseline)
+  const port = Number(new URL(baseline.urls[0] ?? '').port)
+  const [writer, reader] = [
+    await BaselineConnection.open(port),
+    await BaselineConnection.open(port),
+  ]
+  // The large value spans several chunks of the socket.
+  const values = { a: 'one', b: 'two'.repeat(100_000) }
+  await Promise.all(Object.entries(values).map(([key, text]) => writer.put(key, Buffer.from(text))))
+  const found = await Promise.all(['b', 'absent', 'a'].map((key) => reader.get(key)))
+  assert.equal(found.map(String), [values.b, '', values.a])
+
+  const followers = baseline.servers.slice(1)
+  for (const pid of followers) process.kill(pid, 'SIGSTOP')
+  const calls = [writer.put('a', Buffer.from('three')), reader.get('a')]
+  assert.is(await Promise.race([...calls, sleep(300, 'no answer')]), 'no answer')
+  for (const pid of followers.slice(1)) process.kill(pid, 'SIGCONT')
+  await Promise.all(calls)
+  assert.is(String(await reader.get('a')), 'three')
+  for (const connection of [writer, reader]) connection.close()
 })
 
 bench('the handover of a lock is measured without etcd when etcdctl is missing', async () => {

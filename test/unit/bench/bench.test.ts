@@ -1,6 +1,9 @@
 /** What the benchmark computes, and that its load generator for etcd speaks HTTP/2. No time is asserted. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describeCase, readCase, SETS } from '../../../bench/cases.ts'
@@ -14,7 +17,8 @@ import {
   type Sample,
 } from '../../../bench/figures.ts'
 import { summarise } from '../../../bench/profile.ts'
-import { chart, markdownTable } from '../../../bench/report.ts'
+import { publish, whyNotPublished } from '../../../bench/publish.ts'
+import { chart, type Run } from '../../../bench/report.ts'
 
 const arithmetic = suite('arithmetic')
 
@@ -81,19 +85,13 @@ arithmetic('each figure has its own median', () => {
   assert.equal({ perSecond, p50Ms }, { perSecond: 20, p50Ms: 2 })
 })
 
-arithmetic('the table has ratios, and nothing where a contender was not there', () => {
-  const results = [
-    { case: 'put:1000/100', contender: 'raft-p2p', figures: figures(50_123, 1) },
-    { case: 'put:1000/100', contender: 'etcd', figures: figures(10_000, 1) },
-    { case: 'stale:1/1', contender: 'raft-p2p', figures: figures(7, 1) },
-  ] as const
-  assert.equal(markdownTable(results).split('\n').slice(2), [
-    '| put, 1,000 clients | 50,000/s | 10,000/s | 5.01 |  |  |',
-    '| stale get, 1 client | 7/s |  |  |  |  |',
-  ])
-  const as = (name: string) => results.slice(0, 2).map((result) => ({ ...result, case: name }))
-  assert.match(markdownTable(as('put:1/1')), '| 1.5 times etcd: met |')
-  assert.match(markdownTable(as('get:256/32')), '| 6 times etcd: **missed** |')
+const results = [
+  { case: 'put:1000/100', contender: 'raft-p2p', figures: figures(50_123, 1) },
+  { case: 'put:1000/100', contender: 'etcd', figures: figures(10_000, 1.26) },
+  { case: 'stale:1/1', contender: 'raft-p2p', figures: figures(7, 1) },
+] as const
+
+arithmetic('the fastest contender of a case has the longest bar', () => {
   const bars = [...chart(results, '').matchAll(/<rect x="230" .*? width="(\d+)"/g)]
   assert.equal(
     bars.map(([, width]) => width),
@@ -106,7 +104,7 @@ arithmetic('a case is read as it is written', () => {
   assert.equal(readCase('put:64/8'), { operation: 'put', ...sizes })
   const mix = 'mix:64/8@1024#1'
   assert.equal(readCase(mix), { ...sizes, operation: 'mix', valueBytes: 1024, keys: 1 })
-  assert.is(describeCase(mix), 'nine gets, one put, 64 clients, 1,024 B, 1 key')
+  assert.is(describeCase(mix), '90% gets, 10% puts, 64 clients, 1,024 B, 1 key')
   for (const name of Object.values(SETS).flat()) readCase(name)
   assert.throws(() => readCase('write:1/1'), /not a case/)
 })
@@ -133,6 +131,57 @@ arithmetic('a profile counts the time of each function by itself, and no idle ti
     ' 20.0 %  writev',
   ])
   assert.equal(files, ['100.0 %  node/kv.js'])
+})
+
+const publishing = suite('publishing')
+const root = mkdtempSync(join(tmpdir(), 'rp2p-bench-'))
+const PAGES = ['docs/reference/benchmarks.md', 'README.md'].map((page) => join(root, page))
+const OLD_PAGE = 'before\n<!-- bench -->\nstale\n<!-- /bench -->\nafter\n'
+const pages = () => PAGES.map((path) => readFileSync(path, 'utf8'))
+const hardware = { processor: 'Z80', processors: 2, memoryGb: 8, flushMs: 0.5 }
+const run: Run = {
+  machine: { ...hardware, kernel: 'Linux 6.1', node: 'v24.1.0' },
+  versions: { etcd: '3.5.16' },
+  nodes: 3,
+  rounds: 3,
+  seconds: 2,
+  notes: ['A leader resigned.'],
+  results: [...results, { case: 'put:1000/100', contender: 'baseline', figures: figures(1e5, 1) }],
+}
+
+publishing.before.each(() => {
+  mkdirSync(join(root, 'docs/reference'), { recursive: true })
+  for (const path of PAGES) writeFileSync(path, OLD_PAGE)
+})
+publishing.after(() => rmSync(root, { recursive: true }))
+
+publishing('the page gets all cases and the README the headlines, each with the setup', () => {
+  publish(run, root)
+  const [page = '', readme = ''] = pages()
+  for (const text of [page, readme]) {
+    assert.match(text, /^before\n<!-- bench -->\n.*\n<!-- \/bench -->\nafter\n$/s)
+    assert.not.match(text, /^stale$/m)
+    assert.match(text, '(2 x Z80, 8 GB, fdatasync 0.5 ms), Linux 6.1, Node 24.1.0, etcd 3.5.16')
+  }
+  assert.match(page, '| put, 1,000 clients | 50,000/s | 10,000/s | 5.01 | 0.50 | 1 / 2 | 1.3 / 2 |')
+  assert.match(page, '| stale get, 1 client | 7/s |  |  |  | 1 / 2 |  |')
+  assert.match(page, 'A leader resigned.')
+  assert.match(readme, '| put, 1,000 clients | 50,000/s | 10,000/s |\n')
+  assert.not.match(readme, 'stale get')
+})
+
+publishing('nothing is published without etcd 3.5 or newer', () => {
+  for (const version of ['3.5.0', '3.10.1', '4.0.0']) assert.is(whyNotPublished(version), null)
+  for (const versions of [{ etcd: '3.4.23' }, { etcd: '2.9.0' }, { etcd: '?' }, {}]) {
+    assert.throws(() => publish({ ...run, versions }, root), /etcd 3\.5 or newer/)
+  }
+  assert.equal(pages(), [OLD_PAGE, OLD_PAGE])
+})
+
+publishing('a page without markers is an error, and the other stays as it is', () => {
+  writeFileSync(join(root, 'README.md'), 'no markers')
+  assert.throws(() => publish(run, root), /README\.md lacks/)
+  assert.equal(pages(), [OLD_PAGE, 'no markers'])
 })
 
 const etcd = suite('the client for etcd')
@@ -211,4 +260,5 @@ etcd('encodes a transaction as etcd reads it, and hears all watches of a connect
 })
 
 arithmetic.run()
+publishing.run()
 etcd.run()

@@ -28,7 +28,7 @@ import type { Alarms } from './alarms.ts'
 import { KnownPeers } from './known-peers.ts'
 import { hashOfInvitation } from './member-proof.ts'
 import type { OwnRemoval } from './own-removal.ts'
-import type { RuntimeParts } from './runtime.ts'
+import type { RuntimeParts } from './parts.ts'
 
 export interface AdmissionParts {
   readonly self: PeerIdentity

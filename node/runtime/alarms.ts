@@ -2,7 +2,6 @@
 
 import type { Replica } from '../replica/replica.ts'
 import type { Alarm } from '../service.ts'
-import type { RuntimeParts } from './runtime.ts'
 
 const DISK_SLOW =
   'The disk has not confirmed a write for longer than an election timeout. Until it does this node stores nothing, votes for no leader ' +
@@ -23,7 +22,10 @@ export class Alarms {
   }
 
   /** Raises and clears the alarms that follow from the present state. `replica` is null while this node is in no cluster. */
-  tick(parts: Pick<RuntimeParts, 'nowMs' | 'certificateProblem'>, replica: Replica | null): void {
+  tick(
+    parts: { readonly nowMs: () => number; readonly certificateProblem?: () => string | null },
+    replica: Replica | null,
+  ): void {
     this.refusals.tick(parts.nowMs())
     this.show('certificate', parts.certificateProblem?.() ?? null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)

@@ -15,10 +15,10 @@ import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
 import { pick } from '../members/membership.ts'
 import { UsageError } from '../options/config.ts'
 import { readSettings } from '../options/settings.ts'
-import type { ConfigurationRecord, Index, MemberId } from '../raft/types.ts'
+import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
-import { OwnRemoval } from './own-removal.ts'
+import { OwnRemoval, type OwnRemovalParts } from './own-removal.ts'
 
 const VERBS: Readonly<Record<string, ChangeRequest['verb']>> = {
   'members.add': 'add',
@@ -38,16 +38,12 @@ const ATTEMPTS_MAX = 30
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
 
-export interface MemberVerbsParts {
+export interface MemberVerbsParts extends OwnRemovalParts {
   readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
-  readonly memberId: () => MemberId | null
   /** Durable when it returns: this node has asked for its own removal, or was refused it. */
   readonly noteLeaving: (leaving: boolean) => void
   /** 32 random hex digits. */
   readonly randomId: () => string
-  readonly wakeIn: (delayMs: number, run: () => void) => () => void
-  /** The settings that are committed and applied here, and where; null before there are any. */
-  readonly config: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
 }
 
 export class MemberVerbs {

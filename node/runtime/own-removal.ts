@@ -8,17 +8,23 @@ import type { ErrorBody } from '../../protocol/protocol.ts'
 import type { ChangeRequest } from '../members/change-request.ts'
 import { pick, reportOf } from '../members/membership.ts'
 import type { ConfigurationAt } from '../raft/log.ts'
-import type { ConfigurationRecord, MemberId } from '../raft/types.ts'
-import type { MemberVerbsParts } from './member-verbs.ts'
+import type { ConfigurationRecord, Index, MemberId } from '../raft/types.ts'
 
 /** After an answer that leaves the outcome open: time for an election, and for the next leader to finish the change. */
 const DOUBT_MS = 5000
 
+export interface OwnRemovalParts {
+  readonly memberId: () => MemberId | null
+  readonly wakeIn: (delayMs: number, run: () => void) => () => void
+  /** The settings that are committed and applied here, and where; null before there are any. */
+  readonly config: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
+}
+
 export class OwnRemoval {
-  readonly #parts: Pick<MemberVerbsParts, 'memberId' | 'config' | 'wakeIn'>
+  readonly #parts: OwnRemovalParts
   readonly #waiting = new Set<(newest: ConfigurationAt) => void>()
 
-  constructor(parts: Pick<MemberVerbsParts, 'memberId' | 'config' | 'wakeIn'>) {
+  constructor(parts: OwnRemovalParts) {
     this.#parts = parts
   }
 

@@ -10,8 +10,8 @@ import { majority, voteResult } from '../raft/quorum.ts'
 import type { PeerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Alarms } from './alarms.ts'
+import type { RuntimeParts } from './parts.ts'
 import type { PeerBook } from './peer-book.ts'
-import type { RuntimeParts } from './runtime.ts'
 
 export type QuorumWatchOptions = Pick<
   RuntimeParts,

@@ -7,33 +7,20 @@
  */
 
 import { compacted, type ErrorBody, errorBody, type WatchCursor } from '../../protocol/protocol.ts'
-import type { FoundingOptions } from '../founding/founding.ts'
 import { AUTOPILOT_ALARMS } from '../members/autopilot.ts'
 import {
   beyondThisBuild,
   FEATURE_LEVEL,
   featureLevelOf,
-  framesFor,
   raiseFeatureLevel,
 } from '../members/feature-level.ts'
 import type { ClientAccess } from '../members/member-secret.ts'
-import type { Arrival, Meter } from '../metrics/meter.ts'
-import type { Readings } from '../metrics/report.ts'
 import { LIMITS, tickMsFor } from '../options/config.ts'
 import { newestRecord } from '../raft/configuration.ts'
-import { Random } from '../raft/random.ts'
 import type { Save } from '../raft/ready.ts'
-import {
-  type ConfigurationRecord,
-  type PeerId,
-  type PeerIdentity,
-  peerIdOf,
-  type Term,
-} from '../raft/types.ts'
-import type { AutopilotDefaults } from '../replica/autopilot-driver.ts'
+import { type PeerIdentity, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
-import { PassingMap } from '../replica/passing-map.ts'
-import { Replica, type ReplicaOptions } from '../replica/replica.ts'
+import { Replica } from '../replica/replica.ts'
 import type { UrgentEffects } from '../replica/replica-effects.ts'
 import { Watches } from '../replica/watch-history.ts'
 import type {
@@ -48,88 +35,28 @@ import type {
   WatchRead,
 } from '../service.ts'
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
-import { type Restored, SnapshotDriver } from '../snapshots/snapshot-driver.ts'
-import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
-import type { StateMachine } from '../state/machine.ts'
+import { SnapshotDriver } from '../snapshots/snapshot-driver.ts'
+import { AppliedState } from '../state/applied-state.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
-import { type Identity, noteFeatureLevel } from '../storage/identity.ts'
-import type { SnapshotStorage } from '../storage/snapshots.ts'
+import { noteFeatureLevel } from '../storage/identity.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
-import type { MemberStreams } from '../transport/member-streams.ts'
-import type { Link, PeerFrame, Transport, TransportEvents } from '../transport/transport.ts'
+import type { Link, PeerFrame, TransportEvents } from '../transport/transport.ts'
 import { Admission } from './admission.ts'
 import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
-import { HeldAppends } from './held-appends.ts'
 import { LeaderContact } from './leader-contact.ts'
+import { LeaderNews } from './leader-news.ts'
 import { LogLoader } from './log-loader.ts'
-import { type Gauges, MemberReports } from './member-reports.ts'
+import { MemberReports } from './member-reports.ts'
 import { MemberVerbs } from './member-verbs.ts'
+import { OpenRequests } from './open-requests.ts'
+import { otherMachineIn } from './other-machine.ts'
+import { Outbox } from './outbox.ts'
+import type { RuntimeLimits, RuntimeParts } from './parts.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
 import { QuorumWatch } from './quorum-watch.ts'
-import { buildStatus, leaderInfo, type StatusParts, whyNotReady } from './status.ts'
-
-export { REMOVED } from './admission.ts'
-
-export interface RuntimeParts {
-  readonly identity: Identity
-  readonly transport: Transport
-  /** `create`: an empty log in place of whatever an unfinished founding left. Throws StorageError. */
-  readonly openLog: (how: 'create' | 'open') => LogStorage
-  /** Throws StorageError. */
-  readonly openSnapshots: () => SnapshotStorage
-  /** Between members, for the program around the node. */
-  readonly streams?: Pick<MemberStreams, 'receive' | 'linkDown'>
-  readonly machine: StateMachine
-  /** What the settings of the cluster call the machine. Absent: nothing, as with the key-value store. */
-  readonly machineName?: string | null
-  readonly founding: Omit<FoundingOptions, 'self' | 'record'>
-  readonly urls: () => readonly string[]
-  readonly heartbeatMs: number
-  readonly electionMs: number
-  /** The simulator passes small limits, so that batches split and windows fill. */
-  readonly limits?: Partial<RuntimeLimits>
-  readonly seed: number
-  /** Used where the cluster's settings say nothing. Null: members change only on request. */
-  readonly autopilot: AutopilotDefaults | null
-  /** Runs `run` when the inputs of this turn are in. */
-  readonly defer: (run: () => void) => void
-  /** Calls `run` in about `delayMs`, behind everything that has come in by then; the returned function cancels. */
-  readonly wakeIn: (delayMs: number, run: () => void) => () => void
-  /** Called once a turn before the effects are drained: a tick that is nearly due may ride along. */
-  readonly turn: () => void
-  /** Monotonic, ms. No rule of consensus depends on it. */
-  readonly nowMs: () => number
-  readonly wallClock: () => Date
-  /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
-  readonly certificateProblem?: () => string | null
-  readonly log: (level: 'debug' | 'info' | 'warn' | 'error', event: string, fields?: object) => void
-  /** Ends the process. */
-  readonly fatal: (code: string, message: string) => void
-  /** The invitation that this node was started with: 32 hex digits. */
-  readonly invitation?: string | null
-  /** `Runtime.clientAccess` has changed. */
-  readonly accessChanged?: () => void
-  readonly admin: (name: string, args: unknown) => Promise<unknown>
-  readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
-  /** Both are absent in the simulator, which measures nothing. */
-  readonly meter?: Meter
-  readonly report?: (readings: Readings) => string
-  /** Of the data directory's disk. Null or absent: unknown. */
-  readonly freeBytes?: () => number | null
-  /** Absent: this node neither sends nor keeps reports. */
-  readonly gauges?: Gauges
-}
-
-/** Requests that came together. */
-interface Asked {
-  readonly first: ServiceRequest | undefined
-  readonly answer: (position: number, answer: ServiceAnswer) => void
-  /** How many have no answer. */
-  left: number
-  /** Null: they are no writes, or nothing is measured. */
-  readonly arrival: Arrival | null
-}
+import { appliedOptions, replicaOptions } from './replica-options.ts'
+import { buildStatus, type StatusParts, whyNotReady } from './status.ts'
 
 export class Runtime implements Service, TransportEvents {
   readonly #parts: RuntimeParts
@@ -143,11 +70,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #admission: Admission
   readonly #members: MemberMemory
   readonly #verbs: MemberVerbs
-  /** As clients were last told. */
-  #leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
-  /** What `#leader` was made from; null when an address may have changed since. */
-  #leaderSeen: { readonly peer: PeerId | null; readonly term: Term } | null = null
-  readonly #leaderListeners = new Set<(leader: LeaderInfo) => void>()
+  readonly #leaderNews: LeaderNews
   readonly #quorum: QuorumWatch
   readonly #reports: MemberReports | null
   readonly #startedMs: number
@@ -157,10 +80,8 @@ export class Runtime implements Service, TransportEvents {
   #loader: LogLoader | null = null
   #contact: LeaderContact | null = null
   #snapshots: SnapshotDriver | null = null
-  /** By request id. */
-  readonly #answers = new PassingMap<number, Asked>()
-  #nextRequestId = 1
-  readonly #held = new Map<PeerId, HeldAppends>()
+  readonly #requests: OpenRequests
+  readonly #outbox: Outbox
   readonly #watches = new Watches()
   #draining = false
   #cancelWake = (): void => {}
@@ -174,6 +95,9 @@ export class Runtime implements Service, TransportEvents {
     this.#self = { nodeKey: publicKey, storageId }
     this.#startedMs = parts.nowMs()
     this.#peers = new PeerBook(members)
+    this.#outbox = new Outbox(parts, this.#peers, () => this.#closed)
+    this.#requests = new OpenRequests(parts.meter)
+    this.#leaderNews = new LeaderNews(this.#peers, parts.urls)
     this.#alarms = new Alarms({
       announce: (alarm: Alarm) => log('error', 'alarm.raised', { ...alarm }),
       now: parts.wallClock,
@@ -225,7 +149,7 @@ export class Runtime implements Service, TransportEvents {
       ownRemoval: this.#verbs.ownRemoval,
       clusterId: () => this.clusterId,
       replica: () => this.#replica,
-      send: (to, frames) => this.#sendTo(to, frames),
+      send: (to, frames) => this.#outbox.send(to, frames),
     })
     const { logCreated } = identity.record
     if (founding.bound?.how === 'joined' && !logCreated) this.#founding.createJoinersLog()
@@ -307,7 +231,7 @@ export class Runtime implements Service, TransportEvents {
     this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: 'direct' })
     this.#alarms.refusals.linked(nodeKey)
     const news = this.#peers.linkUp(link)
-    this.#leaderSeen = null
+    this.#leaderNews.addressesChanged()
     this.#founding.linkUp(nodeKey, hello)
     this.#admission.consider(link)
     if (news && this.#replica?.memberOf(peerIdOf(link.hello)) != null) {
@@ -325,8 +249,7 @@ export class Runtime implements Service, TransportEvents {
     const peer = peerIdOf(link.hello)
     // A link to the same key may remain and belong to another disk: then this peer is gone.
     if (!last && this.#peers.linkTo(peer) !== null) return
-    this.#held.get(peer)?.drop()
-    this.#held.delete(peer)
+    this.#outbox.linkDown(peer)
     this.#admission.linkDown(peer)
     this.#quorum.linkEnded(peer)
     this.#replica?.linkClosed(peer, CLOSED_BY_US.has(reason))
@@ -404,15 +327,9 @@ export class Runtime implements Service, TransportEvents {
         wanted = false
       }
     }
-    const requestId = this.#nextRequestId++
-    const arrival = this.#parts.meter?.asked(requests[0]) ?? null
-    this.#answers.set(requestId, { first: requests[0], answer, left: requests.length, arrival })
-    const waiting = requests.map((request, at) => replica.request(requestId, request, at))
+    const cancel = this.#requests.open(replica, requests, answer)
     this.#wake()
-    return () => {
-      this.#answers.delete(requestId)
-      for (const pending of waiting) replica.cancel(pending)
-    }
+    return cancel
   }
 
   readChanges(cursor: WatchCursor): WatchRead | ErrorBody {
@@ -441,11 +358,10 @@ export class Runtime implements Service, TransportEvents {
   }
 
   metrics(): string {
-    const writes = [...this.#answers.values()].filter(({ arrival }) => arrival !== null)
     const readings = {
       status: this.status(),
       isReady: this.readiness().ready,
-      pendingWrites: writes.reduce((sum, { left }) => sum + left, 0),
+      pendingWrites: this.#requests.pendingWrites,
       watchers: this.#watches.count,
       links: this.#parts.transport.links.length,
       revision: this.#replica?.keyHistory?.revision ?? null,
@@ -462,14 +378,11 @@ export class Runtime implements Service, TransportEvents {
   }
 
   leader(): LeaderInfo {
-    return this.#leader
+    return this.#leaderNews.leader
   }
 
   onLeaderChange(changed: (leader: LeaderInfo) => void): () => void {
-    this.#leaderListeners.add(changed)
-    return () => {
-      this.#leaderListeners.delete(changed)
-    }
+    return this.#leaderNews.listen(changed)
   }
 
   lagMs(): number | null {
@@ -567,18 +480,11 @@ export class Runtime implements Service, TransportEvents {
       if (event === 'config.changed') this.#configurationChanged()
       if (event === 'member.regressed') this.#alarms.regressed(fields)
     }
-    for (const { requestId, position, answer } of answers) {
-      const asked = this.#answers.get(requestId)
-      if (asked === undefined) continue
-      if (--asked.left === 0) this.#answers.delete(requestId)
-      if (asked.arrival !== null) meter?.answered(asked.arrival, answer)
-      else if (answer.ok) meter?.served(asked.first)
-      asked.answer(position, answer)
-    }
+    this.#requests.answer(answers)
     if (replica.keyHistory !== null) this.#watches.applied(replica.keyHistory)
     this.#alarms.show('divergence', replica.comparison.alarm)
     this.#alarms.show('quota', replica.quota.takeAlarm())
-    this.#tellLeader(replica)
+    this.#leaderNews.tell(replica)
     if (wakeInMs !== null) this.#wakeReplica(replica, wakeInMs)
     if (more) this.#wake()
   }
@@ -590,23 +496,6 @@ export class Runtime implements Service, TransportEvents {
     const alarms = view?.alarms ?? []
     const known = AUTOPILOT_ALARMS.flatMap((kind) => alarms.filter((one) => one.kind === kind))
     this.#leaderAlarms.replace(AUTOPILOT_ALARMS, known)
-  }
-
-  /** Runs in every turn, and most turns change nothing here. */
-  #tellLeader(replica: Replica): void {
-    const { leader: peer, term } = replica.raft
-    if (this.#leaderSeen?.peer === peer && this.#leaderSeen.term === term) return
-    this.#leaderSeen = { peer, term }
-    const before = this.#leader
-    const leader = leaderInfo(
-      { ownUrl: this.#parts.urls()[0] ?? null, peers: this.#peers },
-      replica,
-    )
-    const { leaderId, leaderUrl } = leader
-    if (leaderId === before.leaderId && leaderUrl === before.leaderUrl && term === before.term)
-      return
-    this.#leader = leader
-    for (const listener of this.#leaderListeners) listener(leader)
   }
 
   #wakeReplica(replica: Replica, delayMs: number): void {
@@ -624,25 +513,9 @@ export class Runtime implements Service, TransportEvents {
   }
 
   #sendAndSave(replica: Replica, { frames, save }: UrgentEffects): void {
-    for (const [peer, list] of frames) this.#heldFor(peer).send(list, replica.raft.isSpare(peer))
+    for (const [peer, list] of frames)
+      this.#outbox.heldFor(peer).send(list, replica.raft.isSpare(peer))
     if (save !== null) this.#save(replica, save)
-  }
-
-  #heldFor(peer: PeerId): HeldAppends {
-    let held = this.#held.get(peer)
-    if (held === undefined) {
-      held = new HeldAppends(this.#parts, (frames) => {
-        if (!this.#closed) this.#sendTo(peer, frames)
-      })
-      this.#held.set(peer, held)
-    }
-    return held
-  }
-
-  #sendTo(peer: PeerId, frames: readonly PeerFrame[]): void {
-    const link = this.#peers.linkTo(peer)
-    if (link === null) return
-    this.#parts.transport.send(link.hello, framesFor(link.hello.featureLevel, frames))
   }
 
   #save(replica: Replica, batch: Save): void {
@@ -683,7 +556,7 @@ export class Runtime implements Service, TransportEvents {
     const files = this.#parts.openSnapshots()
     const record = newestRecord(storage.recovered.entries, files.newest)
     refuseNewerData(featureLevelOf(record), 'The log')
-    const otherMachine = this.#otherMachineIn(record)
+    const otherMachine = otherMachineIn(record, this.#parts.machineName)
     if (otherMachine !== null) throw new StorageError('wrong-machine', otherMachine)
     this.#admission.recovered(record)
     const snapshots = new SnapshotDriver({
@@ -695,7 +568,7 @@ export class Runtime implements Service, TransportEvents {
       freeBytes: () => this.#parts.freeBytes?.() ?? null,
       restorer: (use) => AppliedState.restorer(appliedOptions(machine, this.#limits), use),
       alarms: this.#alarms,
-      send: (to, frames) => this.#sendTo(to, frames),
+      send: (to, frames) => this.#outbox.send(to, frames),
       wake: () => this.#wake(),
       note: log,
       fatal: this.#parts.fatal,
@@ -720,21 +593,14 @@ export class Runtime implements Service, TransportEvents {
     })
   }
 
-  /** Why this node must not apply the log of the cluster: its state would be another one. Null: it may. */
-  #otherMachineIn(record: ConfigurationRecord | null): string | null {
-    const own = this.#parts.machineName ?? null
-    const theirs = record?.settings.machine ?? null
-    return record === null || theirs === own ? null : anotherMachine(theirs, own)
-  }
-
   #configurationChanged(): void {
     const record = this.#replica?.committed ?? null
-    const otherMachine = this.#otherMachineIn(record)
+    const otherMachine = otherMachineIn(record, this.#parts.machineName)
     if (otherMachine !== null) this.#parts.fatal('wrong-machine', otherMachine)
     this.#parts.transport.requireLevel(featureLevelOf(record))
     const tooNew = beyondThisBuild(record)
     if (tooNew !== null) this.#parts.fatal('version', tooNew)
-    this.#leaderSeen = null
+    this.#leaderNews.addressesChanged()
     this.#members.remember(record)
     this.#admission.configurationChanged()
   }
@@ -749,7 +615,7 @@ export class Runtime implements Service, TransportEvents {
       peers: this.#peers,
       alarms: this.#alarms,
       snapshotBytes: () => this.#snapshots?.progress.bytes ?? 0,
-      send: (to, frames) => this.#sendTo(to, frames),
+      send: (to, frames) => this.#outbox.send(to, frames),
     })
   }
 
@@ -769,79 +635,4 @@ export class Runtime implements Service, TransportEvents {
       ...this.#parts.shown,
     }
   }
-}
-
-// --- what a replica is made from ------------------------------------------------------------------------------------------
-
-/** The election timeout has at least this many heartbeats, as config.ts demands. Rounding to ticks could leave fewer. */
-const HEARTBEATS_MIN = 3
-
-/** Each as in limits.ts. */
-export type RuntimeLimits = Record<keyof typeof LIMITS, number> &
-  Partial<Record<'sessionTtlMs' | 'keyTtlMs', number>>
-
-export interface ReplicaSettings
-  extends Pick<RuntimeParts, 'machine' | 'electionMs' | 'heartbeatMs' | 'seed' | 'autopilot'> {
-  readonly self: PeerIdentity
-}
-
-export function replicaOptions(
-  { self, machine, seed, autopilot, ...flags }: ReplicaSettings,
-  limits: RuntimeLimits,
-  { hardState, base, entries }: LogStart,
-  { snapshot, applied }: Restored,
-): ReplicaOptions {
-  // The length of a tick follows this node's flag. The number of ticks follows the settings of the cluster.
-  const tickMs = tickMsFor(flags.heartbeatMs)
-  // If the configuration never commits, wrong times do no harm until the next start.
-  const settings =
-    newestRecord(entries, null)?.settings ?? snapshot?.configuration.record.settings ?? {}
-  const heartbeatMs = positive(settings.heartbeatMs) ?? flags.heartbeatMs
-  const electionMs = positive(settings.electionMs) ?? flags.electionMs
-  const heartbeatTicks = Math.max(1, Math.round(heartbeatMs / tickMs))
-  return {
-    raft: {
-      self: peerIdOf(self),
-      tickMs,
-      hardState,
-      base: base ?? { term: 0, index: 0 },
-      entries,
-      snapshot,
-      electionTicks: Math.max(Math.ceil(electionMs / tickMs), HEARTBEATS_MIN * heartbeatTicks),
-      heartbeatTicks,
-      random: new Random(seed),
-      window: { messagesMax: limits.inflightAppendsMax, bytesMax: limits.inflightBytesMax },
-      appendBytesMax: limits.appendBytesMax,
-      saveBytesMax: limits.maxSaveBytes,
-      uncommittedBytesMax: limits.unsavedBytesMax,
-      appliedBytesMax: limits.appliedBytesMax,
-      applyCountMax: limits.applyCountMax,
-    },
-    applied,
-    autopilot,
-    tickMs,
-    pendingRequestsMax: limits.pendingRequestsMax,
-    pendingRequestBytesMax: limits.pendingRequestBytesMax,
-    leaderViewTicks: Math.ceil(limits.leaderViewMs / tickMs),
-    ...appliedOptions(machine, limits),
-  }
-}
-
-function anotherMachine(theirs: unknown, own: string | null): string {
-  const [cluster, node] = [theirs, own].map((name) =>
-    name === null ? 'the key-value store' : `the state machine "${name}"`,
-  )
-  return (
-    `The cluster runs ${cluster}, and this node ${node}. ` +
-    'Start it with the same one: --machine FILE, --machine-exec CMD, or `machine` of createNode.'
-  )
-}
-
-function positive(value: unknown): number | null {
-  return typeof value === 'number' && Number.isFinite(value) && value > 0 ? value : null
-}
-
-export function appliedOptions(machine: StateMachine, limits: RuntimeLimits): AppliedStateOptions {
-  const { hashEveryEntries, hashesKept, sessionTtlMs, keyTtlMs } = limits
-  return { machine, hashEveryEntries, hashesKept, sessionTtlMs, keyTtlMs }
 }

@@ -13,7 +13,7 @@ import {
 } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import { type ChangeRequest, encodeChangeRequest } from '../members/change-request.ts'
-import type { RuntimeParts } from '../runtime/runtime.ts'
+import type { RuntimeParts } from '../runtime/parts.ts'
 import type { NodeStatus, ServiceAnswer, ServiceRequest } from '../service.ts'
 import type { StateMachine } from '../state/machine.ts'
 import { Dice } from './dice.ts'

@@ -5,7 +5,7 @@
  */
 
 import type { AutopilotDefaults } from '../../node/replica/autopilot-driver.ts'
-import type { RuntimeLimits } from '../../node/runtime/runtime.ts'
+import type { RuntimeLimits } from '../../node/runtime/parts.ts'
 import { KEY_TTL_MS } from '../../node/state/sessions/idempotency-keys.ts'
 import { SESSION_TTL_MS } from '../../node/state/sessions/sessions.ts'
 import { Dice } from '../../node/testing/dice.ts'

@@ -3,7 +3,7 @@
  * all bytes or an error, and an error only when its transfer met a fault.
  */
 import type { Duplex } from 'node:stream'
-import type { RuntimeParts } from '../../node/runtime/runtime.ts'
+import type { RuntimeParts } from '../../node/runtime/parts.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimProcess } from '../../node/testing/sim-machine.ts'
 import type { SimTransport } from '../../node/testing/sim-transport.ts'

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import type { RuntimeLimits } from '../../runtime/runtime.ts'
+import type { RuntimeLimits } from '../../runtime/parts.ts'
 import type { PeerFrame } from '../../transport/transport.ts'
 import { Dice } from '../dice.ts'
 import type { MachineHooks } from '../sim-machine.ts'

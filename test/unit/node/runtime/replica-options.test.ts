@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { LIMITS } from '../../../../node/options/config.ts'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'
 import type { ConfigurationRecord, Entry } from '../../../../node/raft/types.ts'
-import { type ReplicaSettings, replicaOptions } from '../../../../node/runtime/runtime.ts'
+import { type ReplicaSettings, replicaOptions } from '../../../../node/runtime/replica-options.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { configurationOf, memberIdentity } from '../../../support/raft/raft-cluster.ts'
 

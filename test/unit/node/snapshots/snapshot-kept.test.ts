@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { appliedOptions } from '../../../../node/runtime/runtime.ts'
+import { appliedOptions } from '../../../../node/runtime/replica-options.ts'
 import { SnapshotDriver } from '../../../../node/snapshots/snapshot-driver.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'

@@ -1,0 +1,57 @@
+/** The requests that the replica has and has not answered: who waits for each answer, and since when. */
+
+import type { Arrival, Meter } from '../metrics/meter.ts'
+import { PassingMap } from '../replica/passing-map.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { ServiceAnswer, ServiceRequest } from '../service.ts'
+
+/** Requests that came together. */
+interface Asked {
+  readonly first: ServiceRequest | undefined
+  readonly answer: (position: number, answer: ServiceAnswer) => void
+  /** How many have no answer. */
+  left: number
+  /** Null: they are no writes, or nothing is measured. */
+  readonly arrival: Arrival | null
+}
+
+export class OpenRequests {
+  readonly #meter: Meter | undefined
+  /** By request id. */
+  readonly #answers = new PassingMap<number, Asked>()
+  #nextRequestId = 1
+
+  constructor(meter: Meter | undefined) {
+    this.#meter = meter
+  }
+
+  /** 0 when nothing is measured. */
+  get pendingWrites(): number {
+    const writes = [...this.#answers.values()].filter(({ arrival }) => arrival !== null)
+    return writes.reduce((sum, { left }) => sum + left, 0)
+  }
+
+  /** Hands the requests to the replica. The returned function cancels them. */
+  open(replica: Replica, requests: readonly ServiceRequest[], answer: Asked['answer']): () => void {
+    const requestId = this.#nextRequestId++
+    const arrival = this.#meter?.asked(requests[0]) ?? null
+    this.#answers.set(requestId, { first: requests[0], answer, left: requests.length, arrival })
+    const waiting = requests.map((request, at) => replica.request(requestId, request, at))
+    return () => {
+      this.#answers.delete(requestId)
+      for (const pending of waiting) replica.cancel(pending)
+    }
+  }
+
+  answer(answers: ReturnType<Replica['drain']>['answers']): void {
+    const meter = this.#meter
+    for (const { requestId, position, answer } of answers) {
+      const asked = this.#answers.get(requestId)
+      if (asked === undefined) continue
+      if (--asked.left === 0) this.#answers.delete(requestId)
+      if (asked.arrival !== null) meter?.answered(asked.arrival, answer)
+      else if (answer.ok) meter?.served(asked.first)
+      asked.answer(position, answer)
+    }
+  }
+}

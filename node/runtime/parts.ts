@@ -1,0 +1,69 @@
+/** What a Runtime gets from the world around it: from local-node.ts in production, from the simulator in tests. */
+
+import type { FoundingOptions } from '../founding/founding.ts'
+import type { Meter } from '../metrics/meter.ts'
+import type { Readings } from '../metrics/report.ts'
+import type { LIMITS } from '../options/config.ts'
+import type { AutopilotDefaults } from '../replica/autopilot-driver.ts'
+import type { StateMachine } from '../state/machine.ts'
+import type { Identity } from '../storage/identity.ts'
+import type { SnapshotStorage } from '../storage/snapshots.ts'
+import type { LogStorage } from '../storage/storage.ts'
+import type { MemberStreams } from '../transport/member-streams.ts'
+import type { Transport } from '../transport/transport.ts'
+import type { Gauges } from './member-reports.ts'
+import type { StatusParts } from './status.ts'
+
+export interface RuntimeParts {
+  readonly identity: Identity
+  readonly transport: Transport
+  /** `create`: an empty log in place of whatever an unfinished founding left. Throws StorageError. */
+  readonly openLog: (how: 'create' | 'open') => LogStorage
+  /** Throws StorageError. */
+  readonly openSnapshots: () => SnapshotStorage
+  /** Between members, for the program around the node. */
+  readonly streams?: Pick<MemberStreams, 'receive' | 'linkDown'>
+  readonly machine: StateMachine
+  /** What the settings of the cluster call the machine. Absent: nothing, as with the key-value store. */
+  readonly machineName?: string | null
+  readonly founding: Omit<FoundingOptions, 'self' | 'record'>
+  readonly urls: () => readonly string[]
+  readonly heartbeatMs: number
+  readonly electionMs: number
+  /** The simulator passes small limits, so that batches split and windows fill. */
+  readonly limits?: Partial<RuntimeLimits>
+  readonly seed: number
+  /** Used where the cluster's settings say nothing. Null: members change only on request. */
+  readonly autopilot: AutopilotDefaults | null
+  /** Runs `run` when the inputs of this turn are in. */
+  readonly defer: (run: () => void) => void
+  /** Calls `run` in about `delayMs`, behind everything that has come in by then; the returned function cancels. */
+  readonly wakeIn: (delayMs: number, run: () => void) => () => void
+  /** Called once a turn before the effects are drained: a tick that is nearly due may ride along. */
+  readonly turn: () => void
+  /** Monotonic, ms. No rule of consensus depends on it. */
+  readonly nowMs: () => number
+  readonly wallClock: () => Date
+  /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
+  readonly certificateProblem?: () => string | null
+  readonly log: (level: 'debug' | 'info' | 'warn' | 'error', event: string, fields?: object) => void
+  /** Ends the process. */
+  readonly fatal: (code: string, message: string) => void
+  /** The invitation that this node was started with: 32 hex digits. */
+  readonly invitation?: string | null
+  /** `Runtime.clientAccess` has changed. */
+  readonly accessChanged?: () => void
+  readonly admin: (name: string, args: unknown) => Promise<unknown>
+  readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
+  /** Both are absent in the simulator, which measures nothing. */
+  readonly meter?: Meter
+  readonly report?: (readings: Readings) => string
+  /** Of the data directory's disk. Null or absent: unknown. */
+  readonly freeBytes?: () => number | null
+  /** Absent: this node neither sends nor keeps reports. */
+  readonly gauges?: Gauges
+}
+
+/** Each as in limits.ts. */
+export type RuntimeLimits = Record<keyof typeof LIMITS, number> &
+  Partial<Record<'sessionTtlMs' | 'keyTtlMs', number>>

@@ -10,17 +10,23 @@ import type { CallOptions, Client } from '../client/client.ts'
 import { reachableUrls } from '../discovery/addresses.ts'
 import { type CombinedDiscovery, discover } from '../discovery/all.ts'
 import { Certificate } from './gateway/certificate.ts'
-import { connectionPlaces, descriptorLimit } from './gateway/descriptors.ts'
 import { Gateway } from './gateway/gateway.ts'
+import { checkInvite, claimTopic } from './local/directory-checks.ts'
+import { discoveryOptions, foundingOptions, gatewayLimits } from './local/from-options.ts'
+import { guardedEvents, guardedStorage, guardWith } from './local/guard.ts'
+import { handOver } from './local/hand-over.ts'
+import { listenOnPort } from './local/listen.ts'
+import { runNodeVerb } from './local/node-verbs.ts'
+import { StartError } from './local/start-error.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
 import { RecentLoad } from './metrics/recent-load.ts'
 import { reportMetrics } from './metrics/report.ts'
-import { clientTokens, epochOfClient, type Tokens } from './options/client-tokens.ts'
-import { LIMITS, type NodeOptions, overruledFlags, seedSettings } from './options/config.ts'
+import { clientTokens, epochOfClient } from './options/client-tokens.ts'
+import { LIMITS, type NodeOptions, overruledFlags } from './options/config.ts'
 import { refuseGuessable } from './options/guessable.ts'
 import { newKeyPair } from './options/key-pair.ts'
-import { lastPort, leaveEndpoint } from './options/local-endpoint.ts'
+import { leaveEndpoint } from './options/local-endpoint.ts'
 import type { Log } from './options/log.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from './options/topic.ts'
 import { openStretchCache } from './options/topic-cache.ts'
@@ -40,42 +46,15 @@ import {
   type DataDirectory,
   dataRoot,
   markLeft,
-  readTopic,
   removeEndpoint,
   takeDirectory,
-  writeTopic,
 } from './storage/directory.ts'
 import { FreeSpace } from './storage/free-space.ts'
 import { type Identity, openIdentity } from './storage/identity.ts'
 import { nodeDisk } from './storage/node-disk.ts'
 import { storageIn } from './storage/open-storage.ts'
 import { MemberStreams, type StreamHandler } from './transport/member-streams.ts'
-import type { TransportEvents } from './transport/transport.ts'
 import { createTransport } from './transport/web-socket-transport.ts'
-
-export type StartErrorCode =
-  | 'locked'
-  | 'port-in-use'
-  | 'corrupt-log'
-  | 'corrupt-snapshot'
-  | 'disk-full'
-  | 'wrong-cluster'
-  | 'storage-lost'
-  | 'removed'
-  | 'preview-data'
-  | 'io'
-
-/** A node that could not start. The message says what to try next. */
-export class StartError extends Error {
-  override readonly name = 'StartError'
-  /** Stable, unlike the message. */
-  readonly code: StartErrorCode
-
-  constructor(code: StartErrorCode, message: string) {
-    super(message)
-    this.code = code
-  }
-}
 
 /** What a program that embeds a node hears of it. */
 export interface NodeEvents {
@@ -126,10 +105,6 @@ interface NodeDependencies {
   readonly machine: StateMachine | null
 }
 
-/** How long a leader waits for a follower to take over before it stops anyway. */
-const HAND_OVER_MS_MAX = 1500
-const HAND_OVER_POLL_MS = 20
-
 /** A running node. Made by `createNode`. */
 export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #options: NodeOptions
@@ -143,6 +118,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #gateway: Gateway
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
+  readonly #guard = guardWith((error) => this.#halt(error))
   #discovery: CombinedDiscovery | null = null
   #swept = false
   #space: FreeSpace | null = null
@@ -169,13 +145,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve
     })
-    this.#claimTopic()
+    claimTopic(directory.path, options.topic)
     this.#identity = openIdentity(nodeDisk, directory.path, {
       makeKeyPair: newKeyPair,
       ...(options.name === null ? {} : { name: options.name }),
     })
-    this.#checkInvite()
     const { record } = this.#identity
+    checkInvite(record.clusterId, options.topic)
     if (record.removed) throw new StartError('removed', REMOVED)
     const bootId = toHex(randomBytes(8))
     this.#transport = createTransport({
@@ -205,15 +181,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
-      ...clientTokens(derived, this.#runtime.clientAccess),
+      ...this.#tokens(),
       requireToken: options.requireToken,
-      limits: {
-        keyBytesMax: options.maxKeyBytes,
-        valueBytesMax: options.maxValueBytes,
-        stepsMax: options.maxSteps,
-        watchesMax: options.maxWatches,
-        ...connectionPlaces(options.maxClients, descriptorLimit()),
-      },
+      limits: gatewayLimits(options),
       keyValue: machine === null,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
@@ -291,7 +261,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   /** @internal `createNode` has called it. */
   async start(): Promise<void> {
-    this.#port = await this.#listen()
+    this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
     const { url } = this
     this.#writeEndpoint()
     this.#log('info', 'node.listening', {
@@ -300,7 +270,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       dashboard: url.replace(/^ws/, 'http'),
       data: this.#directory.path,
     })
-    this.#transport.start(this.#guardedEvents())
+    this.#transport.start(guardedEvents(this.#runtime, this.#guard))
     this.#startDiscovery()
     this.#startClock()
   }
@@ -317,7 +287,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const discovery = this.#discovery?.close()
     await this.beforeStop()
     this.#streams.close()
-    await this.#handOver()
+    await handOver(this.#runtime)
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
     this.#clock?.stop()
     for (const timer of this.#timers) clearInterval(timer)
@@ -332,66 +302,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#resolveStopped(this.#failure ?? { code: 0 })
   }
 
-  /** Clients should not have to wait for an election because of a planned stop (thesis 3.10). */
-  async #handOver(): Promise<void> {
-    if (!this.#runtime.isLeader || !this.#runtime.handOver()) return
-    const until = Date.now() + HAND_OVER_MS_MAX
-    while (this.#runtime.isLeader && Date.now() < until) {
-      await new Promise((resolve) => setTimeout(resolve, HAND_OVER_POLL_MS))
-    }
-  }
-
   #fail(code: string, message: string): void {
     if (this.#failure !== null) return
     if (code === 'left') return this.#leave()
     this.#failure = { code: 1, reason: `${code}: ${message}` }
     this.#log('error', 'node.failed', { code, reason: message })
     void this.stop()
-  }
-
-  /**
-   * For all that the event loop calls. An exception is a bug, in the node or in its state machine, and the state may be half changed: the
-   * node halts, and tells no one anything any more. The program around it goes on.
-   */
-  #guard<Given extends unknown[]>(run: (...given: Given) => void): (...given: Given) => void {
-    return (...given) => {
-      try {
-        run(...given)
-      } catch (error) {
-        this.#halt(error)
-      }
-    }
-  }
-
-  #guardedEvents(): TransportEvents {
-    const runtime = this.#runtime
-    return {
-      linkUp: this.#guard((link) => runtime.linkUp(link)),
-      linkDown: this.#guard((link, reason, last) => runtime.linkDown(link, reason, last)),
-      frame: this.#guard((link, frame) => runtime.frame(link, frame)),
-      helloChanged: this.#guard((link) => runtime.helloChanged(link)),
-      refused: this.#guard((info) => runtime.refused(info)),
-      oversized: this.#guard((info) => runtime.oversized(info)),
-    }
-  }
-
-  #guardedStorage(storageId: string): ReturnType<typeof storageIn> {
-    const { openLog, openSnapshots } = storageIn(nodeDisk, this.#directory.path, { storageId })
-    return {
-      openSnapshots,
-      openLog: (how) => {
-        const log = openLog(how)
-        return {
-          recovered: log.recovered,
-          releaseRecovered: () => log.releaseRecovered(),
-          read: (range, done) => log.read(range, this.#guard(done)),
-          save: (batch, done, progress = () => {}) =>
-            log.save(batch, this.#guard(done), this.#guard(progress)),
-          compact: (to) => log.compact(to),
-          close: (done) => log.close(done),
-        }
-      },
-    }
   }
 
   #freeBytes(): number | null {
@@ -418,29 +334,6 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   // --- building -----------------------------------------------------------------------------------------------------
 
-  #claimTopic(): void {
-    const { text } = parseTopic(this.#options.topic)
-    const known = readTopic(nodeDisk, this.#directory.path)
-    if (known === null) return writeTopic(nodeDisk, this.#directory.path, text)
-    if (known === text) return
-    throw new StartError(
-      'wrong-cluster',
-      `The data in ${this.#directory.path} belongs to another topic. Start it with that topic, or name another ` +
-        'directory with --data.',
-    )
-  }
-
-  #checkInvite(): void {
-    const invited = parseTopic(this.#options.topic).clusterId
-    const { clusterId } = this.#identity.record
-    if (invited === null || clusterId === null || invited === clusterId) return
-    throw new StartError(
-      'wrong-cluster',
-      `This data directory belongs to cluster ${clusterId}, but the invitation is to ${invited}. ` +
-        'Name another directory with --data, or enter that cluster anew with: raft-p2p rejoin',
-    )
-  }
-
   get #configured(): readonly Member[] {
     return this.#runtime.replica?.committed?.configuration.members ?? []
   }
@@ -462,26 +355,17 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #makeRuntime(bootId: string, machine: StateMachine | null): Runtime {
     const options = this.#options
     const { record } = this.#identity
-    const invited = parseTopic(options.topic).clusterId
     const machineName = machine === null ? null : (machine.name ?? 'unnamed')
+    const storage = storageIn(nodeDisk, this.#directory.path, { storageId: record.storageId })
     return new Runtime({
       identity: this.#identity,
       transport: this.#transport,
-      ...this.#guardedStorage(record.storageId),
+      ...guardedStorage(storage, this.#guard),
       limits: { snapshotEntries: options.snapshotEntries },
       streams: this.#streams,
       machine: machine ?? new KvMachine(),
       machineName,
-      founding: {
-        bootId,
-        expect: options.expect,
-        founders: options.founders.length === 0 ? null : options.founders,
-        mayFound: invited === null,
-        inviteClusterId: invited,
-        settings: { ...seedSettings(options), ...(machineName && { machine: machineName }) },
-        random: (bound) => Math.floor(Math.random() * bound),
-        randomId: () => toHex(randomBytes(16)),
-      },
+      founding: foundingOptions(options, { bootId, machineName }),
       urls: () => this.#urls(),
       heartbeatMs: options.heartbeatMs,
       electionMs: options.electionMs,
@@ -501,7 +385,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       fatal: (code, message) => this.#fail(code, message),
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
-      admin: (name, args) => this.#admin(name, args),
+      admin: (name, args) =>
+        runNodeVerb({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
       meter: this.#meter,
@@ -523,51 +408,17 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     }
   }
 
+  #tokens(): ReturnType<typeof clientTokens> {
+    return clientTokens(this.#derived, this.#runtime.clientAccess)
+  }
+
   #renewTokens(): void {
-    this.#gateway.renewTokens(clientTokens(this.#derived, this.#runtime.clientAccess))
+    this.#gateway.renewTokens(this.#tokens())
     // Before it listens there is no address to write.
     if (this.#port !== 0) this.#writeEndpoint()
   }
 
-  async #admin(name: string, args: unknown): Promise<unknown> {
-    if (name === 'token') {
-      const { role = 'write' } = (args ?? {}) as { readonly role?: keyof Tokens }
-      const { tokens, epoch } = clientTokens(this.#derived, this.#runtime.clientAccess)
-      return { role, epoch, token: tokens[role] }
-    }
-    if (name !== 'stop') {
-      throw Object.assign(new Error(`no such verb: ${name}`), {
-        code: 'bad-request',
-        retriable: false,
-        maybeApplied: false,
-      })
-    }
-    // After the answer has left.
-    setTimeout(() => void this.stop(), 50)
-    return { stopping: true }
-  }
-
   // --- starting -----------------------------------------------------------------------------------------------------
-
-  /** An explicit port is taken or the start fails; otherwise the port of last time, then the default, then any. */
-  async #listen(): Promise<number> {
-    const { listen, explicit } = this.#options
-    const isFixed = explicit.has('listen') && listen.port !== 0
-    const wanted = isFixed ? [listen.port] : [lastPort(this.#identity.record), listen.port, 0]
-    for (const port of wanted) {
-      if (port === null) continue
-      try {
-        return (await this.#gateway.listen({ host: listen.host, port })).port
-      } catch (error) {
-        const { code, message } = error as NodeJS.ErrnoException
-        if (code !== 'EADDRINUSE') throw new StartError('io', `Cannot listen: ${message}`)
-      }
-    }
-    throw new StartError(
-      'port-in-use',
-      `Port ${listen.port} on ${listen.host} is in use. Choose another with --listen HOST:PORT, or leave --listen out.`,
-    )
-  }
 
   #urls(): string[] {
     const { listen, advertise, tlsCert } = this.#options
@@ -580,7 +431,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       listener: { host: this.#options.listen.host, port: this.#port },
       ...(this.#certificate && { fingerprint: this.#certificate.fingerprint }),
       nodeKey: this.#identity.record.publicKey,
-      adminToken: clientTokens(this.#derived, this.#runtime.clientAccess).tokens.admin,
+      adminToken: this.#tokens().tokens.admin,
       discoveryKey: toHex(this.#derived.discoveryKey),
       log: this.#log,
     })
@@ -600,14 +451,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const options = this.#options
     const { record } = this.#identity
     const discoveryKey = toHex(this.#derived.discoveryKey)
-    this.#discovery = discover({
-      dht: options.dht,
-      bootstrap: options.bootstrap.map(({ host, port }) => `${host}:${port}`),
-      dhtPort: options.dhtPort,
-      lan: options.lan,
-      local: options.local ? `${dataRoot()}/raft-p2p/${discoveryKey.slice(0, 16)}` : null,
-      seeds: [...options.peers],
-    })
+    this.#discovery = discover(discoveryOptions(options, discoveryKey))
     this.#discovery.announce(
       {
         discoveryKey: this.#derived.discoveryKey,

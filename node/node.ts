@@ -16,7 +16,8 @@ import { createLog, type Log, type LogFunction, logInto } from './options/log.ts
 import { parseTopic } from './options/topic.ts'
 import type { StateMachine } from './state/machine.ts'
 
-export { type LocalNode, type NodeEvents, StartError, type StartErrorCode } from './local-node.ts'
+export { StartError, type StartErrorCode } from './local/start-error.ts'
+export type { LocalNode, NodeEvents } from './local-node.ts'
 export { defineMachine } from './machines/define-machine.ts'
 export type { ProgramOptions } from './options/config.ts'
 export type { LogFields, LogFunction } from './options/log.ts'

@@ -1,0 +1,51 @@
+/** What the options of a node mean for its gateway, its founding and its discovery. */
+import { randomBytes } from 'node:crypto'
+import type { discover } from '../../discovery/all.ts'
+import { connectionPlaces, descriptorLimit } from '../gateway/descriptors.ts'
+import type { GatewayLimits } from '../gateway/limits.ts'
+import { type NodeOptions, seedSettings } from '../options/config.ts'
+import { parseTopic } from '../options/topic.ts'
+import { toHex } from '../raft/hex.ts'
+import type { RuntimeParts } from '../runtime/parts.ts'
+import { dataRoot } from '../storage/directory.ts'
+
+export function gatewayLimits(options: NodeOptions): Partial<GatewayLimits> {
+  return {
+    keyBytesMax: options.maxKeyBytes,
+    valueBytesMax: options.maxValueBytes,
+    stepsMax: options.maxSteps,
+    watchesMax: options.maxWatches,
+    ...connectionPlaces(options.maxClients, descriptorLimit()),
+  }
+}
+
+export function foundingOptions(
+  options: NodeOptions,
+  { bootId, machineName }: { readonly bootId: string; readonly machineName: string | null },
+): RuntimeParts['founding'] {
+  const invited = parseTopic(options.topic).clusterId
+  return {
+    bootId,
+    expect: options.expect,
+    founders: options.founders.length === 0 ? null : options.founders,
+    mayFound: invited === null,
+    inviteClusterId: invited,
+    settings: { ...seedSettings(options), ...(machineName && { machine: machineName }) },
+    random: (bound) => Math.floor(Math.random() * bound),
+    randomId: () => toHex(randomBytes(16)),
+  }
+}
+
+export function discoveryOptions(
+  options: NodeOptions,
+  discoveryKey: string,
+): Parameters<typeof discover>[0] {
+  return {
+    dht: options.dht,
+    bootstrap: options.bootstrap.map(({ host, port }) => `${host}:${port}`),
+    dhtPort: options.dhtPort,
+    lan: options.lan,
+    local: options.local ? `${dataRoot()}/raft-p2p/${discoveryKey.slice(0, 16)}` : null,
+    seeds: [...options.peers],
+  }
+}

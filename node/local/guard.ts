@@ -1,0 +1,52 @@
+/**
+ * For all that the event loop calls. An exception is a bug, in the node or in its state machine, and the state may be half changed: the
+ * node halts, and tells no one anything any more. The program around it goes on.
+ */
+import type { storageIn } from '../storage/open-storage.ts'
+import type { TransportEvents } from '../transport/transport.ts'
+
+export type Guard = <Given extends unknown[]>(
+  run: (...given: Given) => void,
+) => (...given: Given) => void
+
+export function guardWith(halt: (error: unknown) => void): Guard {
+  return (run) =>
+    (...given) => {
+      try {
+        run(...given)
+      } catch (error) {
+        halt(error)
+      }
+    }
+}
+
+export function guardedEvents(runtime: TransportEvents, guard: Guard): TransportEvents {
+  return {
+    linkUp: guard((link) => runtime.linkUp(link)),
+    linkDown: guard((link, reason, last) => runtime.linkDown(link, reason, last)),
+    frame: guard((link, frame) => runtime.frame(link, frame)),
+    helloChanged: guard((link) => runtime.helloChanged(link)),
+    refused: guard((info) => runtime.refused(info)),
+    oversized: guard((info) => runtime.oversized(info)),
+  }
+}
+
+export function guardedStorage(
+  { openLog, openSnapshots }: ReturnType<typeof storageIn>,
+  guard: Guard,
+): ReturnType<typeof storageIn> {
+  return {
+    openSnapshots,
+    openLog: (how) => {
+      const log = openLog(how)
+      return {
+        recovered: log.recovered,
+        releaseRecovered: () => log.releaseRecovered(),
+        read: (range, done) => log.read(range, guard(done)),
+        save: (batch, done, progress = () => {}) => log.save(batch, guard(done), guard(progress)),
+        compact: (to) => log.compact(to),
+        close: (done) => log.close(done),
+      }
+    },
+  }
+}

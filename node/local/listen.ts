@@ -1,0 +1,30 @@
+/** Chooses the one port of a node. */
+import type { Gateway } from '../gateway/gateway.ts'
+import type { NodeOptions } from '../options/config.ts'
+import { lastPort } from '../options/local-endpoint.ts'
+import type { IdentityRecord } from '../storage/identity.ts'
+import { StartError } from './start-error.ts'
+
+/** An explicit port is taken or the start fails; otherwise the port of last time, then the default, then any. */
+export async function listenOnPort(
+  gateway: Gateway,
+  options: NodeOptions,
+  record: IdentityRecord,
+): Promise<number> {
+  const { listen, explicit } = options
+  const isFixed = explicit.has('listen') && listen.port !== 0
+  const wanted = isFixed ? [listen.port] : [lastPort(record), listen.port, 0]
+  for (const port of wanted) {
+    if (port === null) continue
+    try {
+      return (await gateway.listen({ host: listen.host, port })).port
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException
+      if (code !== 'EADDRINUSE') throw new StartError('io', `Cannot listen: ${message}`)
+    }
+  }
+  throw new StartError(
+    'port-in-use',
+    `Port ${listen.port} on ${listen.host} is in use. Choose another with --listen HOST:PORT, or leave --listen out.`,
+  )
+}

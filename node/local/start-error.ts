@@ -1,0 +1,25 @@
+/** Why a node could not start. */
+
+export type StartErrorCode =
+  | 'locked'
+  | 'port-in-use'
+  | 'corrupt-log'
+  | 'corrupt-snapshot'
+  | 'disk-full'
+  | 'wrong-cluster'
+  | 'storage-lost'
+  | 'removed'
+  | 'preview-data'
+  | 'io'
+
+/** A node that could not start. The message says what to try next. */
+export class StartError extends Error {
+  override readonly name = 'StartError'
+  /** Stable, unlike the message. */
+  readonly code: StartErrorCode
+
+  constructor(code: StartErrorCode, message: string) {
+    super(message)
+    this.code = code
+  }
+}

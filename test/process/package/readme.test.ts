@@ -2,17 +2,16 @@
 // long
 // alone
 /**
- * Every command in README.md is run as it stands there, or is on a short list of those that run elsewhere. Nothing runs beside it: at a
+ * Every command and program in README.md and in the first steps of the guides is run as it stands there. Nothing runs beside it: at a
  * path that npx has not seen before it builds the package again, under the feet of whatever uses dist/.
  */
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VERSION } from '../../../node/options/version.ts'
 import {
-  CLI,
   cleanUp,
   DEADLINE_MS,
   eventually,
@@ -24,16 +23,28 @@ import {
 } from '../harness.ts'
 import { REGISTRY_TRUST } from '../installed.ts'
 
-/** Why a command of the README is not run here. */
-const ELSEWHERE: readonly (readonly [RegExp, string])[] = [
-  [/^npm ci && npm test$/, 'this is what is running'],
-  [/^docker compose /, '.ci/run does it for real, with test/docker/check.ts'],
+/** This file is part of it. */
+const TEST_COMMAND = 'npm ci && npm test'
+
+/** A page and the heading of a section. They run in this order, after the README has started a cluster. */
+const SECTIONS: readonly (readonly [string, string])[] = [
+  ['commands.md', 'Read and write keys'],
+  ['commands.md', 'Inspect the cluster'],
+  ['commands.md', 'Use curl'],
+  ['client.md', 'Connect'],
+  ['applications.md', 'Test in a simulated cluster'],
+  ['simulator.md', 'Break a cluster in the simulator'],
+  ['any-language.md', 'Try it'],
+  ['functions.md', 'Try it'],
+  ['files.md', 'Try it'],
 ]
 
+/** Holds the packed file, and is the project into which a program installs it. */
 const place = temporaryDirectory()
 const topicFile = join(place, 'topic.txt')
 const env = {
   ...REGISTRY_TRUST,
+  PATH: `${join(place, 'global/bin')}:${process.env.PATH}`,
   RAFT_P2P_DATA_ROOT: join(place, 'data'),
   RAFT_P2P_LISTEN: '127.0.0.1:0',
   RAFT_P2P_LOG: 'json',
@@ -41,10 +52,17 @@ const env = {
 const nodes: Running[] = []
 const used = new Set<unknown>()
 
+function section([page, heading]: readonly [string, string]): string {
+  const sections = readFileSync(join(ROOT, 'docs/guide', page), 'utf8').split(/^#+ /m)
+  const found = sections.find((text) => text.startsWith(`${heading}\n`))
+  if (found === undefined) throw new Error(`${page} has no section "${heading}"`)
+  return found
+}
+
 function blocks(language: string): string[] {
-  const readme = readFileSync(join(ROOT, 'README.md'), 'utf8')
+  const text = [readFileSync(join(ROOT, 'README.md'), 'utf8'), ...SECTIONS.map(section)].join('\n')
   const pattern = new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, 'gms')
-  return [...readme.matchAll(pattern)].map((match) => match[1] ?? '')
+  return [...text.matchAll(pattern)].map((match) => match[1] ?? '')
 }
 
 async function shell(line: string, input = '', deadlineMs = DEADLINE_MS): Promise<string> {
@@ -62,8 +80,8 @@ async function url(): Promise<string> {
 
 async function demo(line: string): Promise<void> {
   const installed = line.replace(/^npm ci && /, '')
-  const output = await shell(installed, 'PUT pizzatoppings pepperoni cheddar\nGET pizzatoppings\n')
-  assert.match(output, /Success! Set "pizzatoppings" to: "pepperoni cheddar"/)
+  const output = await shell(installed, 'PUT greeting hello\n.kill leader\nGET greeting\n')
+  assert.match(output, /Success! Set "greeting" to: "hello".*hello/s)
 }
 
 async function makeTopic(line: string): Promise<void> {
@@ -79,20 +97,22 @@ async function pack(line: string): Promise<void> {
 
 /** As on a machine without a clone: in a folder of its own, from the packed file alone. */
 async function install(line: string): Promise<void> {
-  const flags = `--prefix '${place}/global' --prefer-offline --no-audit --no-fund`
-  await shell(`cd '${place}' && ${line} ${flags}`, '', INSTALL_MS_MAX)
-  const npx = `cd '${place}' && npm_config_prefix='${place}/global' npx --no -- raft-p2p --version`
-  assert.is(await shell(npx), `${VERSION}\n`)
+  await shell(`cd '${place}' && ${line} --prefer-offline --no-audit --no-fund`, '', INSTALL_MS_MAX)
 }
 
-/**
- * Three of it, one of them installed from the packed file: without npx in between, so that the process that is ended is the node.
- */
+async function installCommand(line: string): Promise<void> {
+  await install(`${line} --prefix '${place}/global'`)
+  assert.is(await shell('raft-p2p --version'), `${VERSION}\n`)
+}
+
+function installLibrary(line: string): Promise<void> {
+  writeFileSync(join(place, 'package.json'), '{}')
+  return install(line)
+}
+
 async function joinThree(line: string): Promise<void> {
-  const args = line.replace('npx raft-p2p ', '').replaceAll('topic.txt', topicFile).split(' ')
-  const installed = join(place, 'global/lib/node_modules/raft-p2p/dist/node/cli.js')
-  for (const program of [CLI, CLI, installed]) {
-    nodes.push(new Running({ command: [process.execPath, program, ...args], cwd: place, env }))
+  for (let count = 0; count < 3; count++) {
+    nodes.push(new Running({ command: ['bash', '-c', `exec ${line}`], cwd: place, env }))
   }
   const address = await url()
   await eventually('ready', async () => (await http(address, '/readyz')).status === 200)
@@ -114,10 +134,8 @@ function save(line: string): Promise<string> {
 const APART = `RAFT_P2P_DATA_ROOT='${join(place, 'applications')}'`
 const applications: Running[] = []
 
-/** Without npx in between, so that the process that is ended is the node. */
 async function startApplication(line: string): Promise<void> {
-  const direct = line.replace('npx raft-p2p', `'${process.execPath}' '${CLI}'`)
-  const command = ['bash', '-c', `exec env ${APART} FILES_PORT=0 ${direct}`]
+  const command = ['bash', '-c', `exec env ${APART} FILES_PORT=0 ${line}`]
   const running = new Running({ command, cwd: ROOT, env })
   applications.push(running)
   await running.waitForEvent('node.listening')
@@ -131,49 +149,70 @@ function printedByApplication(pattern: RegExp): Promise<string> {
   )
 }
 
+function apart(line: string): Promise<string> {
+  return shell(`${APART} ${line}`)
+}
+
 async function deploy(line: string): Promise<string> {
+  await printedByApplication(/served at (\S+)\/fn\//)
+  return apart(line)
+}
+
+/** A machine takes a moment to start a new version. */
+async function callFunction(line: string): Promise<string> {
   const host = await printedByApplication(/served at (\S+)\/fn\//)
-  await shell(`${APART} ${line}`)
+  const path = new URL(line.replace('curl ', '')).pathname
   return eventually('an answer of the function', async () => {
-    const { status, text } = await http(host, '/fn/hello/')
+    const { status, text } = await http(host, path)
     return status === 200 && text
   })
 }
 
-async function putFile(line: string): Promise<string> {
+async function files(line: string): Promise<string> {
   const store = await printedByApplication(/ready: (http\S+)/)
-  await shell(`FILES_PORT=${new URL(store).port} ${line}`)
+  return shell(`FILES_PORT=${new URL(store).port} ${line}`)
+}
+
+async function putFile(line: string): Promise<string> {
+  await files(line)
+  const store = await printedByApplication(/ready: (http\S+)/)
   return (await http(store, '/README.md')).text
 }
 
 /** What a line prints, or null where it is enough that it succeeds. */
 const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegExp | null])[] = [
   [/^npm ci && npx raft-p2p demo$/, demo, null],
-  [/^npx raft-p2p simulate$/, shell, /^file:.*simulator\.html\n$/],
+  [/^raft-p2p simulate$/, shell, /^file:.*simulator\.html\n$/],
   [/^npm pack$/, pack, null],
-  [/^npm install -g \.\/raft-p2p-.*\.tgz$/, install, null],
-  [/^npx raft-p2p topic > topic\.txt$/, makeTopic, null],
-  [/^npx raft-p2p join --topic-file topic\.txt$/, joinThree, null],
-  [/^npx raft-p2p put /, shell, /^OK pizzatoppings = pepperoni cheddar {2}\(revision \d+\)\n$/],
-  [/^npx raft-p2p get /, shell, /^pepperoni cheddar$/],
-  [/^npx raft-p2p cas /, shell, /^OK /],
-  [/^npx raft-p2p list /, shell, /^pizzatoppings\tmushrooms\n$/],
-  [/^npx raft-p2p del /, shell, /^OK 1\n$/],
-  [/^npx raft-p2p increment /, shell, /^OK visitors = 1 /],
-  [/^npx raft-p2p status$/, shell, /leader/i],
-  [/^npx raft-p2p dashboard$/, shell, /^http:\S+\/#token=\S+\n$/],
-  [/^npx raft-p2p members$/, shell, /leader/i],
+  [/^npm install -g \.\/raft-p2p-.*\.tgz$/, installCommand, null],
+  [/^npm install \.\/raft-p2p-.*\.tgz$/, installLibrary, null],
+  [/^raft-p2p topic > topic\.txt$/, makeTopic, null],
+  [/^raft-p2p join --topic-file topic\.txt$/, joinThree, null],
+  [/^raft-p2p put greeting /, shell, /^OK greeting = hello /],
+  [/^raft-p2p get greeting$/, shell, /^hello$/],
+  [/^raft-p2p put /, shell, /^OK pizzatoppings = pepperoni cheddar {2}\(revision \d+\)\n$/],
+  [/^raft-p2p get /, shell, /^pepperoni cheddar$/],
+  [/^raft-p2p cas /, shell, /^OK /],
+  [/^raft-p2p list /, shell, /^pizzatoppings\tmushrooms\n$/],
+  [/^raft-p2p del /, shell, /^OK 1\n$/],
+  [/^raft-p2p increment /, shell, /^OK visitors = 1 /],
+  [/^raft-p2p status$/, shell, /leader/i],
+  [/^raft-p2p dashboard$/, shell, /^http:\S+\/#token=\S+\n$/],
+  [/^raft-p2p members$/, shell, /leader/i],
   [
-    /^npx raft-p2p snapshot save backup\.raft$/,
+    /^raft-p2p snapshot save backup\.raft$/,
     save,
     /^OK \S+ {2}\(\d+ bytes, index \d+, sha256 [0-9a-f]{64}\)\n$/,
   ],
-  [/^npx raft-p2p repl$/, shell, null],
-  [/^npx raft-p2p token --role write$/, shell, /^\S{20,}\n$/],
+  [/^raft-p2p repl$/, shell, null],
+  [/^raft-p2p token --role write$/, shell, /^\S{20,}\n$/],
   [/ join (counter|hello|films)\b/, startApplication, null],
-  [/^npx raft-p2p call add 5 /, (line) => shell(`${APART} ${line}`), /^5\n$/],
-  [/^npx raft-p2p deploy /, deploy, /^hello number \d+\n$/],
+  [/^raft-p2p call add 5 /, apart, /^5\n$/],
+  [/^raft-p2p ask count /, apart, /^5\n$/],
+  [/^raft-p2p deploy /, deploy, /hello/],
+  [/^curl \S+\/fn\/hello\/$/, callFunction, /^hello number \d+\n$/],
   [/files\.js put README\.md$/, putFile, /# raft-p2p/],
+  [/files\.js ls$/, files, /README\.md/],
   [/^curl -X PUT .*\/v1\/kv\//, curl, /"revision":\s*\d+/],
   [/^curl http:\S*\/v1\/kv\/pizzatoppings$/, curl, /^pepperoni cheddar$/],
   [/^curl '.*\/v1\/kv\?prefix/, curl, /"key":\s*"pizzatoppings"/],
@@ -188,10 +227,9 @@ readme.after(async () => {
 })
 
 for (const line of blocks('sh').flatMap((block) => block.trimEnd().split('\n'))) {
-  const elsewhere = ELSEWHERE.find(([pattern]) => pattern.test(line))
+  if (line === TEST_COMMAND) continue
   const run = RUN.find(([pattern]) => pattern.test(line))
-  used.add(elsewhere ?? run)
-  if (elsewhere !== undefined) continue
+  used.add(run)
   readme(line, async () => {
     if (run === undefined) throw new Error('nothing here knows how to run this line')
     const [, perform, expected] = run
@@ -202,12 +240,13 @@ for (const line of blocks('sh').flatMap((block) => block.trimEnd().split('\n')))
 
 /** What each program calls, and what it must print. */
 const PROGRAMS: readonly (readonly [string, RegExp])[] = [
-  ['db.once', /^sent by process \d+\n$/],
+  ['db.lock', /^holding the lock, fencing token \d+\n$/],
   ['db.put', /pepperoni cheddar/],
   ['SimulatedCluster', /^votes for tea: 2\n$/],
 ]
 
-for (const program of blocks('js')) {
+// A function is no program: `deploy` above runs the example that it shortens.
+for (const program of blocks('js').filter((block) => !block.startsWith('export default'))) {
   const [name, expected] = PROGRAMS.find(([called]) => program.includes(called)) ?? [
     'nothing known',
   ]
@@ -216,16 +255,16 @@ for (const program of blocks('js')) {
     const address = (await url()).replace('http', 'ws')
     const source = program.replaceAll('ws://127.0.0.1:7700', address)
     const command = [process.execPath, '--input-type=module', '-e', source]
-    const running = new Running({ command, cwd: ROOT, env })
+    const running = new Running({ command, cwd: place, env })
     const { code } = await running.ended()
     assert.is(code, 0, running.tail())
     assert.match(running.stdout, expected)
   })
 }
 
-readme('nothing in this file waits for a line that the README no longer has', () => {
+readme('nothing in this file waits for a line that the pages no longer have', () => {
   assert.equal(
-    [...ELSEWHERE, ...RUN].filter((entry) => !used.has(entry)).map(([pattern]) => String(pattern)),
+    RUN.filter((entry) => !used.has(entry)).map(([pattern]) => String(pattern)),
     [],
   )
 })

@@ -24,7 +24,8 @@ site('every link leads to a file of the site, and to a heading in it', () => {
 })
 
 site('the first page leads to each page of docs/, and to the simulator', () => {
-  const pages = projectFiles().filter((path) => /^docs\/[a-z-]+\.md$/.test(path))
+  const pages = projectFiles().filter((path) => /^docs\/\w+\/[a-z-]+\.md$/.test(path))
+  assert.ok(pages.length > 30, `${pages.length} pages`)
   const wanted = [...pages.map((path) => path.replace(/md$/, 'html')), 'simulator.html']
   const missing = wanted.filter((path) => !files.get('index.html')?.includes(`href="${path}"`))
   assert.equal(missing, [])

@@ -1,6 +1,9 @@
 /** docs/reference/commands.md, from the table that `--help` is made from. */
-import { COMMANDS, type CommandSpec, helpBelow } from '../../cli/table.ts'
+import * as ts from 'typescript/unstable/ast'
+import { SHELL_COMMANDS } from '../../cli/shell/dispatch.ts'
+import { COMMANDS, type CommandSpec } from '../../cli/table.ts'
 import { code, fenced, type Page, prose, table } from './markdown.ts'
+import { descendants, type Source } from './source.ts'
 
 type Flag = readonly [flag: string, help: string]
 
@@ -26,7 +29,7 @@ function sectionOf(command: CommandSpec): string[] {
   const { usage, alias, help, forms = {} } = command
   const flags = Object.entries(command.flags)
   const common = flags.filter(isCommon).map(([flag]) => code(`--${flag.split(' ')[0]}`))
-  const notes = helpBelow({ ...command, forms: {}, flags: {} }).trim()
+  const notes = command.notes?.join('\n').trim() ?? ''
   return [
     `### ${nameOf(command)}`,
     `${code(`raft-p2p ${usage}`)}: ${prose(help)}.${alias ? ` Alias: ${code(alias)}.` : ''}`,
@@ -40,12 +43,31 @@ function sectionOf(command: CommandSpec): string[] {
   ]
 }
 
-export function commandsPage(): Page {
+function shellBlocks(source: Source): string[] {
+  const ofDemo = descendants(source.file('cli/demo/demo.ts'))
+    .filter(ts.isPropertyAssignment)
+    .flatMap(({ name }) => (ts.isStringLiteral(name) && name.text.startsWith('.') ? name.text : []))
+  return [
+    '## The shell',
+    '`raft-p2p repl`, `demo` and `join --repl` open the shell. Its commands are case-insensitive. Quote a key with spaces: `PUT "a key" value`.',
+    table(
+      ['command', 'aliases', 'what it does'],
+      SHELL_COMMANDS.map(({ usage, aliases = [], help }) => [
+        code(usage),
+        aliases.map(code).join(', '),
+        help,
+      ]),
+    ),
+    `The shell of \`demo\` also controls its nodes: ${ofDemo.map(code).join(', ')}.`,
+  ]
+}
+
+export function commandsPage(source: Source): Page {
   const common = new Map(COMMANDS.flatMap(({ flags }) => Object.entries(flags).filter(isCommon)))
   return {
     title: 'Command reference',
     blocks: [
-      '`raft-p2p <command> --help` prints the same text. Exit codes: [errors.md](errors.md#exit-codes).',
+      '`raft-p2p <command> --help` prints the same text. The commands of [the shell](#the-shell) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
       table(
         ['command', 'what it does'],
         COMMANDS.map((command) => {
@@ -67,6 +89,7 @@ export function commandsPage(): Page {
       ),
       '## Commands',
       ...COMMANDS.flatMap(sectionOf),
+      ...shellBlocks(source),
     ],
     problems: [],
   }

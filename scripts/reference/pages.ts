@@ -13,7 +13,7 @@ export function referencePages(): Readonly<Record<string, Page>> {
   try {
     return {
       'docs/reference/library.md': libraryPage(source),
-      'docs/reference/commands.md': commandsPage(),
+      'docs/reference/commands.md': commandsPage(source),
       'docs/reference/configuration.md': configurationPage(source),
       'docs/reference/errors.md': errorsPage(source),
       'docs/reference/monitoring.md': monitoringPage(source),

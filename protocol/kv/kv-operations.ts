@@ -19,54 +19,12 @@ import { MALFORMED_RESULT, only, RESULTS, type ResultRefusal, readStatus } from 
 /** What must hold for a write to take effect. Revisions count from 1. */
 export type Condition = Readonly<ReturnType<typeof readCondition>>
 
-/**
- * More about each operation on a single key (operation-table.ts). Its type, its encoding and the check of its sizes follow from the row.
- *
- * `hasValue`: it carries a value besides its key and condition. `method`: how HTTP clients ask for it, at the path of the key. `command` and `help`:
- * its command, in the shell and on the command line. `flag`: what may stand before its key there, with or without a number.
- */
-export const KV_OPERATIONS = {
-  put: {
-    hasValue: true,
-    method: 'PUT',
-    command: 'put',
-    argument: '<value...>',
-    help: 'write a value',
-    flag: { flag: 'lease', takes: 'LEASE', help: 'the key is deleted when this lease ends' },
-  },
-  delete: {
-    hasValue: false,
-    method: 'DELETE',
-    command: 'del',
-    argument: null,
-    help: 'delete a key, if it exists',
-    flag: { flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' },
-  },
-  append: {
-    hasValue: true,
-    method: 'POST',
-    command: 'append',
-    argument: '<value...>',
-    help: 'add to the end of a value; an absent key is made',
-    flag: null,
-  },
-  /** The value is the step, a whole number in decimal digits, as is the counter itself. */
-  increment: {
-    hasValue: true,
-    method: 'PATCH',
-    command: 'increment',
-    argument: '[by]',
-    help: 'add a whole number to a counter; an absent key counts as 0',
-    flag: null,
-  },
-} as const satisfies Record<OperationTypeWith<{ scope: 'key' }>, object>
+type KeyType = OperationTypeWith<{ scope: 'key' }>
 
 export const KV_OPERATION_TYPES = typesOfScope('key')
 const KV_TYPE_BY_CODE = new Map<number, KvOperation['type']>(
   KV_OPERATION_TYPES.map((type) => [OPERATIONS[type].code, type]),
 )
-
-type KvOperations = typeof KV_OPERATIONS
 
 /** What a put says of the key besides its value. A put without them clears them; other operations leave them as they are. */
 export interface Attributes {
@@ -78,13 +36,15 @@ export interface Attributes {
 
 /** On a single key. */
 export type KvOperation = {
-  [Type in keyof KvOperations]: {
+  [Type in KeyType]: {
     readonly type: Type
     readonly key: Uint8Array
     readonly condition: Condition
-  } & (KvOperations[Type]['hasValue'] extends true ? { readonly value: Uint8Array } : unknown) &
+  } & ((typeof OPERATIONS)[Type]['hasValue'] extends true
+    ? { readonly value: Uint8Array }
+    : unknown) &
     (Type extends 'put' ? Attributes : unknown)
-}[keyof KvOperations]
+}[KeyType]
 
 /**
  * `succeeded` false: nothing changed, because the condition failed or for the reason in `refused`; `revision` is then the key's present
@@ -150,7 +110,7 @@ export function decodeKvOperation(bytes: Uint8Array): KvOperation {
   const condition = readCondition(reader, flags & CONDITION_BITS)
   const attributes = flags > CONDITION_BITS ? readAttributes(reader, type, flags) : undefined
   const key = reader.bytes()
-  if (!KV_OPERATIONS[type].hasValue) {
+  if (!OPERATIONS[type].hasValue) {
     reader.end()
     return { type, key, condition } as KvOperation
   }

@@ -19,6 +19,8 @@ interface OperationRow extends Row {
   readonly level: number
   /** `key`: on a single key, with a condition (`encodeKvOperation`). `wide`: on several keys or none (`encodeWideOperation`). */
   readonly scope: 'key' | 'wide'
+  /** Of scope `key`, which must say it: it carries a value besides its key and condition. Its type and encoding follow from that. */
+  readonly hasValue?: boolean
   /** How much it can add to the state for its size in the log: see GROWTH_PER_BYTE. */
   readonly growth: Growth
   /** What it does depends on the present log time. */
@@ -33,10 +35,11 @@ export const GROWTH_PER_BYTE = { none: 0, plain: 1.3, dense: 6.5 } as const
 export type Growth = keyof typeof GROWTH_PER_BYTE
 
 export const OPERATIONS = {
-  put: { code: 1, level: 1, stepLevel: 1, scope: 'key', growth: 'plain' },
-  delete: { code: 2, level: 1, stepLevel: 1, scope: 'key', growth: 'none' },
-  append: { code: 3, level: 1, stepLevel: 1, scope: 'key', growth: 'plain' },
-  increment: { code: 4, level: 1, stepLevel: 1, scope: 'key', growth: 'plain' },
+  put: { code: 1, level: 1, stepLevel: 1, scope: 'key', growth: 'plain', hasValue: true },
+  delete: { code: 2, level: 1, stepLevel: 1, scope: 'key', growth: 'none', hasValue: false },
+  append: { code: 3, level: 1, stepLevel: 1, scope: 'key', growth: 'plain', hasValue: true },
+  /** The value is the step, a whole number in decimal digits, as is the counter itself. */
+  increment: { code: 4, level: 1, stepLevel: 1, scope: 'key', growth: 'plain', hasValue: true },
   deleteRange: { code: 16, level: 1, stepLevel: 1, scope: 'wide', growth: 'none' },
   transaction: { code: 17, level: 1, stepLevel: null, scope: 'wide', growth: 'dense' },
   grantLease: {

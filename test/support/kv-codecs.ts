@@ -36,10 +36,10 @@ import {
   encodeWideOperation,
   type ItemQuery,
   KV_OPERATION_TYPES,
-  KV_OPERATIONS,
   type KvItem,
   type KvOperation,
   type KvQuery,
+  OPERATIONS,
   type Operation,
   RELATIONS,
   RESULTS,
@@ -70,7 +70,7 @@ export function kvOperations(parts: OperationParts): fc.Arbitrary<KvOperation> {
   return fc.oneof(
     ...KV_OPERATION_TYPES.map((type) => {
       const record = { type: fc.constant(type), key, condition }
-      if (!KV_OPERATIONS[type].hasValue) return { weight: 1, arbitrary: fc.record(record) }
+      if (!OPERATIONS[type].hasValue) return { weight: 1, arbitrary: fc.record(record) }
       const value = type === 'increment' ? wholeNumber : parts.value
       const attributes = type === 'put' ? { lease, mediaType } : {}
       const requiredKeys = ['type', 'key', 'condition', 'value'] as const
@@ -250,7 +250,7 @@ export const KV_CODECS: readonly Codec<never>[] = [
   codec(decodeWideOperation, encodeWideOperation, wideOperations({ key: bytes, value: bytes })),
   codec(
     decodeOperation,
-    (one) => ('key' in one ? encodeKvOperation(one) : encodeWideOperation(one)),
+    (one) => ('condition' in one ? encodeKvOperation(one) : encodeWideOperation(one)),
     fc.oneof(kvOperation, wideOperations({ key: bytes, value: bytes })),
   ),
   codec(decodeKvQuery, encodeKvQuery, kvQuery),

@@ -2,8 +2,8 @@
 import {
   type Attributes,
   type Consistency,
-  KV_OPERATIONS,
   type KvOperation,
+  OPERATIONS,
 } from '../../../protocol/protocol.ts'
 import { refuse } from '../requests/refusal.ts'
 import { requireBound, requireKey } from '../requests/request-checks.ts'
@@ -25,7 +25,7 @@ export async function writeKey(
 ): Promise<void> {
   const key = keyOf(store, exchange)
   const condition = writeCondition(exchange.request.headers)
-  const value = KV_OPERATIONS[type].hasValue
+  const value = OPERATIONS[type].hasValue
     ? await exchange.body('a value', store.limits.valueBytesMax)
     : null
   const attributes = type === 'put' ? attributesOf(exchange) : {}

@@ -14,9 +14,9 @@ import {
   encodeKvOperation,
   encodeKvQuery,
   KV_OPERATION_TYPES,
-  KV_OPERATIONS,
   type KvOperation,
   type KvResult,
+  OPERATIONS,
 } from '../../../../protocol/protocol.ts'
 
 const NONE: Condition = { type: 'none' }
@@ -109,7 +109,7 @@ for (const type of KV_OPERATION_TYPES) {
     const got = [null, '1'].map((before) => {
       const machine = new KvMachine()
       if (before !== null) put(machine, 'k', before)
-      const { hasValue } = KV_OPERATIONS[type]
+      const { hasValue } = OPERATIONS[type]
       const parts = { type, key: utf8('k'), condition: NONE, ...(hasValue && { value: utf8('2') }) }
       const operation = encodeKvOperation(parts as KvOperation)
       const [growth, bytes] = [machine.growth(operation), machine.bytes]

@@ -20,15 +20,10 @@ import {
 import { readIdentity } from '../../node/storage/identity.ts'
 import { listNodes } from '../../node/storage/local-nodes.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { CommandError, dataFlag, type Invocation, textFlag } from '../command.ts'
+import { CommandError, dataFlag, textFlag } from '../command.ts'
 import { demoNodes } from '../demo/demo-folders.ts'
 import { LOCAL, withContext } from './saved-contexts.ts'
-
-/** What tells where the cluster is. Flags win over the environment. */
-export interface Wanted {
-  readonly flags: Invocation['flags']
-  readonly io: { readonly env: Env }
-}
+import type { Env, Wanted } from './wanted.ts'
 
 export interface Target {
   /** ws:// or wss:// addresses, at least one. */
@@ -43,8 +38,6 @@ export interface Target {
    */
   readonly proof: () => Promise<Uint8Array | null>
 }
-
-type Env = Readonly<Record<string, string | undefined>>
 
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
 export async function findCluster(wanted: Wanted): Promise<Target> {

@@ -8,7 +8,7 @@ import { APPLICATION_FOLDER, dataRoot } from '../../node/storage/directory.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { decodeJson } from '../../protocol/json.ts'
 import { CommandError, type Io, textFlag, UsageError } from '../command.ts'
-import type { Wanted } from './find-cluster.ts'
+import type { Wanted } from './wanted.ts'
 
 /** Always there, and never saved: the nodes of this machine. */
 export const LOCAL = 'local'

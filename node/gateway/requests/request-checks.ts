@@ -120,6 +120,12 @@ function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
 }
 
 export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): void {
+  // The two most frequent requests of the WebSocket path skip the list of parts, which would be allocated for each of them.
+  if (request.type === 'get') return requireKey(request.key, limits)
+  if (request.type === 'put' && request.condition.type === 'none') {
+    requireKey(request.key, limits)
+    return requireValue(request.value, limits)
+  }
   if (request.type === 'transaction') requireSteps([request.if, request.do, request.else], limits)
   for (const part of partsOf(request)) {
     switch (part.kind) {
@@ -127,7 +133,7 @@ export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): 
         requireKey(part.bytes, limits)
         break
       case 'value':
-        requireSize('a value', part.bytes, limits.valueBytesMax)
+        requireValue(part.bytes, limits)
         break
       case 'bound':
         requireBound(part.bytes, limits)
@@ -163,6 +169,10 @@ function requireHash({ kind, operation }: Command): void {
 export function requireKey(key: Uint8Array, limits: SizeLimits): void {
   if (key.length === 0) throw refuse('bad-request', 'a key has at least one byte')
   requireBound(key, limits)
+}
+
+function requireValue(value: Uint8Array, limits: SizeLimits): void {
+  requireSize('a value', value, limits.valueBytesMax)
 }
 
 /** A prefix or a bound of a range: like a key, but it may be empty. */

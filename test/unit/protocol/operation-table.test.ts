@@ -26,7 +26,8 @@ import { encodedOperations } from '../../support/kv-codecs.ts'
 const table = suite('the table of operations')
 
 const ROWS = { ...OPERATIONS, ...QUERIES }
-const key = fc.constantFrom(0, 1, 2, 255).map((byte) => Uint8Array.of(byte))
+/** Of two lengths: an operation that moves a value grows the state only by a longer key. */
+const key = fc.constantFrom([0], [1], [2], [255], [1, 0]).map((bytes) => Uint8Array.from(bytes))
 const operations = encodedOperations({
   key,
   value: fc.oneof(fc.uint8Array({ maxLength: 2 }), fc.constant(new Uint8Array(5000).fill(49))),

@@ -40,7 +40,7 @@ architecture('every class, method and function that it names exists', () => {
       const method = new RegExp(`^  (async )?${member}(<.*>)?\\(`, 'm')
       return sources.some(({ code }) => type.test(code) && method.test(code))
     }
-    const made = new RegExp(`\\bfunction ${name}\\(`)
+    const made = new RegExp(`\\bfunction ${name}[(<]`)
     // A frame, an operation or an HTTP method is a word in quotes.
     return sources.some(
       ({ code, text }) => type.test(code) || made.test(code) || text.includes(`'${name}'`),

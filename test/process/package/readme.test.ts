@@ -6,7 +6,7 @@
  * path that npx has not seen before it builds the package again, under the feet of whatever uses dist/.
  */
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -87,6 +87,7 @@ async function demo(line: string): Promise<void> {
 async function makeTopic(line: string): Promise<void> {
   await shell(line.replaceAll('topic.txt', topicFile))
   assert.match(readFileSync(topicFile, 'utf8'), /^rp1\w{50,}\n$/)
+  assert.is(statSync(topicFile).mode & 0o777, 0o600)
 }
 
 const INSTALL_MS_MAX = 120_000
@@ -186,7 +187,7 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
   [/^npm pack$/, pack, null],
   [/^npm install -g \.\/raft-p2p-.*\.tgz$/, installCommand, null],
   [/^npm install \.\/raft-p2p-.*\.tgz$/, installLibrary, null],
-  [/^raft-p2p topic > topic\.txt$/, makeTopic, null],
+  [/raft-p2p topic > topic\.txt/, makeTopic, null],
   [/^raft-p2p join --topic-file topic\.txt$/, joinThree, null],
   [/^raft-p2p put greeting /, shell, /^OK greeting = hello /],
   [/^raft-p2p get greeting$/, shell, /^hello$/],

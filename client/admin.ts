@@ -25,7 +25,7 @@ export interface ClusterConfig {
   readonly settings: Readonly<Record<string, SettingValue>>
 }
 
-/** What these functions need of a `Client`. */
+/** A `Client` with the admin role: `connect(url, { topic, role: 'admin' })`, or the token of `raft-p2p token --role admin`. */
 interface AdminClient {
   /** As `Client.admin`. */
   admin(name: string, args?: unknown, options?: CallOptions): Promise<unknown>
@@ -42,7 +42,7 @@ export function addMember(
 
 /**
  * The member leaves for good; its node stops. `revoke`: the secret of the cluster is renewed, so that nothing of what that machine
- * knows opens the cluster any more.
+ * knows opens the cluster any more. Needs the admin role.
  */
 export function removeMember(
   client: AdminClient,

@@ -120,8 +120,8 @@ export type Expected = BytesLike | null | { readonly revision: number } | { read
 
 export interface ConnectOptions extends CallOptions {
   /**
-   * What `raft-p2p token` prints. Not needed on the node's own machine. It goes to the given addresses, and to wss:// ones that a node
-   * names; with ws:// give the addresses of all nodes, so that the client has another one when its node fails.
+   * What `raft-p2p token` prints. The node's own user on Linux needs none to read and write. It goes to the given addresses, and to wss://
+   * ones that a node names; with ws:// give the addresses of all nodes, so that the client has another one when its node fails.
    */
   readonly token?: string | undefined
   /** The WebSocket class to use instead of the global one. */

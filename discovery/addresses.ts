@@ -6,9 +6,11 @@ import { createSocket } from 'node:dgram'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 
+/** A host and a port. */
 export interface Endpoint {
   /** An IPv4 literal or, where the text says so, a name. */
   readonly host: string
+  /** 0 to 65535. */
   readonly port: number
 }
 

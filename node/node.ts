@@ -16,6 +16,7 @@ import { createLog, type Log, type LogFunction, logInto } from './options/log.ts
 import { parseTopic } from './options/topic.ts'
 import type { StateMachine } from './state/machine.ts'
 
+export type { Endpoint } from '../discovery/addresses.ts'
 export { StartError, type StartErrorCode } from './local/start-error.ts'
 export type { LocalNode, NodeEvents } from './local-node.ts'
 export { defineMachine } from './machines/define-machine.ts'
@@ -38,7 +39,7 @@ export interface NodeHooks {
 
 /**
  * Starts a node. Resolves when it listens; `node.ready()` waits for the cluster. An option that is not given has the value of the environment
- * (RAFT_P2P_...), or the default of `raft-p2p join`. Throws UsageError, TopicError, and StartError or StorageError with the same codes.
+ * (RAFT_P2P_...), or the default of `raft-p2p join`. Errors have a `code`: `usage` for a wrong option or topic, else one such as those of StartError.
  */
 export async function createNode(
   { topic, ...options }: ProgramOptions & { readonly topic: string },

@@ -60,6 +60,6 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
 /** Describes the first word of the commands of two words. */
 export const GROUPS: Readonly<Record<string, string>> = {
   founding: 'give up a founding that cannot end',
-  snapshot: 'save the whole state in a file, or begin a new cluster from one',
+  snapshot: 'back up the whole state, or restore a backup as a new cluster',
   wal: 'print a log directory',
 }

@@ -125,7 +125,7 @@ async function assertSecret(containers: readonly string[]): Promise<void> {
   }
 }
 
-/** The lines of the README for a program on the host. */
+/** The lines of docs/operating/deploy.md for a program on the host. */
 function assertAddressAndToken(container: string): void {
   assert.match(docker('compose', 'port', 'node', '7700'), /^127\.0\.0\.1:770\d$/m)
   const token = docker('compose', 'exec', 'node', 'raft-p2p', 'token').trim()

@@ -50,7 +50,8 @@ function permits(role: ClientRole, wanted: ClientRole): boolean {
 /** Null when `role` is enough for what needs `wanted`. */
 export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
   if (permits(role, wanted)) return null
-  return errorBody('unauthorised', `this needs the ${wanted} token, not the ${role} one`)
+  const how = `use raft-p2p token --role ${wanted}, or connect with the topic and role: '${wanted}'`
+  return errorBody('unauthorised', `this needs the ${wanted} token, not the ${role} one: ${how}`)
 }
 
 export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {

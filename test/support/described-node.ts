@@ -5,6 +5,12 @@
 import type { ValidateFunction } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import * as assert from 'uvu/assert'
+import { STORE_ROUTES } from '../../node/gateway/http/store-routes.ts'
+
+/** As `DescribedNode.names` has them. */
+export const STORE_OPERATIONS = Object.values(STORE_ROUTES).map(
+  ({ method, path }) => `${method} ${path}`,
+)
 
 type Json = Readonly<Record<string, unknown>>
 

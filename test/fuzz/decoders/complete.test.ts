@@ -49,7 +49,9 @@ complete('holds every decoder there is, or says why not', () => {
     (one) =>
       !covered.has(one) && !(one in EXEMPT) && !(!one.includes('#') && coveredFiles.has(one)),
   )
-  assert.equal(missing, [])
+  const remedy =
+    'add a row to DECODERS; for protocol/kv/, to KV_CODECS in test/support/kv-codecs.ts'
+  assert.equal(missing, [], remedy)
 })
 
 complete('names nothing that is not there', () => {

@@ -1,9 +1,12 @@
 // timeout: 120 s
 // long
-/** Every operation of the OpenAPI document, called on real nodes: parameters, bodies, statuses and headers are as the document says. */
+/**
+ * Every operation of the OpenAPI document, called on real nodes: parameters, bodies, statuses and headers are as the document says. Those of
+ * the store are in store.test.ts.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Call, DescribedNode } from '../../support/described-node.ts'
+import { type Call, DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
 import { agreed, cleanUp, eventually, type NodeProcess, raft, startCluster } from '../harness.ts'
 
 const openapi = suite('openapi')
@@ -26,75 +29,6 @@ openapi.before(async () => {
     ...['token', '--role', 'admin', '--topic', 'demo', '--connect', url],
   ])
   node = await DescribedNode.open(url, stdout.trim())
-})
-
-const key = { path: { key: 'a/b' } }
-
-openapi('keys', async () => {
-  const PUT = 'PUT /v1/kv/{key}'
-  const GET = 'GET /v1/kv/{key}'
-  const headers = { 'content-type': 'text/plain' }
-  const { revision } = (await node.call(PUT, 200, { ...key, body: 'one', headers })) as {
-    revision: number
-  }
-  assert.is(await node.call(GET, 200, key), 'one')
-  const match = { 'If-Match': `"${revision}"` }
-  await node.call(GET, 304, { ...key, headers: { 'If-None-Match': `"${revision}"` } })
-  await node.call(GET, 200, { ...key, query: { consistency: 'stale' } })
-  await node.call(GET, 404, { path: { key: 'absent' } })
-  await node.call(PUT, 200, { ...key, body: 'two', headers: match })
-  await node.call(PUT, 412, { ...key, body: 'three', headers: match })
-  await node.call(PUT, 413, { path: { key: 'k'.repeat(2000) }, body: '' })
-  await node.call(PUT, 404, { ...key, body: '', query: { lease: '99' } })
-  const once = { 'Idempotency-Key': 'order-7' }
-  await node.call(PUT, 200, { ...key, body: 'once', headers: once })
-  await node.call(PUT, 422, { ...key, body: 'twice', headers: once })
-  await node.call('POST /v1/kv/{key}', 200, { ...key, body: ' more' })
-  await node.call('PATCH /v1/kv/{key}', 200, { path: { key: 'count' }, body: '5' })
-  await node.call('PATCH /v1/kv/{key}', 400, { path: { key: 'count' }, body: 'x', isWrong: true })
-  await node.call('GET /v1/kv', 200, { query: { prefix: 'a', limit: '10', after: 'a' } })
-  await node.call('GET /v1/kv', 400, { query: { limit: 'many' }, isWrong: true })
-  await node.call('GET /v1/kv', 421, { headers: { 'Raft-Cluster-Id': 'another' } })
-  const events = await node.call('GET /v1/watch', 200, {
-    query: { from: `${revision}`, key: 'a/b' },
-  })
-  assert.match(String(events), /^(id: \d+\n)?data: \{"type":"put","key":"a\/b","value":"one"/)
-  await node.call('DELETE /v1/kv/{key}', 200, key)
-  await node.call('DELETE /v1/kv', 200, { query: { prefix: 'a' } })
-})
-
-openapi('transactions and leases', async () => {
-  const txn = (status: number, body: Record<string, unknown>, isWrong = false) =>
-    node.call('POST /v1/txn', status, { body, isWrong })
-  const branch = (name: 'then' | 'else', steps: readonly object[]) => ({ [name]: steps })
-  const steps = [
-    { op: 'put', key: 't/1', value: '1', mediaType: 'text/plain' },
-    { op: 'append', key: 't/2', valueBase64: 'AP8=' },
-    { op: 'increment', key: 't/3', by: -1 },
-    { op: 'delete', key: 't/4' },
-    { op: 'deleteRange', prefix: 'u/' },
-    { op: 'get', key: 't/1' },
-    { op: 'list', prefix: 't/', limit: 2 },
-  ]
-  const compare = [
-    { key: 't/1', target: 'exists', value: false },
-    { key: 't/1', target: 'version', op: '<', value: 1 },
-  ]
-  await txn(200, { compare, ...branch('then', steps) })
-  await txn(200, { compare, ...branch('else', steps.slice(-2)) })
-  await txn(400, { than: [] }, true)
-  await txn(400, branch('then', [{ op: 'put', kee: 'a' }]), true)
-  const { lease } = (await node.call('POST /v1/leases/grant', 200, {
-    body: { ttlMs: 60_000 },
-  })) as {
-    lease: number
-  }
-  await node.call('POST /v1/leases/grant', 400, { body: { ttlMs: 1 }, isWrong: true })
-  await node.call('PUT /v1/kv/{key}', 200, { ...key, body: '', query: { lease: `${lease}` } })
-  await node.call('POST /v1/leases/keepalive', 200, { body: { lease } })
-  await node.call('GET /v1/leases', 200, { query: { limit: '5' } })
-  await node.call('POST /v1/leases/revoke', 200, { body: { lease } })
-  await node.call('POST /v1/leases/revoke', 404, { body: { lease } })
 })
 
 /** Repeats it until the leader has heard enough of the member. */
@@ -145,7 +79,7 @@ openapi('the cluster', async () => {
 })
 
 openapi('no operation was left out', () => {
-  assert.equal([...node.called.keys()].sort(), node.names.sort())
+  assert.equal([...node.called.keys(), ...STORE_OPERATIONS].sort(), node.names.sort())
 })
 
 openapi.run()

@@ -41,7 +41,7 @@ documented('each request exists, and needs the role that the page names', async 
 })
 
 documented('each route of the store stands there with its method and role', () => {
-  const withoutQueries = page.replace(/\?\w+=`/g, '`')
+  const withoutQueries = page.replace(/\?[\w=&]+`/g, '`')
   const missing = Object.values(STORE_ROUTES)
     .map(({ method, path, role }) => `| \`${method} ${path}\` | ${role} |`)
     .filter((row) => !withoutQueries.includes(row))

@@ -1,0 +1,197 @@
+// timeout: 120 s
+/**
+ * The store of a real node: each route does what the OpenAPI document says, and each multi-key operation does the same through the library,
+ * its route and its command.
+ */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { type Client, connect } from '../../../client/node.ts'
+import { OPERATIONS } from '../../../protocol/kv/operation-table.ts'
+import { DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
+import { agreed, cleanUp, NodeProcess, raft } from '../harness.ts'
+
+const store = suite('store')
+
+let node: DescribedNode
+let client: Client
+
+store.before(async () => {
+  const only = new NodeProcess({ args: ['--expect', '1'] })
+  await agreed([only])
+  const url = await only.url()
+  const token = await raft(['token', '--topic', 'demo', '--connect', url])
+  node = await DescribedNode.open(url, token.stdout.trim())
+  client = await connect(url)
+})
+
+store.after(async () => {
+  client?.close()
+  await cleanUp()
+})
+
+const key = { path: { key: 'a/b' } }
+
+store('the routes of keys', async () => {
+  const PUT = 'PUT /v1/kv/{key}'
+  const GET = 'GET /v1/kv/{key}'
+  const headers = { 'content-type': 'text/plain' }
+  const { revision } = (await node.call(PUT, 200, { ...key, body: 'one', headers })) as {
+    revision: number
+  }
+  assert.is(await node.call(GET, 200, key), 'one')
+  const match = { 'If-Match': `"${revision}"` }
+  await node.call(GET, 304, { ...key, headers: { 'If-None-Match': `"${revision}"` } })
+  await node.call(GET, 200, { ...key, query: { consistency: 'stale' } })
+  await node.call(GET, 404, { path: { key: 'absent' } })
+  await node.call(PUT, 200, { ...key, body: 'two', headers: match })
+  await node.call(PUT, 412, { ...key, body: 'three', headers: match })
+  await node.call(PUT, 413, { path: { key: 'k'.repeat(2000) }, body: '' })
+  await node.call(PUT, 404, { ...key, body: '', query: { lease: '99' } })
+  const once = { 'Idempotency-Key': 'order-7' }
+  await node.call(PUT, 200, { ...key, body: 'once', headers: once })
+  await node.call(PUT, 422, { ...key, body: 'twice', headers: once })
+  await node.call('POST /v1/kv/{key}', 200, { ...key, body: ' more' })
+  await node.call('PATCH /v1/kv/{key}', 200, { path: { key: 'count' }, body: '5' })
+  await node.call('PATCH /v1/kv/{key}', 400, { path: { key: 'count' }, body: 'x', isWrong: true })
+  await node.call('GET /v1/kv', 200, { query: { prefix: 'a', limit: '10', after: 'a' } })
+  await node.call('GET /v1/kv', 400, { query: { limit: 'many' }, isWrong: true })
+  await node.call('GET /v1/kv', 421, { headers: { 'Raft-Cluster-Id': 'another' } })
+  const events = await node.call('GET /v1/watch', 200, {
+    query: { from: `${revision}`, key: 'a/b' },
+  })
+  assert.match(String(events), /^(id: \d+\n)?data: \{"type":"put","key":"a\/b","value":"one"/)
+  await node.call('DELETE /v1/kv/{key}', 200, key)
+  await node.call('DELETE /v1/kv', 200, { query: { prefix: 'a' } })
+})
+
+store('the routes of transactions and leases', async () => {
+  const txn = (status: number, body: Record<string, unknown>, isWrong = false) =>
+    node.call('POST /v1/txn', status, { body, isWrong })
+  const branch = (name: 'then' | 'else', steps: readonly object[]) => ({ [name]: steps })
+  const steps = [
+    { op: 'put', key: 't/1', value: '1', mediaType: 'text/plain' },
+    { op: 'append', key: 't/2', valueBase64: 'AP8=' },
+    { op: 'increment', key: 't/3', by: -1 },
+    { op: 'delete', key: 't/4' },
+    { op: 'deleteRange', prefix: 'u/' },
+    { op: 'get', key: 't/1' },
+    { op: 'list', prefix: 't/', limit: 2 },
+  ]
+  const compare = [
+    { key: 't/1', target: 'exists', value: false },
+    { key: 't/1', target: 'version', op: '<', value: 1 },
+  ]
+  await txn(200, { compare, ...branch('then', steps) })
+  await txn(200, { compare, ...branch('else', steps.slice(-2)) })
+  await txn(400, { than: [] }, true)
+  await txn(400, branch('then', [{ op: 'put', kee: 'a' }]), true)
+  const { lease } = (await node.call('POST /v1/leases/grant', 200, {
+    body: { ttlMs: 60_000 },
+  })) as {
+    lease: number
+  }
+  await node.call('POST /v1/leases/grant', 400, { body: { ttlMs: 1 }, isWrong: true })
+  await node.call('PUT /v1/kv/{key}', 200, { ...key, body: '', query: { lease: `${lease}` } })
+  await node.call('POST /v1/leases/keepalive', 200, { body: { lease } })
+  await node.call('GET /v1/leases', 200, { query: { limit: '5' } })
+  await node.call('POST /v1/leases/revoke', 200, { body: { lease } })
+  await node.call('POST /v1/leases/revoke', 404, { body: { lease } })
+})
+
+/** Returns what it prints with `--json`. */
+async function command(args: readonly string[], input = '') {
+  const { code, stdout, stderr } = await raft([...args, '--json', '--connect', node.url], { input })
+  assert.is(code, 0, stderr)
+  return JSON.parse(stdout)
+}
+
+interface Example {
+  /** Each begins with x/1 = one, and x/2 = two under `lease`, which lives for 60 s. */
+  readonly library: (lease: number) => Promise<unknown>
+  readonly route: (lease: number) => Promise<unknown>
+  readonly command: (lease: number) => Promise<unknown>
+  /** Fields that each answer has. */
+  readonly answer?: object
+  /** The keys afterwards. */
+  readonly keys: Readonly<Record<string, string>>
+  /** The lifetimes of the leases afterwards. Default: the one of the beginning. */
+  readonly leases?: readonly number[]
+}
+
+const UNCHANGED = { 'x/1': 'one', 'x/2': 'two' }
+const COPY = `{
+  "compare": [{ "key": "x/1", "target": "value", "value": "one" }],
+  "then": [{ "op": "put", "key": "x/3", "value": "one" }]
+}`
+
+const EXAMPLES: Readonly<Record<string, Example>> = {
+  deleteRange: {
+    library: () => client.deleteRange({ prefix: 'x/' }),
+    route: () => node.call('DELETE /v1/kv', 200, { query: { prefix: 'x/' } }),
+    command: () => command(['del', '--prefix', 'x/']),
+    answer: { deleted: 2 },
+    keys: {},
+  },
+  transaction: {
+    library: () => client.txn({ if: [['x/1', 'value', '=', 'one']], do: [['put', 'x/3', 'one']] }),
+    route: () => node.call('POST /v1/txn', 200, { body: JSON.parse(COPY) }),
+    command: () => command(['txn'], COPY),
+    answer: { succeeded: true },
+    keys: { ...UNCHANGED, 'x/3': 'one' },
+  },
+  grantLease: {
+    library: () => client.grantLease(90_000),
+    route: () => node.call('POST /v1/leases/grant', 200, { body: { ttlMs: 90_000 } }),
+    command: () => command(['lease', 'grant', '90s']),
+    keys: UNCHANGED,
+    leases: [60_000, 90_000],
+  },
+  keepLease: {
+    library: (lease) => client.keepLease(lease),
+    route: (lease) => node.call('POST /v1/leases/keepalive', 200, { body: { lease } }),
+    command: (lease) => command(['lease', 'keepalive', `${lease}`]),
+    answer: { ttlMs: 60_000 },
+    keys: UNCHANGED,
+  },
+  revokeLease: {
+    library: (lease) => client.revokeLease(lease),
+    route: (lease) => node.call('POST /v1/leases/revoke', 200, { body: { lease } }),
+    command: (lease) => command(['lease', 'revoke', `${lease}`]),
+    keys: { 'x/1': 'one' },
+    leases: [],
+  },
+}
+
+async function begin(): Promise<number> {
+  for (const { lease } of (await client.leases()).leases) await client.revokeLease(lease)
+  await client.deleteRange({ prefix: 'x/' })
+  const { lease } = await client.grantLease(60_000)
+  await client.put('x/1', 'one')
+  await client.put('x/2', 'two', { lease })
+  return lease
+}
+
+for (const [type, example] of Object.entries(EXAMPLES)) {
+  for (const way of ['library', 'route', 'command'] as const) {
+    store(`${type} through the ${way}`, async () => {
+      const answer = Object(await example[way](await begin()))
+      assert.equal({ ...answer, ...example.answer }, { ...answer })
+      const { items } = await client.list('x/')
+      assert.equal(Object.fromEntries(items.map(({ key, value }) => [key, value])), example.keys)
+      assert.equal(
+        (await client.leases()).leases.map(({ ttlMs }) => ttlMs),
+        example.leases ?? [60_000],
+      )
+    })
+  }
+}
+
+store('each multi-key operation has an example, and each route was called', () => {
+  const missing = Object.entries(OPERATIONS)
+    .filter(([type, { scope }]) => scope === 'wide' && !(type in EXAMPLES))
+    .map(([type]) => type)
+  assert.equal(missing, [], `test/process/gateway/store.test.ts needs an example of ${missing}`)
+  assert.equal([...node.called.keys()].sort(), [...STORE_OPERATIONS].sort())
+})
+
+store.run()

@@ -10,6 +10,7 @@ import { availableParallelism, cpus, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bundle } from './runner/bundle.ts'
+import { topicEnvironment } from './runner/lane-topic.ts'
 import { type Plan, readPlan } from './runner/plan.ts'
 import { type Finished, killAll, runFile } from './runner/run-file.ts'
 import { judge, type Verdict } from './runner/verdict.ts'
@@ -110,9 +111,19 @@ interface Places {
   readonly installed: string | undefined
 }
 
-async function runOne(plan: Plan, { bundles, ...places }: Places): Promise<Result | null> {
+async function runOne(
+  plan: Plan,
+  { bundles, ...places }: Places,
+  env: NodeJS.ProcessEnv,
+): Promise<Result | null> {
   const script = bundles?.get(plan.path) ?? plan.path
-  const finished = await runFile(plan, { ...places, root: ROOT, isShortRun: IS_SHORT_RUN, script })
+  const finished = await runFile(plan, {
+    ...places,
+    root: ROOT,
+    isShortRun: IS_SHORT_RUN,
+    script,
+    env,
+  })
   if (interruptedBy !== null) return null
   const verdict = judge(plan, finished, { ci: process.env.CI === 'true' })
   const result = { plan, finished, verdict }
@@ -140,7 +151,10 @@ async function runAll(plans: readonly Plan[], places: Places): Promise<Result[]>
   const results: Result[] = []
   // Lanes wait one behind the other, so that one idle processor starts one file.
   let lastWait = Promise.resolve()
+  let lanes = 0
   const runInTurn = async (queue: Plan[], mayStart?: typeof processorIsIdle): Promise<void> => {
+    const lane = ++lanes
+    let topic: NodeJS.ProcessEnv | null = null
     let leftProcessor = false
     while (interruptedBy === null) {
       if (mayStart !== undefined && !leftProcessor) {
@@ -150,7 +164,9 @@ async function runAll(plans: readonly Plan[], places: Places): Promise<Result[]>
       if (interruptedBy !== null) return
       const plan = queue.shift()
       if (plan === undefined) return
-      const result = await runOne(plan, places)
+      if (plan.path.startsWith('test/process/')) topic ??= await topicEnvironment(lane)
+      if (interruptedBy !== null) return
+      const result = await runOne(plan, places, topic ?? {})
       if (result === null) return
       results.push(result)
       leftProcessor = result.finished.processorMs > BUSY_SHARE * result.finished.durationMs

@@ -33,9 +33,12 @@ export const QUICK_ELECTIONS = [
   ...['--election', `${300 * patience()}ms`],
 ]
 
-const TOPIC = 'demo'
+/** Of nodes that are given none. No other file that runs now has it (runner/lane-topic.ts). */
+export const TOPIC = process.env.TEST_TOPIC ?? 'demo'
 /** Handed to the nodes: to find it costs each of them 0.4 s of processor time (docs/internals/topic.md). */
-const TOPIC_STRETCHED = '5886a92449158f2afc6ba41f0d6392b547926cea2be21103e52df985762ac2cd'
+const TOPIC_STRETCHED =
+  process.env.TEST_TOPIC_STRETCHED ??
+  '5886a92449158f2afc6ba41f0d6392b547926cea2be21103e52df985762ac2cd'
 
 export type RuntimeName = 'node' | 'bun' | 'deno'
 

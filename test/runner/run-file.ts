@@ -113,6 +113,8 @@ export async function runFile(
     readonly script: string
     /** The folder in which the package is installed, if it is. */
     readonly installed: string | undefined
+    /** More variables. */
+    readonly env: NodeJS.ProcessEnv
   },
 ): Promise<Finished> {
   // Unix socket paths are limited to about 100 bytes, so the directories' names are short and lie near the root.
@@ -128,6 +130,7 @@ export async function runFile(
     detached: true,
     env: {
       ...testEnvironment(directory, options.isShortRun),
+      ...options.env,
       // Read by process/harness.ts.
       TEST_INSTALLED: plan.packed ? options.installed : undefined,
     },

@@ -14,6 +14,7 @@ import {
   putUntilAcknowledged,
   startCluster,
   statusOf,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -35,7 +36,7 @@ cluster('three processes found one cluster', async () => {
       ['voter', 'voter', 'voter'],
     )
     assert.equal(status.founding, null)
-    assert.not.match(status.topic, /^demo$/, 'the topic is masked')
+    assert.is.not(status.topic, TOPIC, 'the topic is masked')
   }
 })
 

@@ -18,6 +18,7 @@ import {
   put,
   QUICK_ELECTIONS,
   raft,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -41,7 +42,7 @@ async function soundNode(): Promise<NodeProcess> {
 
 /** A refused start is one JSON object with a stable `code`, exit code 1, and no stack trace. */
 async function refusedStart(args: readonly string[], code: string): Promise<string> {
-  const { code: exit, stdout, stderr } = await raft(['join', 'demo', '--json', ...args])
+  const { code: exit, stdout, stderr } = await raft(['join', TOPIC, '--json', ...args])
   const output = stdout + stderr
   assert.is(exit, 1, output)
   const objects = output
@@ -57,11 +58,11 @@ async function refusedStart(args: readonly string[], code: string): Promise<stri
 }
 
 failures('a bad flag is exit 2, and names the flag', async () => {
-  const { code, stderr } = await raft(['join', 'demo', '--no-such-flag'])
+  const { code, stderr } = await raft(['join', TOPIC, '--no-such-flag'])
   assert.is(code, 2)
   assert.match(stderr, /--no-such-flag/)
   assert.is((await raft(['no-such-command'])).code, 2)
-  assert.is((await raft(['join', 'demo', '--election', 'soon'])).code, 2)
+  assert.is((await raft(['join', TOPIC, '--election', 'soon'])).code, 2)
 })
 
 failures('a generated topic with a typing error is exit 2', async () => {

@@ -14,6 +14,7 @@ import {
   QUICK_ELECTIONS,
   raft,
   startCluster,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -45,7 +46,7 @@ async function leavesAndComesBack(node: NodeProcess): Promise<void> {
 leaving('by HTTP: the same start is blank, in a slot and with --data', async () => {
   const nodes = startCluster(3, { env, args })
   await agreed(nodes)
-  const token = await raft(['token', '--role', 'admin', '--topic', 'demo'], { env })
+  const token = await raft(['token', '--role', 'admin', '--topic', TOPIC], { env })
   authorization = `Bearer ${token.stdout.trim()}`
   const named = new NodeProcess({ data: temporaryDirectory(), env, args })
   await leavesAndComesBack(named)

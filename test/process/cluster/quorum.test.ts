@@ -17,6 +17,7 @@ import {
   raft,
   startCluster,
   statusOf,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -66,7 +67,7 @@ lost('the survivor says who is missing, and answers everything at once', async (
   assert.match(shown.stdout, /^CRITICAL no-quorum .*\n.*Missing/m)
   assert.is((await raft(['status', '--json', ...where], { env })).code, 4)
 
-  const token = await raft(['token', '--role', 'admin', '--topic', 'demo'], { env })
+  const token = await raft(['token', '--role', 'admin', '--topic', TOPIC], { env })
   const admin = [...where, '--token', token.stdout.trim(), ...FOR_LONG, '--json']
   for (const command of [
     ['put', 'k', 'w'],

@@ -17,6 +17,7 @@ import {
   QUICK_ELECTIONS,
   raft,
   statusOf,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -82,7 +83,7 @@ revoked('a client with the topic goes on through renewals without one failed req
   const old = await run(['token', '--data', data], env)
   const client = await connect(
     urls.map((one) => one.replace('http', 'ws')),
-    { topic: 'demo', timeoutMs: DEADLINE_MS * patience() },
+    { topic: TOPIC, timeoutMs: DEADLINE_MS * patience() },
   )
   let isOver = false
   let written = 0
@@ -142,7 +143,7 @@ revoked(
     await Promise.all(uninvited.map((node) => node.stop()))
 
     const invite = await run(['invite', '--once', '--data', data], env)
-    assert.match(invite, /^demo\.[0-9a-f]{32}\.i[0-9a-f]{32}$/)
+    assert.match(invite, new RegExp(`^${TOPIC}\\.[0-9a-f]{32}\\.i[0-9a-f]{32}$`))
     const guest = (): NodeProcess =>
       new NodeProcess({ topic: invite, data: temporaryDirectory(), args: FLAGS, env })
     const first = guest()

@@ -18,6 +18,7 @@ import {
   QUICK_ELECTIONS,
   raft,
   statusOf,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -66,7 +67,7 @@ identities(
     const failed = back.running.events.find(({ event }) => event === 'node.failed')
     assert.is(failed?.code, 'removed')
     assert.match(String(failed?.reason), /rejoin/)
-    const again = await raft(['join', 'demo', '--data', at(folders, away), '--json', ...FLAGS])
+    const again = await raft(['join', TOPIC, '--data', at(folders, away), '--json', ...FLAGS])
     assert.is(again.code, 1)
     assert.match(again.stdout + again.stderr, /"removed"/)
 

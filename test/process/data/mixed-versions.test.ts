@@ -18,6 +18,7 @@ import {
   type NodeOptions,
   type NodeProcess,
   putUntilAcknowledged,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 import { clientOf, commandOf, nodeOf, outputOf, VERSIONS, type Version } from './versions.ts'
@@ -98,7 +99,7 @@ test('each version leads, and both libraries work through every node', async () 
     await lead(nodes, leader)
     for (const version of VERSIONS) {
       for (const [at, node] of nodes.entries()) {
-        const topic = at === led ? { topic: 'demo' } : {}
+        const topic = at === led ? { topic: TOPIC } : {}
         const db = await clientOf(version, [node], { followLeader: false, ...topic })
         await useEverything(db, `${led} ${version} ${at}`).finally(() => db.close())
       }

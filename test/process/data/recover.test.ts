@@ -24,6 +24,7 @@ import {
   QUICK_ELECTIONS,
   raft,
   statusOf,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -32,7 +33,7 @@ recover.after(cleanUp)
 
 const FLAGS = ['--no-lan', ...QUICK_ELECTIONS, '--snapshot-entries', '40']
 
-function started(data: string, root: string, topic = 'demo'): NodeProcess {
+function started(data: string, root: string, topic = TOPIC): NodeProcess {
   return new NodeProcess({ topic, data, args: FLAGS, env: { RAFT_P2P_DATA_ROOT: root } })
 }
 
@@ -89,7 +90,7 @@ recover(
 
     const archived = await raft(['rejoin', '--data', folders[1], '--json'])
     assert.is(archived.code, 0, archived.stderr)
-    const again = started(folders[1], root, `demo.${clusterId}`)
+    const again = started(folders[1], root, `${TOPIC}.${clusterId}`)
     const againUrl = await again.ready()
     assert.is(await get(againUrl, 'key-7'), 'value 7')
     await eventually('the newcomer is a member', async () => {
@@ -105,7 +106,7 @@ recover('a backup taken under way becomes a new cluster', async () => {
   const root = temporaryDirectory()
   const data = temporaryDirectory()
   const node = new NodeProcess({
-    topic: 'demo',
+    topic: TOPIC,
     data,
     args: [...FLAGS, '--expect', '1'],
     env: { RAFT_P2P_DATA_ROOT: root },

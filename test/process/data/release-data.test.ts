@@ -9,7 +9,14 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { haveRelease } from '../../support/release.ts'
-import { cleanUp, eventually, list, QUICK_ELECTIONS, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  eventually,
+  list,
+  QUICK_ELECTIONS,
+  TOPIC,
+  temporaryDirectory,
+} from '../harness.ts'
 import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.ts'
 
 const data = suite('data of two versions')
@@ -76,7 +83,7 @@ async function checkRefused(version: Version, args: readonly string[], why: RegE
   assert.match(said, why)
 }
 
-const joinOn = (directory: string) => ['join', 'demo', '--data', directory, ...ALONE]
+const joinOn = (directory: string) => ['join', TOPIC, '--data', directory, ...ALONE]
 
 for (const [kind, args] of [
   ['a log', []],

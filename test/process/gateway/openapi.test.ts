@@ -7,7 +7,15 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Call, DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
-import { agreed, cleanUp, eventually, type NodeProcess, raft, startCluster } from '../harness.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  type NodeProcess,
+  raft,
+  startCluster,
+  TOPIC,
+} from '../harness.ts'
 
 const openapi = suite('openapi')
 openapi.after(cleanUp)
@@ -26,7 +34,7 @@ openapi.before(async () => {
   await agreed(founders)
   const url = (await founders[0]?.url()) ?? ''
   const { stdout } = await raft([
-    ...['token', '--role', 'admin', '--topic', 'demo', '--connect', url],
+    ...['token', '--role', 'admin', '--topic', TOPIC, '--connect', url],
   ])
   node = await DescribedNode.open(url, stdout.trim())
 })

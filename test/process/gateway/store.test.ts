@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'
 import { OPERATIONS } from '../../../protocol/kv/operation-table.ts'
 import { DescribedNode, STORE_OPERATIONS } from '../../support/described-node.ts'
-import { agreed, cleanUp, NodeProcess, raft } from '../harness.ts'
+import { agreed, cleanUp, NodeProcess, raft, TOPIC } from '../harness.ts'
 
 const store = suite('store')
 
@@ -19,7 +19,7 @@ store.before(async () => {
   const only = new NodeProcess({ args: ['--expect', '1'] })
   await agreed([only])
   const url = await only.url()
-  const token = await raft(['token', '--topic', 'demo', '--connect', url])
+  const token = await raft(['token', '--topic', TOPIC, '--connect', url])
   node = await DescribedNode.open(url, token.stdout.trim())
   client = await connect(url)
 })

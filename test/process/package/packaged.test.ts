@@ -21,6 +21,7 @@ import {
   Running,
   type RuntimeName,
   raft,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 import { install } from '../installed.ts'
@@ -123,7 +124,7 @@ if (browser === undefined) console.log('SKIP no browser is installed here')
 const page = browser === undefined ? packaged.skip : packaged
 
 page('each part works in a page', async () => {
-  const { stdout } = await raft(['token', '--role', 'write', '--topic', 'demo', '--connect', url])
+  const { stdout } = await raft(['token', '--role', 'write', '--topic', TOPIC, '--connect', url])
   const call = JSON.stringify({ url, token: stdout.trim(), name: 'page' })
   const contents = `import { everyPart } from './every-part.js'
 const tell = (result) => fetch('/result', { method: 'POST', body: JSON.stringify(result) })

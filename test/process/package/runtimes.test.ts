@@ -13,6 +13,7 @@ import {
   putUntilAcknowledged,
   type RuntimeName,
   raft,
+  TOPIC,
   temporaryDirectory,
 } from '../harness.ts'
 
@@ -54,7 +55,7 @@ mixed('Node, Bun and Deno are one cluster', async () => {
 mixed('a client on each runtime proves the topic to a node on each', async () => {
   for (const runtime of RUNTIMES) {
     for (const node of nodes) {
-      const where = ['--connect', await node.url(), '--topic', 'demo']
+      const where = ['--connect', await node.url(), '--topic', TOPIC]
       const got = await raft(['get', `from ${runtime}`, ...where], { runtime })
       assert.equal([got.code, got.stdout], [0, 'here'], got.stderr)
     }

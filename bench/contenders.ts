@@ -31,6 +31,8 @@ export interface Contender {
   fill(load: LoadCase, firstKey: number): Promise<void>
   /** Null when this contender has no such case. `edge`: the time that counts begins or ends; with the process that makes the load. */
   measure(load: LoadCase, edge: (client: number) => void): Promise<LoadOutcome | null>
+  /** Ends the load generator, which keeps this process alive. `cleanUp` of the harness ends the servers. */
+  close(): void
 }
 
 export interface StartOptions {
@@ -72,6 +74,10 @@ class LoadGenerator {
     this.#process = fork(compiled('load.ts'), args, { execArgv: [], env })
   }
 
+  close(): void {
+    this.#process.kill()
+  }
+
   ask(request: LoadRequest, edge: (client: number) => void = () => {}): Promise<LoadOutcome> {
     const child = this.#process
     return new Promise((resolve, reject) => {
@@ -89,11 +95,15 @@ class LoadGenerator {
   }
 }
 
-function loadedBy(generator: LoadGenerator, about: Omit<Contender, 'fill' | 'measure'>): Contender {
+function loadedBy(
+  generator: LoadGenerator,
+  about: Omit<Contender, 'fill' | 'measure' | 'close'>,
+): Contender {
   return {
     ...about,
     fill: async (load, firstKey) => void (await generator.ask({ type: 'fill', load, firstKey })),
     measure: (load, edge) => generator.ask({ type: 'load', load }, edge),
+    close: () => generator.close(),
   }
 }
 

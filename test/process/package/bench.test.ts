@@ -1,3 +1,4 @@
+// timeout: 120 s
 // long
 /** The benchmark runs, and its figures are complete. How large they are is not asserted. */
 import { writeFileSync } from 'node:fs'
@@ -53,6 +54,8 @@ bench('measures a real cluster', async () => {
 bench('the baseline stores values, and answers only with a majority', async () => {
   const baseline = await start('baseline', { nodes: 3, profiles: null, base: null })
   if (typeof baseline === 'string') throw new Error(baseline)
+  // The test makes its own calls.
+  baseline.close()
   const port = Number(new URL(baseline.urls[0] ?? '').port)
   const [writer, reader] = [
     await BaselineConnection.open(port),

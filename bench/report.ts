@@ -27,7 +27,7 @@ export interface Run extends Setup {
 
 export function describeSetup({ machine, versions, nodes }: Setup): string {
   const { processors, processor, memoryGb, flushMs, kernel, node } = machine
-  const hardware = `${processors} x ${processor}, ${memoryGb} GB, fdatasync ${flushMs} ms`
+  const hardware = `${processors} cores of ${processor}, ${memoryGb} GB, fdatasync ${flushMs} ms`
   const etcd = versions.etcd === undefined ? '' : `, etcd ${versions.etcd}`
   return `${nodes} nodes and the load on one machine (${hardware}), ${kernel}, Node ${node.slice(1)}${etcd}`
 }

@@ -72,12 +72,14 @@ export function partsOf(operation: Operation | KvQuery): Part[] {
   switch (operation.type) {
     case 'deleteRange':
       return [{ kind: 'range', from: operation.from, to: operation.to }]
-    case 'transaction':
-      return [
-        ...operation.if.flatMap(partsOfComparison),
-        ...operation.do.flatMap(partsOf),
-        ...operation.else.flatMap(partsOf),
-      ]
+    case 'transaction': {
+      // Loops, because flatMap takes 6% of a leader's time under a load of transactions.
+      const parts: Part[] = []
+      for (const comparison of operation.if) parts.push(...partsOfComparison(comparison))
+      for (const step of operation.do) parts.push(...partsOf(step))
+      for (const step of operation.else) parts.push(...partsOf(step))
+      return parts
+    }
     case 'grantLease':
     case 'keepLease':
     case 'revokeLease':

@@ -205,6 +205,7 @@ export class Client implements OperationMethods {
   readonly #caller: string | undefined
   readonly #processLeases: ProcessLeases | null
   readonly #abort = () => this.close()
+  readonly #closing = new AbortController()
   /** Of the cluster. Null: the key-value store, as far as is known. */
   #machine: string | null = null
 
@@ -606,6 +607,12 @@ export class Client implements OperationMethods {
   close(): void {
     this.#signal?.removeEventListener('abort', this.#abort)
     this.#dispatcher.close(this.#signal?.reason)
+    this.#closing.abort(this.#signal?.reason)
+  }
+
+  /** Aborts when the client is closed. */
+  get closed(): AbortSignal {
+    return this.#closing.signal
   }
 
   /** `await using db = await connect(url)` closes the client at the end of the block. */

@@ -15,7 +15,11 @@ import type { KvItem } from '../../protocol/protocol.ts'
 import type { GrantOptions, ListOptions, PutOptions } from '../call-options.ts'
 import type { CallOptions } from '../connection/call.ts'
 import type { Listing } from '../listing.ts'
+import { linkedSignal } from '../signals.ts'
 import type { WatchEvent, WatchOptions, WatchTarget } from '../watch.ts'
+import type { Clock } from './clock.ts'
+
+export { type Clock, SYSTEM_CLOCK } from './clock.ts'
 
 export const LEASE_MS_DEFAULT = 10_000
 /** The signal aborts after this share of the lease. The rest is for work to stop in, and for clocks that run at different speeds. */
@@ -27,11 +31,11 @@ const LOOK_MS_MAX = 1_000
 const LOOK_AGAIN_MS = 1_000
 const RETRY_MS = 250
 const FINAL: ReadonlySet<string> = new Set(['not-found', 'aborted'])
-/** Timers take no more. */
-const WAIT_MS_MAX = 2 ** 31 - 1
 
 /** What locks and runs need of a `Client`. */
 export interface LeaseClient {
+  /** Aborts when the client is closed. */
+  readonly closed: AbortSignal
   grantLease(ttlMs: number, options?: GrantOptions): Promise<{ lease: number }>
   keepLease(lease: number, options?: CallOptions): Promise<{ ttlMs: number }>
   revokeLease(lease: number, options?: CallOptions): Promise<void>
@@ -42,37 +46,6 @@ export interface LeaseClient {
     options?: CallOptions,
   ): Promise<TransactionOutcome<Do, Else>>
   watch(target: WatchTarget, options?: WatchOptions): AsyncGenerator<WatchEvent, never>
-}
-
-/** Tests have a simulated one. */
-export interface Clock {
-  /** The time of day. */
-  now(): number
-  /** Starts to measure. The result tells how many milliseconds have passed since then. */
-  measure(): () => number
-  /** Ends early, without an error, when the signal aborts. */
-  wait(ms: number, signal?: AbortSignal): Promise<void>
-}
-
-export const SYSTEM_CLOCK: Clock = {
-  now: () => Date.now(),
-  measure() {
-    const [startMs, startDateMs] = [performance.now(), Date.now()]
-    // On Linux the first clock stands still while the machine sleeps. The time of day does not, but it may be set back.
-    return () => Math.max(performance.now() - startMs, Date.now() - startDateMs)
-  },
-  wait(ms, signal) {
-    return new Promise((resolve) => {
-      if (signal?.aborted) return resolve()
-      const end = () => {
-        clearTimeout(timer)
-        signal?.removeEventListener('abort', end)
-        resolve()
-      }
-      const timer = setTimeout(end, Math.min(ms, WAIT_MS_MAX))
-      signal?.addEventListener('abort', end)
-    })
-  },
 }
 
 export class KeptLease {
@@ -121,7 +94,7 @@ export class KeptLease {
   }
 
   signalWith(other: AbortSignal | undefined): AbortSignal {
-    return other === undefined ? this.signal : AbortSignal.any([this.signal, other])
+    return other === undefined ? this.signal : linkedSignal(this.signal, other).signal
   }
 
   /** Asks the clock as well: in a process that was frozen, the signal may abort a moment later. */

@@ -87,11 +87,14 @@ export class SimulatedProcess implements Clock {
   isFrozen = false
   isCutOff = false
   readonly db: LeaseClient
+  /** Abort it to close the client. */
+  readonly closing = new AbortController()
   readonly #world: SimulatedWorld
 
   constructor(world: SimulatedWorld) {
     this.#world = world
     const client: { [Name in keyof LeaseClient]: unknown } = {
+      closed: this.closing.signal,
       put: async (key: string, value: string, options: PutOptions = {}) => {
         const operation = encodeBriefly(writeKvOperation, toPut(key, value, options))
         const result = decodeKvResult(await this.#apply(operation, options))

@@ -15,6 +15,8 @@ export class Keyspace {
   revision: number
   readonly history: History
   leases: Leases
+  /** The feature level in force. It is stored with the applied state, not here. */
+  level: number
 
   /** An empty one, or the copy-on-write clone of another. */
   constructor(from?: Keyspace) {
@@ -22,6 +24,7 @@ export class Keyspace {
     this.revision = from?.revision ?? 0
     this.history = new History(from?.history)
     this.leases = new Leases(from?.leases)
+    this.level = from?.level ?? 1
   }
 
   put(place: Place, item: KvItem): void {

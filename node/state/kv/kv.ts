@@ -79,6 +79,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (isLimit) this.#keyspace.history.limit(historyBytes as number)
   }
 
+  useLevel(level: number): void {
+    this.#keyspace.level = level
+  }
+
   needsLogTime(operation: Uint8Array): boolean {
     return needsLogTime(operation)
   }

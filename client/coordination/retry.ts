@@ -1,0 +1,50 @@
+/** The one retry loop of locks, elections, `once` and schedules. It outlasts outages and a full state; only its signal ends it. */
+import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
+import type { Clock } from './clock.ts'
+
+/** Between two attempts. It doubles, so that a thousand waiters leave a full cluster in peace. */
+const PAUSE_MS_MIN = 125
+const PAUSE_MS_MAX = 1_000
+
+/** Not marked `retriable`, because the same call fails again until someone makes room, or the caller reads anew. */
+const PASSING: ReadonlySet<RaftErrorCode> = new Set(['quota', 'compacted'])
+/** A call that the caller gave up may have been applied, too. */
+const FINAL: ReadonlySet<RaftErrorCode> = new Set(['aborted', 'not-found', 'unauthorised'])
+
+export interface Retry {
+  readonly clock: Clock
+  /** Link it to `closed` of the client, so that `close()` ends a pause too. */
+  readonly signal: AbortSignal | undefined
+  /** Told of each failure that is waited out. What it throws ends the loop. */
+  readonly onFailure?: ((error: RaftError) => void) | undefined
+}
+
+/**
+ * Repeats `attempt` until it succeeds. An attempt that failed may have been applied, so it must be safe to repeat. Fails with `aborted`
+ * when the signal aborts, and with an error that time cannot cure, such as `unauthorised` or `too-large`.
+ */
+export async function retried<T>(
+  attempt: () => Promise<T>,
+  { clock, signal, onFailure }: Retry,
+): Promise<T> {
+  for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    if (signal?.aborted) throw aborted(signal)
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!mayPass(error)) throw error
+      onFailure?.(error)
+    }
+    await clock.wait(pauseMs, signal)
+  }
+}
+
+function mayPass(error: unknown): error is RaftError {
+  if (!(error instanceof RaftError) || FINAL.has(error.code)) return false
+  return error.retriable || error.maybeApplied || PASSING.has(error.code)
+}
+
+export function aborted({ reason: cause }: AbortSignal): RaftError {
+  const message = 'the call was aborted'
+  return new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })
+}

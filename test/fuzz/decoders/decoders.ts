@@ -14,6 +14,7 @@ import { OPTION_DECODERS } from './decoders-options.ts'
 import { PEER_DECODERS } from './decoders-peer.ts'
 import { SNAPSHOT_DECODERS } from './decoders-snapshots.ts'
 import { STATE_DECODERS } from './decoders-state.ts'
+import { TEXT_DECODERS } from './decoders-text.ts'
 import type { AnyRow } from './rows.ts'
 
 export const DECODERS: readonly AnyRow[] = [
@@ -28,6 +29,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...ADMIN_DECODERS,
   ...GATEWAY_DECODERS,
   ...STATE_DECODERS,
+  ...TEXT_DECODERS,
 ]
 
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
@@ -50,6 +52,10 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/http/dashboard.ts': 'the address of its own page',
   'node/metrics/find-traces.ts#findTraces': 'looks up a global of its own process',
   // They look something up, or ask the system; nothing is decoded.
+  'protocol/text/read.ts#readFileBytes': 'collects bytes up to a limit',
+  'protocol/text/read.ts#readStreamBytes': 'collects bytes up to a limit',
+  'protocol/text/read.ts#readTextFile': 'reads through decodeText, which has a row',
+  'protocol/text/read.ts#readTextStream': 'reads through decodeText, which has a row',
   'protocol/diagnosis/finding.ts#finding': 'fills in the usual fields of a finding',
   'discovery/addresses.ts#isLoopback': 'compares one text with a pattern',
   'discovery/internet-hosts.ts': "this node's own addresses, which its options have read",

@@ -1,0 +1,63 @@
+/**
+ * Decodes text as editors and shells save it: UTF-8 with or without a BOM, UTF-16, or Windows-1252. It never produces U+FFFD for bytes
+ * that it cannot read: those are refused. Line ends and white space stay as they are.
+ */
+import { UsageError } from '../command-error.ts'
+
+export type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
+
+const BOMS: readonly (readonly [Encoding, readonly number[]])[] = [
+  ['utf-8', [0xef, 0xbb, 0xbf]],
+  ['utf-16le', [0xff, 0xfe]],
+  ['utf-16be', [0xfe, 0xff]],
+]
+/** The bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The TextDecoder of Node 20 reads this encoding as Latin-1. */
+const WINDOWS_1252 = '€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ'
+/** A UTF-8 sequence means a mix of encodings. Four bytes above ASCII in a row mean another code page, such as Windows-1251 or GBK. */
+const NOT_WESTERN = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\x80-\xff]{4}/
+const SAVE_AS_UTF8 = 'Save it as UTF-8'
+
+/** The encoding that a BOM at the start declares. */
+export function declaredEncoding(bytes: Uint8Array): Encoding | null {
+  return BOMS.find(([, bom]) => bom.every((byte, at) => bytes[at] === byte))?.[0] ?? null
+}
+
+/** The same, or UTF-16 without a BOM if the first character is ASCII. Null: UTF-8 or Windows-1252. */
+export function encodingOf(bytes: Uint8Array): Encoding | null {
+  if (bytes.length < 2 || (bytes[0] === 0) === (bytes[1] === 0)) return declaredEncoding(bytes)
+  return bytes[0] === 0 ? 'utf-16be' : 'utf-16le'
+}
+
+/** The text without its BOM. `source` names the input in errors: a path, or `stdin`. Throws UsageError. */
+export function decodeText(
+  bytes: Uint8Array,
+  source: string,
+  encoding: Encoding | null = encodingOf(bytes),
+): string {
+  const text = strictly(bytes, encoding ?? 'utf-8') ?? (encoding === null ? western(bytes) : null)
+  if (text === null) {
+    const wanted = encoding?.toUpperCase() ?? 'UTF-8 or Windows-1252'
+    throw new UsageError(`${source} is not valid ${wanted}`, SAVE_AS_UTF8)
+  }
+  if (text.includes('\0')) {
+    const what = `${source} has a NUL byte: it is binary, UTF-32, or a mix of UTF-8 and UTF-16`
+    throw new UsageError(what, SAVE_AS_UTF8)
+  }
+  // A file that passed through two tools can have two.
+  return text.replace(/^\ufeff+/, '')
+}
+
+/** Null: the bytes are not valid in this encoding. A BOM is dropped. */
+export function strictly(bytes: Uint8Array, encoding: Encoding): string | null {
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+  } catch {
+    return null
+  }
+}
+
+function western(bytes: Uint8Array): string | null {
+  const latin1 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
+  if (NOT_WESTERN.test(latin1) || /[\x81\x8d\x8f\x90\x9d]/.test(latin1)) return null
+  return latin1.replaceAll(/[\x80-\x9f]/g, (char) => WINDOWS_1252.charAt(char.charCodeAt(0) - 0x80))
+}

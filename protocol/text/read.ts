@@ -1,0 +1,90 @@
+/** Reads the files and streams that people name, up to a limit: the input may be a pipe or a device without an end. */
+import { closeSync, openSync, readSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import { CommandError } from '../command-error.ts'
+import { decodeText } from './decode.ts'
+
+const KIB = 1024
+const CHUNK_BYTES = 64 * KIB
+
+/** The most bytes of each kind of input, as it is on disk. docs/reference/limits.md states them. */
+export const INPUT_BYTES_MAX = {
+  topic: 64 * KIB,
+  token: 64 * KIB,
+  config: KIB * KIB,
+  /** The bundle of all public authorities has about 200 KiB. */
+  certificate: 4 * KIB * KIB,
+} as const
+
+/** `~` and `~/x`, which no shell expands in a config file, a unit file or after `--flag=`. */
+export function expandHome(path: string): string {
+  return /^~($|[/\\])/.test(path) ? join(homedir(), path.slice(1)) : path
+}
+
+/** The text of a file, with its line ends and white space. Throws CommandError: `io`, `too-large` or `usage`. */
+export function readTextFile(path: string, bytesMax: number): string {
+  return decodeText(readFileBytes(path, bytesMax), path)
+}
+
+/** The same for a stream such as stdin. `source` names it in errors. */
+export async function readTextStream(
+  stream: AsyncIterable<Uint8Array>,
+  source: string,
+  bytesMax: number,
+): Promise<string> {
+  return decodeText(await readStreamBytes(stream, source, bytesMax), source)
+}
+
+/** Throws CommandError: `too-large`, or `io` with the system's error as its `cause`. */
+export function readFileBytes(path: string, bytesMax: number): Buffer {
+  const parts: Uint8Array[] = []
+  let sizeBytes = 0
+  let descriptor: number | null = null
+  try {
+    descriptor = openSync(expandHome(path), 'r')
+    const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
+    while (sizeBytes <= bytesMax) {
+      const count = readSync(descriptor, chunk, 0, CHUNK_BYTES, null)
+      if (count === 0) return Buffer.concat(parts)
+      parts.push(Buffer.from(chunk.subarray(0, count)))
+      sizeBytes += count
+    }
+  } catch (error) {
+    throw unreadable(path, error)
+  } finally {
+    if (descriptor !== null) closeSync(descriptor)
+  }
+  throw tooLarge(path, bytesMax)
+}
+
+/** Throws as `readFileBytes` does. */
+export async function readStreamBytes(
+  stream: AsyncIterable<Uint8Array>,
+  source: string,
+  bytesMax: number,
+): Promise<Buffer> {
+  const parts: Uint8Array[] = []
+  let sizeBytes = 0
+  try {
+    for await (const part of stream) {
+      sizeBytes += part.length
+      if (sizeBytes > bytesMax) break
+      parts.push(part)
+    }
+  } catch (error) {
+    throw unreadable(source, error)
+  }
+  if (sizeBytes > bytesMax) throw tooLarge(source, bytesMax)
+  return Buffer.concat(parts)
+}
+
+export function tooLarge(source: string, bytesMax: number): CommandError {
+  const what = `${source} has more than ${bytesMax} bytes, the limit for this input`
+  return new CommandError('too-large', what, 'Check that it is the right input, or split it')
+}
+
+function unreadable(source: string, cause: unknown): CommandError {
+  const error = new CommandError('io', `cannot read ${source}: ${(cause as Error).message}`)
+  return Object.assign(error, { cause })
+}

@@ -17,7 +17,11 @@ import {
   type KvItem,
   type KvList,
   type KvQuery,
+  parsePlace,
+  placeAfter,
+  textOfPlace,
   type WatchCursor,
+  type WatchPlace,
 } from '../protocol/protocol.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
@@ -26,8 +30,8 @@ import type { Dispatcher } from './connection/dispatcher.ts'
 export type WatchTarget = BytesLike | { readonly key: BytesLike }
 
 export interface WatchOptions {
-  /** The first revision of interest, which may be long ago. To continue, give the revision of the last event + 1. Default: what changes from now on. */
-  readonly from?: number | undefined
+  /** The `cursor` of the last event that you processed, or the first revision of interest. Default: what changes from now on. */
+  readonly from?: number | string | undefined
   /** Begins with the present values, as puts, in the order of the keys. */
   readonly initial?: boolean | undefined
   /** Events come with what the key held before. */
@@ -46,6 +50,11 @@ export interface WatchEvent extends KvItem {
   readonly previous: KvItem | null
   /** It stands for a present value, and not for a change. */
   readonly isInitial: boolean
+  /**
+   * Give it as `from` to continue after this event, with the same target. Null for all initial values but the last: a watch that ended
+   * among them begins again with `initial`.
+   */
+  readonly cursor: string | null
 }
 
 /** Between two attempts after a failure; the calls themselves wait and repeat too. */
@@ -64,19 +73,41 @@ export async function* watchKeys(
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent, never, undefined> {
   const { from = 0, initial = false, previous = false, signal } = options
-  if (!Number.isSafeInteger(from) || from < 0) throw new TypeError(`${from} is not a revision`)
-  if (initial && from > 0) throw new TypeError('a watch begins with `initial` or `from`, not both')
+  const start = placeOf(from)
+  if (initial && start.from > 0)
+    throw new TypeError('a watch begins with `initial` or `from`, not both')
   const isKey = typeof target === 'object' && 'key' in target
   const bytes = bytesOf(isKey ? target.key : target).slice()
   const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
-  await source.begin(from)
+  await source.begin(start)
   options.onStart?.()
-  if (initial) for (const item of await source.present()) yield eventOf('put', item, null, true)
-  for (;;) {
-    for (const { type, item, previous: before } of await source.next()) {
-      yield eventOf(type, copyOf(item), before === null ? null : copyOf(before), false)
+  if (initial) {
+    const items = await source.present()
+    const cursor = textOfPlace({ from: source.revision, skip: 0 })
+    for (const item of items)
+      yield eventOf('put', item, null, true, item === items.at(-1) ? cursor : null)
+  }
+  for (let place = start; ; ) {
+    const events = await source.next()
+    let next = 0
+    for (const { type, item, previous: before } of events) {
+      place = placeAfter(place, item.revision, events[++next]?.item.revision !== item.revision)
+      yield eventOf(
+        type,
+        copyOf(item),
+        before === null ? null : copyOf(before),
+        false,
+        textOfPlace(place),
+      )
     }
   }
+}
+
+function placeOf(from: number | string): WatchPlace {
+  const place = typeof from === 'string' ? parsePlace(from) : { from, skip: 0 }
+  if (place !== null && Number.isSafeInteger(place.from) && place.from >= 0) return place
+  const shown = typeof from === 'string' ? `"${from}"` : from
+  throw new TypeError(`${shown} is not a revision, nor the cursor of an event`)
 }
 
 function eventOf(
@@ -84,6 +115,7 @@ function eventOf(
   item: KvItem,
   previous: KvItem | null,
   isInitial: boolean,
+  cursor: string | null,
 ): WatchEvent {
   const { key, value, revision, createRevision, version, lease, mediaType } = item
   return {
@@ -97,6 +129,7 @@ function eventOf(
     mediaType,
     previous,
     isInitial,
+    cursor,
   }
 }
 
@@ -117,8 +150,13 @@ class Source {
     this.#cursor = { ...watch, from: 0, skip: 0, isBrief: false }
   }
 
-  async begin(from: number): Promise<void> {
-    this.#cursor = { ...this.#cursor, from: from > 0 ? from : await this.#nextRevision() }
+  /** The first revision whose changes `next` has not given. */
+  get revision(): number {
+    return this.#cursor.from
+  }
+
+  async begin({ from, skip }: WatchPlace): Promise<void> {
+    this.#cursor = { ...this.#cursor, from: from > 0 ? from : await this.#nextRevision(), skip }
   }
 
   /** The next changes, whole revisions only; none after a few seconds without any. */

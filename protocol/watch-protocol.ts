@@ -47,6 +47,23 @@ export function cursorAt(
   return { target, isKey, from, skip, hasPrevious, isBrief }
 }
 
+/** The place after an event of `revision` that followed `place`. `isLast`: the revision has no further event for this watch. */
+export function placeAfter(place: WatchPlace, revision: number, isLast: boolean): WatchPlace {
+  if (isLast) return { from: revision + 1, skip: 0 }
+  return { from: revision, skip: (place.from === revision ? place.skip : 0) + 1 }
+}
+
+/** The cursor that users see. `17:2` continues with the third event of revision 17. */
+export function textOfPlace({ from, skip }: WatchPlace): string {
+  return `${from}:${skip}`
+}
+
+/** Null: the text is no cursor. */
+export function parsePlace(text: string): WatchPlace | null {
+  const match = /^([1-9]\d{0,14}):(\d{1,9})$/.exec(text)
+  return match === null ? null : { from: Number(match[1]), skip: Number(match[2]) }
+}
+
 /** u64 from, u32 skip, u8 flags, rest = target */
 export function writeWatchCursor(writer: ByteWriter, cursor: WatchCursor): ByteWriter {
   const flags =

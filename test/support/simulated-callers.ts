@@ -202,9 +202,10 @@ export class SimulatedProcess implements Clock {
       isKey ? wordOf(key) === word : wordOf(key).startsWith(word)
     await this.#reach({ signal })
     const { model } = this.#world
-    let next = from ?? model.revision + 1
+    let next = Number(from ?? model.revision + 1)
     const present = initial ? [...model.items.values()].filter(({ key }) => matches(key)) : []
-    for (const item of present) yield { ...item, type: 'put', previous: null, isInitial: true }
+    for (const item of present)
+      yield { ...item, type: 'put', previous: null, isInitial: true, cursor: null }
     for (;;) {
       // A watch that has begun outlasts every outage.
       await this.#reach({ signal, timeoutMs: Number.POSITIVE_INFINITY })
@@ -212,7 +213,8 @@ export class SimulatedProcess implements Clock {
       const events = model.events.filter(({ item }) => item.revision >= next)
       next = model.revision + 1
       for (const { type, item } of events) {
-        if (matches(item.key)) yield { ...item, type, previous: null, isInitial: false }
+        if (matches(item.key))
+          yield { ...item, type, previous: null, isInitial: false, cursor: null }
       }
       await this.#woken(signal)
     }

@@ -59,6 +59,8 @@ const CONSISTENCY = inQuery(
   'stale reads what this node has, also without a leader',
 )
 const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
+/** A revision, or the cursor of a watch. */
+const PLACE = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
 const MATCH = inHeader('If-Match', TEXT, 'only at this ETag; *: only if the key exists')
 const NONE_MATCH = inHeader('If-None-Match', TEXT, 'a write takes * only: if the key is absent')
 
@@ -159,9 +161,14 @@ export const STORE_ROUTES: StoreRoutes = {
       parameters: [
         PREFIX,
         inQuery('key', TEXT, 'one key only'),
-        inQuery('from', WHOLE, 'the first revision of interest'),
+        inQuery(
+          'from',
+          { anyOf: [WHOLE, PLACE] },
+          'the first revision of interest, or the cursor of an event',
+        ),
+        inQuery('cursors', oneOfWords('true', 'false'), 'the id of each event is its cursor'),
         inQuery('previous', oneOfWords('true', 'false'), 'with what the key held before'),
-        inHeader('Last-Event-ID', { type: 'string', pattern: '^\\d+$' }, 'go on behind this one'),
+        inHeader('Last-Event-ID', PLACE, 'go on behind this one'),
       ],
       answer: { 'text/event-stream': {} },
       errors: ['compacted', 'too-large'],

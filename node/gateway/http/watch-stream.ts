@@ -1,6 +1,13 @@
 /** `GET /v1/watch`: the changes of keys as server-sent events (docs/reference/http.md). */
 import { itemJson } from '../../../protocol/kv/kv-json.ts'
-import type { Changes, ErrorBody } from '../../../protocol/protocol.ts'
+import {
+  type Changes,
+  type ErrorBody,
+  parsePlace,
+  placeAfter,
+  textOfPlace,
+  type WatchPlace,
+} from '../../../protocol/protocol.ts'
 import { refuse } from '../requests/refusal.ts'
 import type { Store } from '../requests/store.ts'
 import type { Watch, WatchRequest } from '../requests/watch.ts'
@@ -15,24 +22,31 @@ const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 
 export async function watchKeys(store: Store, exchange: Exchange): Promise<void> {
-  const print = (changes: Changes): Uint8Array => Buffer.from(textOfChanges(changes))
-  exchange.stream(new WatchStream(await store.watch(exchange.call, requestOf(exchange), print)))
+  const request = requestOf(exchange)
+  const textOf = printerFrom(request, wordOf(exchange.target, 'cursors') === 'true')
+  const print = (changes: Changes): Uint8Array => Buffer.from(textOf(changes))
+  exchange.stream(new WatchStream(await store.watch(exchange.call, request, print)))
 }
 
-/** The browser sends the id of the last event when it asks again, with the same address as before. */
-function requestOf({ target, request }: Exchange): WatchRequest {
+function requestOf(exchange: Exchange): WatchRequest {
+  const { target } = exchange
   const key = target.query.get('key')
-  const last = request.headers['last-event-id']
-  const word = last ?? wordOf(target, 'from') ?? '0'
-  if (typeof word !== 'string' || !/^\d{1,15}$/.test(word)) {
-    throw refuse('bad-request', 'from and Last-Event-ID are revisions')
-  }
   return {
     target: key ?? target.query.get('prefix') ?? NOTHING,
     isKey: key !== undefined,
-    from: last === undefined ? Number(word) : Number(word) + 1,
+    ...startOf(exchange),
     hasPrevious: wordOf(target, 'previous') === 'true',
   }
+}
+
+/** The browser sends the id of the last event when it asks again, with the same address as before. */
+function startOf({ target, request }: Exchange): WatchPlace {
+  const last = request.headers['last-event-id']
+  const word = String(last ?? wordOf(target, 'from') ?? '0')
+  if (/^\d{1,15}$/.test(word)) return { from: Number(word) + (last === undefined ? 0 : 1), skip: 0 }
+  const place = parsePlace(word)
+  if (place !== null) return place
+  throw refuse('bad-request', 'from and Last-Event-ID are revisions, or cursors such as 17:2')
 }
 
 class WatchStream implements StreamSource {
@@ -85,17 +99,26 @@ class WatchStream implements StreamSource {
 }
 
 /**
- * Only the last event of a revision has an id. A client that goes on behind an id so gets each revision whole. Without events the id
- * alone moves on, which no browser shows to the page.
+ * With `hasCursors` the id of each event is its cursor. Otherwise only the last event of a revision has an id, the revision: a client that
+ * goes on behind it gets each revision whole. Without events the id alone moves on, which no browser shows to the page.
  */
-function textOfChanges({ from, skip, events }: Changes): string {
-  const texts = events.map(({ type, item, previous }, at) => {
-    const { revision } = item
-    const isLast = revision < from && events[at + 1]?.item.revision !== revision
-    const before = previous === null ? {} : { previous: itemJson(previous) }
-    const data = JSON.stringify({ type, ...itemJson(item), ...before })
-    return `${isLast ? `id: ${revision}\n` : ''}data: ${data}\n\n`
-  })
-  if (events.length > 0 || skip > 0) return texts.join('')
-  return `retry: ${RETRY_MS}\nid: ${from - 1}\n\n`
+function printerFrom(start: WatchPlace, hasCursors: boolean): (changes: Changes) => string {
+  let place = start
+  const idLine = (at: WatchPlace): string => {
+    if (hasCursors) return `id: ${textOfPlace(at)}\n`
+    return at.skip === 0 ? `id: ${at.from - 1}\n` : ''
+  }
+  return (changes) => {
+    const { from, events } = changes
+    if (events.length === 0) return `retry: ${RETRY_MS}\n${idLine(changes)}\n`
+    const texts = events.map(({ type, item, previous }, at) => {
+      const { revision } = item
+      const isLast = revision < from && events[at + 1]?.item.revision !== revision
+      place = placeAfter(place, revision, isLast)
+      const before = previous === null ? {} : { previous: itemJson(previous) }
+      const data = JSON.stringify({ type, ...itemJson(item), ...before })
+      return `${idLine(place)}data: ${data}\n\n`
+    })
+    return texts.join('')
+  }
 }

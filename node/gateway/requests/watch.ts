@@ -13,7 +13,7 @@ import { answerWatch, type WatchParts } from './watch-answers.ts'
 /** In one part of a stream: printing them takes a few milliseconds. */
 const EVENTS_MAX = 1500
 
-export type WatchRequest = Omit<WatchCursor, 'skip' | 'isBrief'>
+export type WatchRequest = Omit<WatchCursor, 'isBrief'>
 
 /** Makes a part of the stream. It runs inside the read, so that its time counts towards the budget of the turn. */
 export type PrintChanges = (changes: Changes) => Uint8Array
@@ -32,7 +32,7 @@ export async function beginWatch(
   request: WatchRequest,
   print: PrintChanges,
 ): Promise<Watch> {
-  let cursor: WatchCursor = { ...request, skip: 0, isBrief: true }
+  let cursor: WatchCursor = { ...request, isBrief: true }
   const next: Watch['next'] = (answer) =>
     answerWatch(parts, cursor, (given) => {
       if ('code' in given) return answer(given)

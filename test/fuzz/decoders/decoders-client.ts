@@ -19,10 +19,13 @@ import {
   encodeCommand,
   encodeOutcome,
   encodeSessionId,
+  parsePlace,
   type Request,
   readAnswers,
   readRequests,
   SEQUENCE_MAX,
+  textOfPlace,
+  type WatchPlace,
   writeAnswer,
   writeRequest,
 } from '../../../protocol/protocol.ts'
@@ -99,6 +102,18 @@ const WIRE: readonly AnyRow[] = [
     encode: (all) => frameOf(all, writeRequest),
     decode: throwing(readRequests, MalformedError),
     again: 'bytes',
+  }),
+  row<string, WatchPlace>({
+    name: 'the cursor of a watch',
+    covers: ['protocol/watch-protocol.ts#parsePlace'],
+    kind: 'text',
+    values: fc.record({
+      from: fc.integer({ min: 1, max: 10 ** 15 - 1 }),
+      skip: fc.nat(10 ** 9 - 1),
+    }),
+    encode: textOfPlace,
+    decode: orNull(parsePlace),
+    shown: textOfPlace,
   }),
   row<Uint8Array, Answer[]>({
     name: 'answers',

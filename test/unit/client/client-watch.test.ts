@@ -230,5 +230,47 @@ hostile('a client that reads nothing costs no memory for changes', async () => {
   client.socket.terminate()
 })
 
+/** The events up to the put of `k/end`. */
+async function untilEnd(db: Client, options: WatchOptions): Promise<WatchEvent[]> {
+  const events: WatchEvent[] = []
+  for await (const event of db.watch('k/', options)) {
+    events.push(event)
+    if (text(event.key) === 'k/end') break
+  }
+  return events
+}
+
+watching('resumes after any event, also inside a revision that fills several answers', async () => {
+  const db = await open(await openLab())
+  const puts = [...'abcde'].map((key) => ['put', `k/${key}`, key.repeat(100_000)] as const)
+  await db.txn({ do: [['put', 'before', ''], ...puts, ['put', 'later', '']] })
+  await db.deleteRange({ prefix: 'k/' })
+  await db.put('k/end', '')
+  const brief = ({ type, key, cursor }: WatchEvent) => `${type} ${text(key)} ${cursor}`
+  const all = await within(untilEnd(db, { from: 1 }))
+  assert.is(all.length, 11)
+  for (const [at, { cursor }] of all.slice(0, -1).entries()) {
+    const rest = await within(untilEnd(db, { from: cursor ?? '' }))
+    assert.equal(rest.map(brief), all.slice(at + 1).map(brief))
+  }
+})
+
+watching('of the initial values only the last has a cursor; other texts are refused', async () => {
+  const db = await open(await openLab())
+  await db.put('k/end', '')
+  await db.put('k/a', '')
+  const [first, last] = await within(untilEnd(db, { initial: true }))
+  assert.is(first?.cursor, null)
+  await db.put('k/b', 'x')
+  assert.equal(await take(db, 1, 'k/', { from: last?.cursor ?? '' }), ['3 put k/b=x'])
+  for (const from of ['', '2', '0:0', '2:', '2:-1', ' 2:0', null]) {
+    const error = await db
+      .watch('k/', { from: from as string })
+      .next()
+      .catch((thrown) => thrown)
+    assert.match(String(error), /TypeError.*nor the cursor of an event/)
+  }
+})
+
 watching.run()
 hostile.run()

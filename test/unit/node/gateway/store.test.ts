@@ -124,7 +124,7 @@ typed('a watch goes on behind what it has given', async () => {
   const { store, call } = open()
   await store.writeKey(call(), put('a', ''))
   const print = ({ events }: Changes) => bytes(events.map(({ item }) => text(item.key)).join())
-  const request = { target: bytes(''), isKey: false, from: 1, hasPrevious: false }
+  const request = { target: bytes(''), isKey: false, from: 1, skip: 0, hasPrevious: false }
   const watch = await store.watch(call(), request, print)
   assert.is(text(watch.first), 'a')
   const next = new Promise<Uint8Array | ErrorBody>(watch.next)
@@ -135,7 +135,7 @@ typed('a watch goes on behind what it has given', async () => {
 typed('what breaks a limit never reaches the service', async () => {
   const { service, store, call } = open({ keyBytesMax: 3, valueBytesMax: 3, stepsMax: 1 })
   const long = bytes('long')
-  const watched = { target: long, isKey: true, from: 1, hasPrevious: false }
+  const watched = { target: long, isKey: true, from: 1, skip: 0, hasPrevious: false }
   const refused: [code: string, request: () => unknown][] = [
     ['bad-request', () => store.writeKey(call(), put('', ''))],
     ['too-large', () => store.writeKey(call(), put('long', ''))],

@@ -98,6 +98,38 @@ streams(
   },
 )
 
+streams('with cursors, a stream resumes after any event of a revision', async () => {
+  const lab = await openLab()
+  for (const key of 'abcde') await put(lab, `k/${key}`, 'x')
+  await http(lab, '/v1/kv?prefix=k/', { method: 'DELETE' })
+  await put(lab, 'k/f', 'x')
+  const query = '?prefix=k/&cursors=true'
+  const all = await new Stream(lab, `${query}&from=6`).shows(6)
+  const ids = all.map(({ id }) => id ?? '')
+  assert.equal(ids, ['6:1', '6:2', '6:3', '6:4', '7:0', '8:0'])
+  for (const [at, id] of ids.slice(0, -1).entries()) {
+    const rest = all.slice(at + 1)
+    const again = new Stream(lab, `${query}&from=6`, { 'last-event-id': id })
+    assert.equal(await again.shows(rest.length), rest)
+    assert.equal(await new Stream(lab, `${query}&from=${id}`).shows(rest.length), rest)
+  }
+  const plain = await new Stream(lab, '?prefix=k/&from=6:3').shows(3)
+  assert.equal(
+    plain.map(({ id }) => id),
+    [undefined, '6', '7'],
+  )
+})
+
+streams('a node that lags behind a cursor keeps the stream open', async () => {
+  const lab = await openLab()
+  for (const key of 'abc') await put(lab, `k${key}`, 'x')
+  const stream = new Stream(lab, '?cursors=true', { 'last-event-id': '4:2' })
+  await eventually('the watch waits', () => lab.service.watches.count === 1)
+  await http(lab, '/v1/kv?prefix=k', { method: 'DELETE' })
+  const [event] = await stream.shows(1)
+  assert.equal([event?.id, JSON.parse(event?.data ?? '').key], ['5:0', 'kc'])
+})
+
 streams('ends when the token of its caller does, and that of no other one', async () => {
   const lab = await openLab()
   const [old, next] = [0, 1].map((epoch) => {

@@ -3,8 +3,8 @@
  * may stand right there, and a longer one is imported when it runs.
  */
 import type { FlagSpec } from '../../node/options/config.ts'
-import { KV_OPERATION_TYPES } from '../../protocol/protocol.ts'
-import { switchFlag, UsageError } from '../command.ts'
+import { KV_OPERATION_TYPES, parsePlace } from '../../protocol/protocol.ts'
+import { switchFlag, textFlag, UsageError } from '../command.ts'
 import { type ClientCommand, type CommandSpec, clientCommand } from '../declaration.ts'
 import { CLIENT, type Flags, flagsOf } from '../flags.ts'
 import { wholeNumber } from '../output/words.ts'
@@ -113,8 +113,8 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
       read(line) {
         const words = line.words()
         const [keysOnly, all] = [takeSwitch(words, '--keys-only'), takeSwitch(words, '--all')]
-        const { prefix, numbers } = rangeFrom(words, 'LIST', ['LIMIT'])
-        const { LIMIT: limit = null } = numbers
+        const { prefix, named } = rangeFrom(words, 'LIST', ['LIMIT'])
+        const limit = named.LIMIT === undefined ? null : wholeNumber(named.LIMIT, 'LIMIT')
         return { prefix, limit, keysOnly, all }
       },
     },
@@ -129,23 +129,27 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     usage: 'watch [prefix]',
     help: 'print each change of the keys, in order and without a gap; --json prints a JSON value for each',
     flags: {
-      'from REVISION': 'begin with the changes of this revision (default: the next change)',
+      'from REVISION': 'begin with this revision, or after a cursor (default: the next change)',
+      cursors: 'print a cursor with each change; --from CURSOR resumes after that change',
       'limit N': 'end after N changes (default: no end)',
     },
     role: 'read',
     read: (invocation) => ({
       prefix: invocation.args[0] ?? '',
-      from: numberOf(invocation, 'from'),
+      from: watchStart(textFlag(invocation, 'from'), '--from'),
+      hasCursors: switchFlag(invocation, 'cursors'),
       limit: numberOf(invocation, 'limit'),
     }),
     shell: {
-      usage: 'WATCH [prefix] [FROM revision] [LIMIT n]',
+      usage: 'WATCH [prefix] [FROM revision] [LIMIT n] [--cursors]',
       help: 'print each change of the keys, until Ctrl-C',
       takesKey: true,
       read(line) {
-        const { prefix, numbers } = rangeFrom(line.words(), 'WATCH', ['FROM', 'LIMIT'])
-        const { FROM: from = null, LIMIT: limit = null } = numbers
-        return { prefix, from, limit }
+        const words = line.words()
+        const hasCursors = takeSwitch(words, '--cursors')
+        const { prefix, named } = rangeFrom(words, 'WATCH', ['FROM', 'LIMIT'])
+        const limit = named.LIMIT === undefined ? null : wholeNumber(named.LIMIT, 'LIMIT')
+        return { prefix, from: watchStart(named.FROM ?? null, 'FROM'), limit, hasCursors }
       },
     },
     run: async (...given) => (await import('./keys.ts')).watch(...given),
@@ -290,4 +294,8 @@ function functionCommand(
     run: async (client, given, view) =>
       (await import('./calls.ts')).callFunction(client, how, given, view),
   })
+}
+
+function watchStart(text: string | null, what: string): WatchArguments['from'] {
+  return text === null || parsePlace(text) !== null ? text : wholeNumber(text, what)
 }

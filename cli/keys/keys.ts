@@ -102,18 +102,23 @@ export const cas: Action<Exchange> = async (client, { key, expected, value }, vi
 
 export interface WatchArguments {
   readonly prefix: BytesLike
-  /** The first revision; null: what changes from now on. */
-  readonly from: number | null
+  /** The first revision, or a cursor; null: what changes from now on. */
+  readonly from: number | string | null
+  readonly hasCursors: boolean
   /** Ends after so many changes; null: when it is interrupted. */
   readonly limit: number | null
 }
 
 /** A line for each change. */
-export const watch: Action<WatchArguments> = async (client, { prefix, from, limit }, view) => {
+export const watch: Action<WatchArguments> = async (
+  client,
+  { prefix, from, limit, hasCursors },
+  view,
+) => {
   let left = limit ?? Number.POSITIVE_INFINITY
   try {
     for await (const event of client.watch(prefix, { from: from ?? 0, signal: view.signal })) {
-      await view.print(changeLine(event, view))
+      await view.print(changeLine(event, hasCursors, view))
       if (--left === 0) break
     }
   } catch (error) {
@@ -123,11 +128,11 @@ export const watch: Action<WatchArguments> = async (client, { prefix, from, limi
   return EXIT.ok
 }
 
-function changeLine(event: WatchEvent, { json }: View): string {
-  const { type, key, value, revision } = event
-  if (json) return jsonLine({ type, ...itemJson(event) })
+function changeLine(event: WatchEvent, hasCursor: boolean, { json }: View): string {
+  const { type, key, value, revision, cursor } = event
+  if (json) return jsonLine({ type, ...itemJson(event), ...(hasCursor ? { cursor } : {}) })
   const change = type === 'put' ? `${shown(key)} = ${shown(value)}` : shown(key)
-  return `${type} ${change}  (revision ${revision})\n`
+  return `${type} ${change}  (revision ${revision}${hasCursor ? `, cursor ${cursor}` : ''})\n`
 }
 
 /** `key<TAB>value` for each item. */

@@ -44,31 +44,31 @@ export function comparisonFrom(line: LineReader): { key: Uint8Array; expected: E
   return { key: first.bytes, expected: expected.bytes }
 }
 
-/** A prefix, and numbers that stand behind their names. */
+/** A prefix, and the words that stand behind their names. */
 export function rangeFrom<Name extends string>(
   words: readonly Word[],
   command: string,
   names: readonly Name[],
-): { prefix: Uint8Array; numbers: { [name in Name]?: number } } {
+): { prefix: Uint8Array; named: { [name in Name]?: string } } {
   const nameAt = (at: number): Name | undefined => {
     const { quoted = true, text = '' } = words[at] ?? {}
     return names.find((name) => !quoted && text.replace(/^--/, '').toUpperCase() === name)
   }
-  const numbers: { [name in Name]?: number } = {}
+  const named: { [name in Name]?: string } = {}
   let at = nameAt(0) === undefined ? 1 : 0
   const prefix = at === 0 ? undefined : words[0]
   for (; at < words.length; at += 2) {
     const name = nameAt(at)
-    if (name === undefined || numbers[name] !== undefined) {
+    if (name === undefined || named[name] !== undefined) {
       const wanted = ['a prefix', ...names.map((one) => `${one} n`)]
       throw new UsageError(
         `${command} takes ${wanted.slice(0, -1).join(', ')} and ${wanted.at(-1)}`,
         'Quote a prefix that has spaces',
       )
     }
-    numbers[name] = wholeNumber(words[at + 1]?.text, name)
+    named[name] = words[at + 1]?.text ?? ''
   }
-  return { prefix: prefix?.bytes ?? new Uint8Array(0), numbers }
+  return { prefix: prefix?.bytes ?? new Uint8Array(0), named }
 }
 
 /** Removes the switch from `words`, and returns whether it was there. */

@@ -162,6 +162,20 @@ shell('watch prints each change, from a revision on', async () => {
   assert.equal(JSON.parse(json.out), { type: 'put', key: 'b', value: '2', revision: 2 })
 })
 
+shell('watch resumes at a cursor inside a revision', async () => {
+  const lab = await openShellLab()
+  await lab.client.txn({ do: [...'abc'].map((key) => ['put', key, '1'] as const) })
+  const first = await batch(lab, 'watch from 1 limit 1 --cursors\n')
+  assert.is(first.out, 'put a = 1  (revision 1, cursor 1:1)\n')
+  const { out } = await batch(lab, 'watch from 1:1 limit 2 --cursors\n', { json: true })
+  assert.equal(out.match(/"key":"."|"cursor":"[^"]*"/g), [
+    '"key":"b"',
+    '"cursor":"1:2"',
+    '"key":"c"',
+    '"cursor":"2:0"',
+  ])
+})
+
 shell('elect shows the leader of an election', async () => {
   const lab = await openShellLab()
   const vacant = await batch(lab, 'elect billing\n')

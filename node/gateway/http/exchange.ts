@@ -8,6 +8,7 @@ import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import { errorBody, Refusal, refuse, tooLarge } from '../requests/refusal.ts'
 import { etagOf } from './conditions.ts'
+import type { Operation } from './openapi-parts.ts'
 import { type ProblemOptions, problemOf } from './problem.ts'
 import type { Target } from './request-target.ts'
 
@@ -52,6 +53,8 @@ export class Exchange {
   readonly #lingerMs: number
   readonly call: Call
   target: Target = { path: '', query: new Map() }
+  /** What its route declares. Null until the route is found. */
+  operation: Operation | null = null
   /** Null for requests that are open to every caller. */
   caller: Caller | null = null
   #headers: OutgoingHttpHeaders = {
@@ -82,6 +85,11 @@ export class Exchange {
 
   get answered(): boolean {
     return this.call.isOver
+  }
+
+  get hasBody(): boolean {
+    const { headers } = this.request
+    return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
   }
 
   /** Headers of every answer, errors included. */
@@ -140,7 +148,7 @@ export class Exchange {
       headers['content-length'] = partBytes + Buffer.byteLength(body)
     }
     this.call.reader.sent(partBytes + body.length)
-    const unread = hasBody(this.request) && !this.request.complete
+    const unread = this.hasBody && !this.request.complete
     if (unread) headers.connection = 'close'
     this.#response.writeHead(reply.status, headers)
     for (const part of parts) this.#response.write(part)
@@ -250,9 +258,4 @@ export class Exchange {
       if (left < 0) request.socket.destroy()
     })
   }
-}
-
-function hasBody(request: IncomingMessage): boolean {
-  const { headers } = request
-  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 }

@@ -225,7 +225,8 @@ const VERB_OPERATIONS = Object.fromEntries(
   }),
 )
 
-function operationsWith(limits: GatewayLimits): Readonly<Record<string, Operation>> {
+/** By method and path, such as `GET /v1/status`. */
+export function operationsWith(limits: GatewayLimits): Readonly<Record<string, Operation>> {
   const ofStore = Object.values(STORE_ROUTES).map(({ method, path, describe }) => [
     `${method} ${path}`,
     describe(limits),

@@ -17,9 +17,11 @@ import {
 } from './admin.ts'
 import { sendBackup } from './backup.ts'
 import { sendDashboard } from './dashboard.ts'
+import { requireDeclared } from './declared-inputs.ts'
 import type { Exchange, Method } from './exchange.ts'
 import { KEY_PATH, KEY_ROUTE } from './kv.ts'
-import { openApiOf, type RouteRow } from './openapi.ts'
+import { openApiOf, operationsWith, type RouteRow } from './openapi.ts'
+import type { Operation } from './openapi-parts.ts'
 import { parseTarget } from './request-target.ts'
 import { STORE_ROUTES } from './store-routes.ts'
 
@@ -32,6 +34,12 @@ interface Route {
   readonly isData?: boolean
   run(exchange: Exchange): Promise<void> | void
 }
+
+interface DeclaredRoute extends Route {
+  readonly operation: Operation
+}
+
+type FindRoute = (method: string, path: string) => DeclaredRoute | null
 
 export type Dispatch = (exchange: Exchange) => Promise<void>
 
@@ -57,11 +65,14 @@ const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=ut
 
 /** The returned function answers every exchange and never rejects. */
 export function createDispatch(parts: RouteParts): Dispatch {
-  const routes = new Map<string, Route>()
+  const routes = new Map<string, DeclaredRoute>()
+  const operations = operationsWith(parts.limits)
   const rows: RouteRow[] = []
   const add = (methods: readonly Method[], path: string, route: Route): void => {
+    const operation = operations[`${methods[0]} ${path}`]
+    if (operation === undefined) throw new Error(`bug: ${methods[0]} ${path} is not described`)
     for (const method of methods) {
-      routes.set(`${method} ${path}`, route)
+      routes.set(`${method} ${path}`, { ...route, operation })
       rows.push({ method, path, role: route.role })
     }
   }
@@ -105,7 +116,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
   show('/v1/config', 'read', (exchange) => showConfig(parts, exchange))
   add(['PUT'], '/v1/config', verb('config.set'))
 
-  const find = (method: string, path: string): Route | null => {
+  const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(`${method} ${KEY_ROUTE}`) ?? null
     // Only keys are percent-encoded. Behind any other path a fragment is ignored.
     if (path.includes('%')) return null
@@ -122,17 +133,14 @@ export function createDispatch(parts: RouteParts): Dispatch {
   }
 }
 
-async function dispatch(
-  parts: RouteParts,
-  find: (method: string, path: string) => Route | null,
-  exchange: Exchange,
-): Promise<void> {
+async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): Promise<void> {
   const { request } = exchange
   const method = request.method ?? ''
   exchange.target = parseTarget(request.url ?? '')
   const { path } = exchange.target
   if (method === 'OPTIONS') return answerPreflight(exchange)
   const route = find(method, path)
+  exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // A stranger learns nothing of which paths there are.
   const caller = await parts.access(request)
@@ -151,13 +159,11 @@ async function dispatch(
   if (forbidden !== null) throw new Refusal(forbidden)
   const wrongCluster = checkCluster(parts.service, request.headers['raft-cluster-id'])
   if (wrongCluster !== null) throw wrongCluster
+  if (method !== 'GET' && method !== 'HEAD') await requireDeclared(exchange, route.operation)
   return route.run(exchange)
 }
 
-function answerUnrouted(
-  find: (method: string, path: string) => Route | null,
-  exchange: Exchange,
-): void {
+function answerUnrouted(find: FindRoute, exchange: Exchange): void {
   const allowed = METHODS.filter((one) => find(one, exchange.target.path) !== null)
   if (allowed.length === 0) throw refuse('not-found', 'there is nothing at this path')
   const refusal = refuse('bad-request', `${exchange.request.method} is not possible here`)

@@ -68,6 +68,7 @@ const BYTES = { '*/*': {} }
 const REVISION = { revision: WHOLE }
 const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
 const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
+const GRANTED_TIME = { ...WHOLE, description: 'as in the answer of the grant: it cannot change' }
 const WRITE_ERRORS: readonly ErrorCode[] = [
   ...(['session-expired', 'too-large', 'disk-full', 'quota'] as const),
 ]
@@ -258,7 +259,7 @@ function leaseRoute(
     describe: () => ({
       summary,
       parameters: [KEPT],
-      body: json(request(body)),
+      body: json(request(body, type === 'grantLease' ? {} : { ttlMs: GRANTED_TIME })),
       answer: json(object({ lease: COUNT, ttlMs: WHOLE })),
       errors: [...WRITE_ERRORS, 'not-found'],
     }),

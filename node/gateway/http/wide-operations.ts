@@ -6,6 +6,7 @@ import { type LeaseOperation, rangeOf } from '../../../protocol/protocol.ts'
 import { refuse } from '../requests/refusal.ts'
 import { requireSteps, wellFormed } from '../requests/request-checks.ts'
 import type { Store } from '../requests/store.ts'
+import { requireDeclaredFields } from './declared-inputs.ts'
 import type { Exchange } from './exchange.ts'
 
 /** The largest value fits in as base64. More would hold up the node while it reads the JSON. */
@@ -37,12 +38,24 @@ export async function changeLease(
   type: LeaseOperation['type'],
 ): Promise<void> {
   const field = type === 'grantLease' ? 'ttlMs' : 'lease'
-  const number = await jsonBody(store, exchange, (json) => json[field])
+  const body = await jsonBody(store, exchange, (json) => json)
+  const number = body[field]
   if (typeof number !== 'number' || !Number.isSafeInteger(number) || number < 1) {
     throw refuse('bad-request', `the number ${field} is missing`)
   }
+  if (field === 'lease' && 'ttlMs' in body) await requireTtl(store, exchange, number, body.ttlMs)
   const { lease, ttlMs } = await store[type](exchange.call, number)
   exchange.json({ lease, ttlMs })
+}
+
+/** Programs send the whole answer of a grant back. With another `ttlMs` they ask for a change that no lease allows. */
+function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown): Promise<void> {
+  const page = { after: id - 1, limit: 1, consistency: 'linearizable' } as const
+  return store.listLeases(call, page, ({ value }) => {
+    const [found] = value.leases
+    if (found?.lease !== id || found.ttlMs === ttlMs) return []
+    throw refuse('bad-request', `the ttlMs of this lease is ${found.ttlMs}, and cannot change`)
+  })
 }
 
 /** What `parse` makes of the body, which is one JSON object. It runs inside the read budget. */
@@ -55,6 +68,7 @@ export async function jsonBody<T>(
   return exchange.call.convert('read', bytes.length, () => {
     const json = decodeJsonObject(bytes)
     if (json === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
+    requireDeclaredFields(json, exchange.operation)
     return parse(json)
   })
 }

@@ -83,6 +83,10 @@ export class PutManyError extends RaftError {
 /** Reads the JSON of an error answer. What a node sends is not trusted: anything odd becomes `internal`. */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
+  // How a node of 0.1.0, which has no such code, refuses a put with `ttlMs`.
+  if (body?.code === 'bad-request' && body.message === 'unknown attributes') {
+    return errorBody('unsupported', 'ttlMs needs raft-p2p 0.2.0 or later on every member')
+  }
   const shown = typeof body?.code === 'string' ? body.code.slice(0, CODE_SHOWN_CHARS) : 'no code'
   const message = `the node answered an error this client does not know: ${shown}`
   const error = errorBodyIn(body) ?? errorBody('internal', message, true)

@@ -41,6 +41,7 @@ import { readWatchCursor, writeWatchCursor } from './watch-protocol.ts'
 export * from './kv/comparisons.ts'
 export * from './kv/counters.ts'
 export * from './kv/events.ts'
+export * from './kv/expiry.ts'
 export * from './kv/items.ts'
 export * from './kv/keys.ts'
 export * from './kv/kv-operations.ts'
@@ -85,6 +86,7 @@ export const ERROR_CODES = [
   'quota',
   'session-expired',
   'unsafe',
+  'unsupported',
   'internal',
 ] as const
 export type ErrorCode = (typeof ERROR_CODES)[number]

@@ -306,7 +306,11 @@ export class Replica {
     if (request.type === 'query' && request.consistency === 'stale') this.#answerQuery(pending)
     else if (count >= pendingRequestsMax || bytes >= pendingRequestBytesMax)
       this.#answers.fail(pending, 'overloaded', 'too many requests wait here')
-    else if (read !== null && 'code' in read) this.#answers.fail(pending, read.code, read.message)
+    else if (read !== null && 'code' in read) {
+      // A node that is behind may not have applied the cluster's feature level yet, and the client tries again.
+      const isUnsure = read.code === 'unsupported' && !this.caughtUp
+      this.#answers.fail(pending, isUnsure ? 'overloaded' : read.code, read.message)
+    }
     return pending
   }
 
@@ -515,7 +519,9 @@ export class Replica {
 
   #appendForwarded(bytes: Uint8Array, requester: Requester): ForwardReply['outcome'] | null {
     const command = this.#writes.read(bytes)
-    return 'code' in command ? command.code : this.#writes.gather(bytes, command, requester)
+    if (!('code' in command)) return this.#writes.gather(bytes, command, requester)
+    // The peer has applied the level, and this new leader is about to.
+    return command.code === 'unsupported' ? 'overloaded' : command.code
   }
 
   #onForwardReply(from: PeerId, frame: PeerFrame & { type: 'forwardReply' }): void {

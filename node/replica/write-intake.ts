@@ -18,7 +18,7 @@ import { Proposals } from './proposals.ts'
 export type WriteRefusal = 'not-leader' | 'overloaded' | 'too-large' | 'quota'
 
 interface UnfitCommand {
-  readonly code: 'bad-request' | 'too-large' | 'overloaded'
+  readonly code: 'bad-request' | 'too-large' | 'unsupported'
   readonly message: string
 }
 
@@ -66,7 +66,7 @@ export class WriteIntake {
     if (command === null) return { code: 'bad-request', message: 'the command is malformed' }
     const { applied, committed } = this.#parts
     if (applied().levelOf(command) <= featureLevelOf(committed())) return command
-    return { code: 'overloaded', message: 'not every member runs a version that knows this write' }
+    return { code: 'unsupported', message: 'not every member runs a version that knows this write' }
   }
 
   /** Null: the command enters the log at the end of this turn, and the requester is answered when it is applied. */

@@ -17,3 +17,10 @@ export type OrderedMap<V> = InstanceType<typeof BTree<Uint8Array, V>>
 export function createOrderedMap<V>(): OrderedMap<V> {
   return new BTree<Uint8Array, V>(undefined, compareBytes)
 }
+
+/** The same with numbers or texts as keys, in the order of `<`. */
+export type SortedMap<K extends number | string, V> = InstanceType<typeof BTree<K, V>>
+
+export function createSortedMap<K extends number | string, V>(): SortedMap<K, V> {
+  return new BTree<K, V>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0))
+}

@@ -33,6 +33,14 @@ export function writeComparison(writer: ByteWriter, comparison: Comparison): voi
   else writer.u64(comparison.operand)
 }
 
+/** Passes over what `readComparison` would read, and makes no views. */
+export function skipComparison(reader: ByteReader): void {
+  const target = COMPARE_TARGETS[reader.u8()]
+  reader.u8()
+  reader.skip(reader.u32())
+  reader.skip(target === 'value' ? reader.u32() : 8)
+}
+
 export function readComparison(reader: ByteReader): Comparison {
   const target = COMPARE_TARGETS[reader.u8()]
   const relation = RELATIONS[reader.u8()]

@@ -5,6 +5,7 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
 import { bytesOfNumber, wholeNumberOf } from './counters.ts'
+import { ttlMistake } from './expiry.ts'
 import { isMediaType, readAscii, writeAscii } from './items.ts'
 import type { Part } from './keys.ts'
 import {
@@ -30,6 +31,8 @@ const KV_TYPE_BY_CODE = new Map<number, KvOperation['type']>(
 export interface Attributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number
+  /** The key is deleted after this time. Not together with `lease`. */
+  readonly ttlMs?: number
   /** The `Content-Type` of the value. */
   readonly mediaType?: string
 }
@@ -65,6 +68,8 @@ const NO_CONDITION = { type: 'none' } as const
 const CONDITION_BITS = 0x0f
 const HAS_LEASE = 0x10
 const HAS_MEDIA_TYPE = 0x20
+const HAS_TTL = 0x40
+const KNOWN_BITS = CONDITION_BITS | HAS_LEASE | HAS_MEDIA_TYPE | HAS_TTL
 
 const FAILED = 0
 const DONE = 1
@@ -85,10 +90,10 @@ export function encodeKvOperation(operation: KvOperation): Uint8Array {
 
 export function writeKvOperation(writer: ByteWriter, operation: KvOperation): void {
   const { condition } = operation
-  const { lease = 0, mediaType = '' } = operation as Attributes
+  const { lease = 0, mediaType = '', ttlMs } = operation as Attributes
   writer.u8(OPERATIONS[operation.type].code)
   const attributes = (lease > 0 ? HAS_LEASE : 0) | (mediaType !== '' ? HAS_MEDIA_TYPE : 0)
-  writer.u8(CONDITIONS.indexOf(condition.type) | attributes)
+  writer.u8(CONDITIONS.indexOf(condition.type) | attributes | (ttlMs === undefined ? 0 : HAS_TTL))
   if (condition.type === 'value') writer.bytes(condition.value)
   if (condition.type === 'revision') writer.u64(condition.revision)
   if (lease > 0) writer.u64(lease)
@@ -96,6 +101,7 @@ export function writeKvOperation(writer: ByteWriter, operation: KvOperation): vo
     if (!isMediaType(mediaType)) throw new MalformedError('this is no media type')
     writeAscii(writer.u8(mediaType.length), mediaType)
   }
+  if (ttlMs !== undefined) writer.u64(ttlMs)
   writer.bytes(operation.key)
   if ('value' in operation) writer.raw(operation.value)
 }
@@ -140,13 +146,23 @@ function readCondition(reader: ByteReader, code: number) {
 }
 
 function readAttributes(reader: ByteReader, type: string, flags: number): Attributes {
-  if (type !== 'put' || (flags & ~(CONDITION_BITS | HAS_LEASE | HAS_MEDIA_TYPE)) !== 0) {
-    throw new MalformedError('unknown attributes')
+  if (type !== 'put' || (flags & ~KNOWN_BITS) !== 0) {
+    throw new MalformedError('the operation has attributes that it cannot have')
   }
   const lease = (flags & HAS_LEASE) === 0 ? null : reader.u64()
   const mediaType = (flags & HAS_MEDIA_TYPE) === 0 ? null : readAscii(reader, reader.u8())
   if (lease === 0 || mediaType === '') throw new MalformedError('an attribute is empty')
-  return { ...(lease !== null && { lease }), ...(mediaType !== null && { mediaType }) }
+  const attributes = { ...(lease !== null && { lease }), ...(mediaType !== null && { mediaType }) }
+  if ((flags & HAS_TTL) === 0) return attributes
+  const ttlMs = reader.u64()
+  const mistake = ttlMistake(ttlMs, attributes.lease)
+  if (mistake !== null) throw new MalformedError(mistake)
+  return { ...attributes, ttlMs }
+}
+
+/** Whether the encoded operation that begins at `at` is a put with `ttlMs`. */
+export function isPutWithTtl(bytes: Uint8Array, at: number): boolean {
+  return bytes[at] === OPERATIONS.put.code && ((bytes[at + 1] ?? 0) & HAS_TTL) !== 0
 }
 
 export function encodeKvResult(result: KvResult): Uint8Array {
@@ -175,6 +191,6 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
 /** As its row says, but a key that belongs to a lease is dense. The operations of other state machines are plain. */
 export function growthOfOperation(operation: Uint8Array): Growth {
   const row = rowOfCode(operation[0])
-  if (row?.scope === 'key' && ((operation[1] ?? 0) & HAS_LEASE) !== 0) return 'dense'
+  if (row?.scope === 'key' && ((operation[1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0) return 'dense'
   return row?.growth ?? 'plain'
 }

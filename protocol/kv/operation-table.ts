@@ -111,11 +111,6 @@ export function typesOfScope<Scope extends OperationRow['scope']>(
   return types as OperationTypeWith<{ scope: Scope }>[]
 }
 
-/** Whether an operation must find the present log time: a `time` entry goes in front of it. */
-export function needsLogTime(operation: Uint8Array): boolean {
-  return rowOfCode(operation[0])?.needsTime === true
-}
-
 /** Whether `decodeWideOperation` reads it, and not `decodeKvOperation`. */
 export function hasWideCode(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.scope === 'wide'

@@ -5,6 +5,7 @@
 import { MalformedError } from '../bytes.ts'
 import type { Comparison, RELATIONS } from './comparisons.ts'
 import { bytesOfNumber } from './counters.ts'
+import { ttlMistake } from './expiry.ts'
 import type { KvItem } from './items.ts'
 import { type KeyRange, rangeOf } from './keys.ts'
 import { decodeKvResult, type KvOperation, type KvResult } from './kv-operations.ts'
@@ -27,10 +28,15 @@ export type RangeLike =
   | { readonly prefix: BytesLike }
   | { readonly from: BytesLike; readonly to?: BytesLike | undefined }
 
-/** What a put says of the key besides its value. Without them the key has no lease and no media type. */
+/** What a put says of the key besides its value. Without them the key does not expire and has no media type. */
 export interface PutAttributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number | undefined
+  /**
+   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second later. Not together with `lease`. Fails
+   * with `unsupported` until every member runs 0.2.0 or later.
+   */
+  readonly ttlMs?: number | undefined
   /** The `Content-Type` of the value. */
   readonly mediaType?: string | undefined
 }
@@ -194,13 +200,18 @@ export function toOperation(step: KeyStep): KvOperation {
 export function toPut(
   key: BytesLike,
   value: BytesLike,
-  { lease, mediaType }: PutAttributes = {},
+  { lease, ttlMs, mediaType }: PutAttributes = {},
 ): KvOperation {
   // Without a lease the key would stay for good.
   if (lease !== undefined && !(Number.isSafeInteger(lease) && lease >= 0)) {
     throw new TypeError(`${lease} is not a lease`)
   }
   const put = { type: 'put', key: bytesOf(key), value: bytesOf(value), condition } as const
+  if (ttlMs !== undefined) {
+    const mistake = ttlMistake(ttlMs, lease)
+    if (mistake !== null) throw new TypeError(mistake)
+    return { ...put, ttlMs, ...(mediaType && { mediaType }) }
+  }
   if (!lease && !mediaType) return put
   return { ...put, ...(lease && { lease }), ...(mediaType && { mediaType }) }
 }

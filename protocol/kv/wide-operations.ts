@@ -7,12 +7,15 @@ import {
   type Comparison,
   partsOfComparison,
   readComparison,
+  skipComparison,
   writeComparison,
 } from './comparisons.ts'
+import { KEY_TTL_LEVEL } from './expiry.ts'
 import { type KeyRange, keyAfter, type Part } from './keys.ts'
 import {
   decodeKvOperation,
   encodeKvOperation,
+  isPutWithTtl,
   type KvOperation,
   partsOfKvOperation,
 } from './kv-operations.ts'
@@ -156,13 +159,39 @@ function readWideOperation(reader: ByteReader, type: WideType | undefined): Wide
 
 /** The feature level from which every member knows the operation; 1 when it is malformed, which changes nothing anywhere. */
 export function levelOfKvOperation(operation: Uint8Array): number {
-  const level = rowOfCode(operation[0])?.level ?? 1
+  const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)
   if (operation[0] !== OPERATIONS.transaction.code) return level
   if (STEP_TYPES.every((type) => levelOfStep(type) <= level)) return level
   const decoded = orNull(() => decodeWideOperation(operation))
   if (decoded?.type !== 'transaction') return level
   const steps = [...decoded.do, ...decoded.else]
   return steps.reduce((most, { type }) => Math.max(most, levelOfStep(type)), level)
+}
+
+/** Whether an operation must find the present log time: a `time` entry goes in front of it. */
+export function needsLogTime(operation: Uint8Array): boolean {
+  return rowOfCode(operation[0])?.needsTime === true || hasTtl(operation)
+}
+
+/** Whether it is a put with `ttlMs`, or a transaction with one. Asked of every write, so it decodes nothing. */
+function hasTtl(operation: Uint8Array): boolean {
+  if (operation[0] !== OPERATIONS.transaction.code) return isPutWithTtl(operation, 0)
+  const reader = new ByteReader(operation)
+  const hasInSteps = (): boolean => {
+    for (let left = reader.u16(); left > 0; left--) {
+      const kind = reader.u8()
+      const length = reader.u32()
+      if (kind === OPERATION_STEP && isPutWithTtl(operation, reader.at)) return true
+      reader.skip(length)
+    }
+    return false
+  }
+  const has = orNull(() => {
+    reader.u8()
+    for (let left = reader.u16(); left > 0; left--) skipComparison(reader)
+    return hasInSteps() || hasInSteps()
+  })
+  return has === true
 }
 
 // --- the steps of a transaction -------------------------------------------------------------------------------------

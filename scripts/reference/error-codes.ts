@@ -52,6 +52,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   unauthorised: 'The token is missing or wrong, or its role is too low.',
   unfinished: 'The function of `once` was started earlier, and did not finish.',
   unreachable: 'No node could be reached.',
+  unsupported:
+    'The write needs a higher feature level than the cluster uses. Upgrade every member.',
   unsafe: 'The membership change could cost the cluster its quorum.',
   untrusted: 'The TLS certificate of every node that was reached was refused.',
   unwritable: '`snapshot save`: the file cannot be written.',

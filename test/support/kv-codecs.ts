@@ -35,6 +35,7 @@ import {
   encodeTransactionResult,
   encodeWideOperation,
   type ItemQuery,
+  KEY_TTL_MS_MAX,
   KV_OPERATION_TYPES,
   type KvItem,
   type KvOperation,
@@ -56,6 +57,8 @@ export interface OperationParts {
   /** Ids, none of them 0. */
   readonly lease?: fc.Arbitrary<number>
   readonly ttlMs?: fc.Arbitrary<number>
+  /** Without it no put has `ttlMs`, which needs level 2. */
+  readonly keyTtlMs?: fc.Arbitrary<number>
 }
 
 const mediaType = fc.constantFrom('text/plain', 'a/b; c="d"')
@@ -75,7 +78,11 @@ export function kvOperations(parts: OperationParts): fc.Arbitrary<KvOperation> {
       const attributes = type === 'put' ? { lease, mediaType } : {}
       const requiredKeys = ['type', 'key', 'condition', 'value'] as const
       const all = { ...record, value, ...attributes }
-      return { weight: 3, arbitrary: fc.record(all, { requiredKeys: [...requiredKeys] }) }
+      const plain = fc.record(all, { requiredKeys: [...requiredKeys] })
+      if (type !== 'put' || parts.keyTtlMs === undefined) return { weight: 3, arbitrary: plain }
+      const timed = { ...record, value, mediaType, ttlMs: parts.keyTtlMs }
+      const expiring = fc.record(timed, { requiredKeys: [...requiredKeys, 'ttlMs'] })
+      return { weight: 5, arbitrary: fc.oneof(plain, expiring) }
     }),
   ) as fc.Arbitrary<KvOperation>
 }
@@ -177,13 +184,14 @@ function isWellFormed(operation: WideOperation): boolean {
 const bytes = fc.uint8Array({ maxLength: 40 })
 const u32 = fc.oneof(fc.nat(20), fc.nat(0xffff_ffff))
 const u64 = fc.oneof(fc.nat(20), fc.maxSafeNat())
+const keyTtlMs = fc.integer({ min: 1, max: KEY_TTL_MS_MAX })
 const condition: fc.Arbitrary<Condition> = fc.oneof(
   fc.constantFrom<Condition>({ type: 'none' }, { type: 'absent' }, { type: 'exists' }),
   fc.record({ type: fc.constant('value' as const), value: bytes }),
   fc.record({ type: fc.constant('revision' as const), revision: u64 }),
 )
 
-export const kvOperation = kvOperations({ key: bytes, value: bytes, condition })
+export const kvOperation = kvOperations({ key: bytes, value: bytes, condition, keyTtlMs })
 export const kvQuery: fc.Arbitrary<KvQuery> = fc.oneof(...Object.values(queriesByType(bytes)))
 export const kvItem: fc.Arbitrary<KvItem> = fc.record({
   key: bytes,

@@ -28,6 +28,8 @@ import {
 } from '../../protocol/protocol.ts'
 
 const NOTHING = new Uint8Array(0)
+/** The lease of a key with `ttlMs` is this plus its deadline. */
+const SHARED = 9e15
 
 /** Bytes as text, one character for each, so that texts compare as the bytes do. */
 export function wordOf(bytes: Uint8Array): string {
@@ -77,6 +79,8 @@ export class KvModel {
   advance(timeMs: number): void {
     this.timeMs = timeMs
     for (const [id, { endsMs }] of [...this.leases]) if (endsMs <= timeMs) this.#end(id)
+    const shared = [...this.items.values()].map(({ lease }) => lease).filter((id) => id > SHARED)
+    for (const id of shared.sort((a, b) => a - b)) if (id - SHARED <= timeMs) this.#end(id)
   }
 
   answer(query: ItemQuery): Uint8Array {
@@ -110,8 +114,12 @@ export class KvModel {
   #refusal(step: TransactionStep): ResultRefusal | null {
     const value = 'key' in step ? wordOf(this.items.get(wordOf(step.key))?.value ?? NOTHING) : ''
     switch (step.type) {
-      case 'put':
-        return step.lease === undefined || this.leases.has(step.lease) ? null : 'no-lease'
+      case 'put': {
+        if (step.lease === undefined || this.leases.has(step.lease)) return null
+        return [...this.items.values()].some(({ lease }) => lease === step.lease)
+          ? null
+          : 'no-lease'
+      }
       case 'append':
         return value.length + step.value.length > 65_536 ? 'too-long' : null
       case 'increment': {
@@ -143,13 +151,14 @@ export class KvModel {
     }
     const value = values[operation.type]()
     const { lease = 0, mediaType = '' } = operation.type === 'put' ? operation : (present ?? {})
+    const ttlMs = operation.type === 'put' ? operation.ttlMs : undefined
     const item: KvItem = {
       key: bytesOf(word),
       value: bytesOf(value),
       revision,
       createRevision: present?.createRevision ?? revision,
       version: 1 + (present?.version ?? 0),
-      lease,
+      lease: ttlMs ? SHARED + Math.ceil((this.timeMs + ttlMs + 100) / 500) * 500 : lease,
       mediaType,
     }
     this.items.set(word, item)

@@ -10,6 +10,7 @@ import {
   decodeKvQuery,
   decodeOperation,
   type ErrorBody,
+  isSharedLease,
   KEYED_HEADER_BYTES,
   type KvQuery,
   type Operation,
@@ -116,7 +117,12 @@ function requireOpaque(encoded: Uint8Array, limits: SizeLimits): void {
 }
 
 function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
-  requireSizes(decodeOperation(encoded), limits)
+  const operation = decodeOperation(encoded)
+  requireSizes(operation, limits)
+  if (operation.type !== 'keepLease' && operation.type !== 'revokeLease') return
+  if (!isSharedLease(operation.lease)) return
+  const message = `all keys that expire at one time share the lease ${operation.lease}: put your key again, or delete it`
+  throw refuse('bad-request', message)
 }
 
 export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): void {

@@ -6,6 +6,7 @@ import {
   bytesOfNumber,
   type Condition,
   DELETED_KEYS_MAX,
+  isSharedLease,
   type KvItem,
   type KvOperation,
   type KvResult,
@@ -46,6 +47,7 @@ export function valueAfter(
       const { lease = 0 } = operation
       if (lease === 0 || present?.lease === lease) return operation.value
       if (!keyspace.leases.has(lease)) return 'no-lease'
+      if (isSharedLease(lease)) return operation.value
       const before = attached?.get(lease) ?? 0
       if (keyspace.leases.keysOf(lease) + before >= DELETED_KEYS_MAX) return 'too-many'
       attached?.set(lease, before + 1)
@@ -72,7 +74,7 @@ export function writeKey(
     if (existed) keyspace.delete(place, revision)
     return { succeeded: true, revision: existed ? revision : 0, existed }
   }
-  const { lease, mediaType } = attributesOf(operation, present)
+  const { lease, mediaType } = attributesOf(keyspace, operation, present)
   const createRevision = existed ? present.createRevision : revision
   const version = existed ? present.version + 1 : 1
   const { key } = place
@@ -88,7 +90,7 @@ export function growthOfKey(keyspace: Keyspace, operation: KvOperation): number 
   const { item } = keyspace.items.find(key)
   const after = valueAfter(keyspace, operation, item)
   if (after === null || typeof after === 'string') return 0
-  const grown = itemBytes({ key, value: after, ...attributesOf(operation, item) })
+  const grown = itemBytes({ key, value: after, ...attributesOf(keyspace, operation, item) })
   return Math.max(0, grown - (item === null ? 0 : itemBytes(item)))
 }
 
@@ -139,12 +141,16 @@ function holds(condition: Condition, present: KvItem | null): boolean {
 
 /** A put says what they are; other operations leave them as they were. */
 function attributesOf(
+  { leases }: Keyspace,
   operation: KvOperation,
   present: KvItem | null,
 ): Pick<KvItem, 'lease' | 'mediaType'> {
-  const { lease = 0, mediaType = '' }: Attributes =
-    operation.type === 'put' ? operation : (present ?? {})
-  return { lease, mediaType }
+  const {
+    lease = 0,
+    ttlMs,
+    mediaType = '',
+  }: Attributes = operation.type === 'put' ? operation : (present ?? {})
+  return { lease: ttlMs === undefined ? lease : leases.sharedFor(ttlMs), mediaType }
 }
 
 function itemBytes(item: Pick<KvItem, 'key' | 'value' | 'lease' | 'mediaType'>): number {

@@ -4,12 +4,24 @@
  *
  * A lease never ends before its time to live is over, by true time. Log time never runs ahead of true time (log-clock.ts), and the leader
  * puts the present log time in front of each command that grants a lease or keeps it alive.
+ *
+ * A client is granted a lease. A put with `ttlMs` joins the shared lease of its deadline instead (deadlines.ts), which exists while it has
+ * keys, takes any number of them, and counts against no limit.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
-import type { LeaseInfo, LeaseList } from '../../../protocol/protocol.ts'
+import {
+  DEADLINE_MS_MAX,
+  DELETED_KEYS_MAX,
+  deadlineOf,
+  isSharedLease,
+  type LeaseInfo,
+  type LeaseList,
+  sharedLeaseOf,
+} from '../../../protocol/protocol.ts'
 import { mark } from '../../raft/marks.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
+import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
 /** What a lease takes besides its keys, and each of its keys besides its bytes. */
 export const LEASE_BYTES = 256
@@ -18,6 +30,8 @@ const LEASED_KEY_BYTES = 64
 export const LEASES_MAX = 131_072
 /** Log time moves in ticks, and the one under way when a lease began must not count. No tick is longer (options/limits.ts). */
 const TICK_MS_MAX = 100
+/** The times in a list of leases have 32 bits: 49 days. */
+const LISTED_MS_MAX = 0xffff_ffff
 /** id, ttl, end. */
 const RECORD_BYTES = 8 + 4 + 8
 
@@ -32,6 +46,7 @@ interface Lease {
 export class Leases {
   /** In the order of their ids. */
   readonly #leases: Map<number, Lease>
+  readonly #deadlines: Deadlines
   readonly #hash: MultisetHash
   #owner: object = {}
   #lastId: number
@@ -47,6 +62,7 @@ export class Leases {
   /** No leases, or the copy-on-write clone of others. */
   constructor(from?: Leases) {
     this.#leases = new Map(from === undefined ? [] : from.#leases)
+    this.#deadlines = new Deadlines(from === undefined ? undefined : from.#deadlines)
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
     this.#lastId = from === undefined ? 0 : from.#lastId
     this.#keyBytes = from === undefined ? 0 : from.#keyBytes
@@ -55,6 +71,7 @@ export class Leases {
     if (from !== undefined) from.#owner = {}
   }
 
+  /** Of the granted ones. */
   get count(): number {
     return this.#leases.size
   }
@@ -74,7 +91,11 @@ export class Leases {
 
   /** The log time at which the first lease ends; null: there are none. */
   get dueMs(): number | null {
-    if (this.#leases.size === 0) return null
+    const dueMs = Math.min(this.#grantedDueMs, this.#deadlines.firstMs)
+    return Number.isFinite(dueMs) ? dueMs : null
+  }
+
+  get #grantedDueMs(): number {
     if (this.#nextEndMs === null) {
       this.#nextEndMs = Number.POSITIVE_INFINITY
       for (const { endsMs } of this.#leases.values()) {
@@ -106,29 +127,45 @@ export class Leases {
     return lease.ttlMs
   }
 
+  /** The shared lease for a key that is put now. */
+  sharedFor(ttlMs: number): number {
+    const deadlineMs = Math.ceil(this.#endOf(ttlMs) / DEADLINE_STEP_MS) * DEADLINE_STEP_MS
+    return sharedLeaseOf(Math.min(deadlineMs, DEADLINE_MS_MAX))
+  }
+
   has(id: number): boolean {
-    return this.#leases.has(id)
+    return isSharedLease(id) ? this.keysOf(id) > 0 : this.#leases.has(id)
   }
 
   /** How many keys belong to the lease. */
   keysOf(id: number): number {
+    if (isSharedLease(id)) return this.#deadlines.countAt(deadlineOf(id))
     return this.#leases.get(id)?.keys.size ?? 0
   }
 
   /** The lease is there, and the key does not belong to it yet. */
   attach(id: number, key: Uint8Array): void {
-    this.#own(id)?.keys.add(packBytes(key))
+    if (isSharedLease(id)) this.#deadlines.add(deadlineOf(id), key)
+    else this.#own(id)?.keys.add(packBytes(key))
     this.#keyBytes += leasedKeyBytes(key)
   }
 
   /** The key belongs to the lease, unless that has just ended. */
   detach(id: number, key: Uint8Array): void {
-    const keys = this.#own(id)?.keys
-    if (keys?.delete(packBytes(key)) === true) this.#keyBytes -= leasedKeyBytes(key)
+    if (isSharedLease(id)) this.#deadlines.remove(deadlineOf(id), key)
+    else if (this.#own(id)?.keys.delete(packBytes(key)) !== true) return
+    this.#keyBytes -= leasedKeyBytes(key)
   }
 
-  /** Takes the lease out, and returns its keys in ascending order. */
+  /**
+   * Takes the lease out, and returns its keys in ascending order, which the caller deletes. A shared lease gives none before its deadline,
+   * and then as many as one revision may delete: it is due until it has no keys left.
+   */
   end(id: number): Uint8Array[] {
+    if (isSharedLease(id)) {
+      const deadlineMs = deadlineOf(id)
+      return deadlineMs > this.#nowMs ? [] : this.#deadlines.keysAt(deadlineMs, DELETED_KEYS_MAX)
+    }
     const lease = this.#leases.get(id)
     if (lease === undefined) return []
     this.#hash.remove(hashOf(id, lease))
@@ -140,23 +177,47 @@ export class Leases {
     return keys
   }
 
-  /** Log time is `timeMs` now. Returns the leases that are over, which the caller ends. */
+  /** Log time is `timeMs` now. Returns the leases that are over, which the caller ends: the granted ones first, because callers wait for locks. */
   advance(timeMs: number): number[] {
     this.#nowMs = timeMs
-    if (timeMs < this.#noEndBeforeMs) return []
-    if ((this.dueMs ?? Number.POSITIVE_INFINITY) > timeMs) return []
+    const over = this.#grantedOver(timeMs)
+    if (timeMs < this.#deadlines.firstMs) return over
+    mark('leases: a deadline has come')
+    for (const [deadlineMs] of this.#deadlines.from(0)) {
+      if (deadlineMs > timeMs || over.length >= DELETED_KEYS_MAX) break
+      over.push(sharedLeaseOf(deadlineMs))
+    }
+    return over
+  }
+
+  #grantedOver(timeMs: number): number[] {
+    if (timeMs < this.#noEndBeforeMs || timeMs < this.#grantedDueMs) return []
     mark('leases: one ends')
     return [...this.#leases].flatMap(([id, { endsMs }]) => (endsMs <= timeMs ? [id] : []))
   }
 
-  /** `nowMs`: the best estimate of log time, at least that of the last time entry. */
+  /**
+   * `nowMs`: the best estimate of log time, at least that of the last time entry. Shared leases may be millions, and nobody can act on
+   * them, so a page has them only when it begins among them: a client of 0.1.0 looks one up in this way.
+   */
   list(after: number, limit: number, nowMs: number): LeaseList {
+    if (isSharedLease(after + 1)) return this.#listShared(after + 1, limit, nowMs)
     const leases: LeaseInfo[] = []
     for (const [lease, { ttlMs, endsMs, keys }] of this.#leases) {
       if (lease <= after) continue
       if (leases.length >= limit) return { leases, more: true }
       const remainingMs = Math.min(ttlMs, Math.max(0, endsMs - TICK_MS_MAX - nowMs))
       leases.push({ lease, ttlMs, remainingMs, keys: keys.size })
+    }
+    return { leases, more: false }
+  }
+
+  #listShared(first: number, limit: number, nowMs: number): LeaseList {
+    const leases: LeaseInfo[] = []
+    for (const [deadlineMs, keys] of this.#deadlines.from(deadlineOf(first))) {
+      if (leases.length >= limit) return { leases, more: true }
+      const remainingMs = Math.min(LISTED_MS_MAX, Math.max(0, deadlineMs - TICK_MS_MAX - nowMs))
+      leases.push({ lease: sharedLeaseOf(deadlineMs), ttlMs: remainingMs, remainingMs, keys })
     }
     return { leases, more: false }
   }

@@ -4,7 +4,7 @@
  *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision
  */
 import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
-import { itemFrom } from '../../../protocol/protocol.ts'
+import { isSharedLease, itemFrom } from '../../../protocol/protocol.ts'
 import { hashViewed, viewOf } from '../hash.ts'
 import type { Keyspace } from './keyspace.ts'
 import { Leases } from './leases.ts'
@@ -74,11 +74,12 @@ export function pieceWriter(
         throw new MalformedError('keys are not in ascending order')
       }
       last = item.key
-      if (item.lease > 0 && !keyspace.leases.has(item.lease)) {
+      const isShared = isSharedLease(item.lease)
+      if (item.lease > 0 && !isShared && !keyspace.leases.has(item.lease)) {
         throw new MalformedError('an item has a lease that is not there')
       }
       keyspace.revision = Math.max(keyspace.revision, item.revision)
-      if (item.lease > 0) keyspace.leases.attach(item.lease, item.key)
+      if (isShared ? isKept : item.lease > 0) keyspace.leases.attach(item.lease, item.key)
       const lanes = hashViewed(view, start, reader.at)
       if (isKept) keyspace.items.set(keyspace.items.find(item.key), { encoded, lanes })
       else keyspace.items.countOnly({ encoded, lanes })

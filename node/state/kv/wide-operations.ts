@@ -7,6 +7,7 @@ import {
   DELETED_KEYS_MAX,
   encodeLeaseResult,
   encodeRangeDeleteResult,
+  isSharedLease,
   type KeyRange,
   type LeaseOperation,
   type RangeDeleteResult,
@@ -63,7 +64,7 @@ function runLease(keyspace: Keyspace, operation: LeaseOperation): Uint8Array {
     return encodeLeaseResult({ lease, ttlMs })
   }
   const { type, lease } = operation
-  if (!keyspace.leases.has(lease))
+  if (isSharedLease(lease) || !keyspace.leases.has(lease))
     return encodeLeaseResult({ refused: 'no-lease', lease, ttlMs: 0 })
   if (type === 'keepLease')
     return encodeLeaseResult({ lease, ttlMs: keyspace.leases.keep(lease) ?? 0 })

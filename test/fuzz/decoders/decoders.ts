@@ -66,6 +66,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/access/access.ts#isExpired': 'compares a number with two others',
   'protocol/kv/queries.ts#isQuery': 'looks up a type that was read before',
   'protocol/kv/comparisons.ts#readComparison': 'a part of decodeWideOperation, which has a row',
+  'protocol/kv/expiry.ts#isSharedLease': 'compares a number that was read before',
+  'protocol/kv/kv-operations.ts#isPutWithTtl': 'looks at two bytes',
   'protocol/kv/items.ts#isMediaType': 'compares one text with a pattern',
   'protocol/kv/items.ts#readAscii': 'a part of decodeKvOperation and decodeKvGot, which have rows',
   'protocol/kv/results.ts#readStatus': 'a part of the decoders of results, which have rows',

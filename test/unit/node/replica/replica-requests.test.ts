@@ -58,7 +58,7 @@ forwarding('an operation that older members do not know waits for its feature le
   const { raft } = leader.replica
   const { lastIndex } = raft.log
   follower.replica.request(2, write)
-  assert.equal(errorOf(cluster.answerOf(follower, 2)), { code: 'overloaded', maybeApplied: false })
+  assert.equal(errorOf(cluster.answerOf(follower, 2)), { code: 'unsupported', maybeApplied: false })
   assert.is(raft.log.lastIndex, lastIndex, 'the leader never appended it')
   const options = { ifIndex: null, reason: 'raised' }
   raft.changeConfiguration(-1, [{ type: 'featureLevel', level: 2 }], options)
@@ -66,6 +66,21 @@ forwarding('an operation that older members do not know waits for its feature le
   follower.replica.request(3, write)
   assert.equal(outcomeOf(cluster.answerOf(follower, 3)), { status: 'done', succeeded: true })
 })
+
+forwarding(
+  'a node that may not have heard of the feature level yet lets the client try again',
+  () => {
+    const { cluster, leader, follower, session } = start()
+    follower.machine.levelOf = () => 2
+    follower.replica.linkClosed(leader.peer)
+    follower.replica.raft.step(leader.peer, { type: 'resigned', term: leader.replica.raft.term })
+    follower.replica.request(2, put({ session, sequence: 1 }, 'k', 'v'))
+    assert.equal(errorOf(cluster.answerOf(follower, 2)), {
+      code: 'overloaded',
+      maybeApplied: false,
+    })
+  },
+)
 
 forwarding('a node that does not lead says so and never forwards a forwarded request', () => {
   const { cluster, follower, other, session } = start()

@@ -23,7 +23,9 @@ const key = fc
   .map((bytes) => new Uint8Array(bytes))
 const number = fc.constantFrom('0', '1', '-3').map((text) => Uint8Array.from(Buffer.from(text)))
 const value = fc.oneof(number, fc.uint8Array({ maxLength: 6 }))
-const parts = { key, value, lease: fc.integer({ min: 1, max: 4 }) }
+/** The last two are the shared leases of the first deadlines. */
+const lease = fc.constantFrom(1, 2, 3, 4, 9e15 + 500, 9e15 + 1500)
+const parts = { key, value, lease, keyTtlMs: fc.constantFrom(1, 390, 1000, 40_000_000_000) }
 const condition = fc.oneof(
   { weight: 6, arbitrary: fc.constant<Condition>({ type: 'none' }) },
   fc.constantFrom<Condition>({ type: 'absent' }, { type: 'exists' }),

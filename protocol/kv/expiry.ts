@@ -1,0 +1,36 @@
+/**
+ * Keys with a time to live of their own. All keys with one deadline belong to one shared lease, whose id is a constant plus that
+ * deadline in log time. So an item carries its deadline in the field that every release knows, and snapshots and hashes need nothing
+ * besides the items. Pure.
+ */
+
+/** 100 years. */
+export const KEY_TTL_MS_MAX = 36_500 * 24 * 60 * 60 * 1000
+/** The feature level that brings `ttlMs`. */
+export const KEY_TTL_LEVEL = 2
+
+/** Granted leases count up from 1, and never get this far. */
+const SHARED_LEASE_BASE = 9e15
+/** 221 years of log time. The ids stay safe integers. */
+export const DEADLINE_MS_MAX = 7e12
+
+/** Why a put cannot have these attributes; null: it can. */
+export function ttlMistake(ttlMs: number, lease: number | undefined): string | null {
+  if (!Number.isInteger(ttlMs) || ttlMs < 1 || ttlMs > KEY_TTL_MS_MAX) {
+    return `ttlMs is a whole number of milliseconds, from 1 to 100 years, not ${ttlMs}`
+  }
+  return lease ? 'a key has a lease or a time to live of its own, not both' : null
+}
+
+/** The state machine owns such a lease: no client can keep it alive or revoke it. */
+export function isSharedLease(lease: number): boolean {
+  return lease > SHARED_LEASE_BASE && lease <= SHARED_LEASE_BASE + DEADLINE_MS_MAX
+}
+
+export function sharedLeaseOf(deadlineMs: number): number {
+  return SHARED_LEASE_BASE + deadlineMs
+}
+
+export function deadlineOf(sharedLease: number): number {
+  return sharedLease - SHARED_LEASE_BASE
+}

@@ -100,7 +100,7 @@ export class LocalDiscovery implements Discovery {
       () => false,
     )
     if (there && text === this.#written) {
-      if (Date.now() - this.#writtenMs < TOUCH_MS) return
+      if (performance.now() - this.#writtenMs < TOUCH_MS) return
       const now = new Date()
       await utimes(path, now, now)
     } else {
@@ -111,7 +111,7 @@ export class LocalDiscovery implements Discovery {
       await rename(temporary, path)
       this.#written = text
     }
-    this.#writtenMs = Date.now()
+    this.#writtenMs = performance.now()
   }
 
   async #read(): Promise<void> {

@@ -53,8 +53,8 @@ export class Pace {
 
   /** A fixed pause that only `close` cuts short. */
   async pause(ms: number): Promise<void> {
-    const endMs = Date.now() + ms
-    for (let leftMs = ms; leftMs > 0 && !this.#closed; leftMs = endMs - Date.now()) {
+    const endMs = performance.now() + ms
+    for (let leftMs = ms; leftMs > 0 && !this.#closed; leftMs = endMs - performance.now()) {
       await this.#sleep(leftMs)
     }
   }

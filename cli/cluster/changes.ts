@@ -104,13 +104,13 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
   const begun = await withHint(transferLeadership(client, to, { signal }), 'leader')
   // That member leads already.
   if (begun.changes?.length === 0) return printLeader(before, view)
-  const endMs = Date.now() + timeoutMs
+  const endMs = performance.now() + timeoutMs
   for (;;) {
     const now = await client.status({ signal })
     // A new term is not enough: the old leader may have won it.
     const hasMoved = now.leaderId !== null && now.leaderId !== before.leaderId
     if (now.term > before.term && hasMoved) return printLeader(now, view)
-    if (Date.now() > endMs) {
+    if (performance.now() > endMs) {
       if (now.leaderId === null) {
         throw new CommandError('no-leader', 'the leader stepped down, and no voter took over')
       }

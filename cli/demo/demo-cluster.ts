@@ -187,7 +187,7 @@ export class DemoCluster {
   }
 
   async #listening(node: DemoNode): Promise<void> {
-    const endMs = Date.now() + START_MS_MAX
+    const endMs = performance.now() + START_MS_MAX
     while (node.url === null) {
       // Another program may have taken the port in the meantime.
       if (node.state === 'killed' && node.port !== 0 && this.#closing === null) {
@@ -195,7 +195,7 @@ export class DemoCluster {
         this.#launch(node)
         return this.#listening(node)
       }
-      if (node.state === 'killed' || Date.now() > endMs) {
+      if (node.state === 'killed' || performance.now() > endMs) {
         const why = node.state === 'killed' ? 'ended' : `did not listen within ${START_MS_MAX} ms`
         throw new CommandError('demo', `node ${node.name} ${why}:\n${node.log.join('\n')}`)
       }

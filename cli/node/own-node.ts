@@ -56,9 +56,9 @@ async function stopNode(node: NodeDirectory): Promise<void> {
 }
 
 async function ended({ path }: NodeDirectory, timeoutMs: number, hint: string): Promise<void> {
-  const endMs = Date.now() + timeoutMs
+  const endMs = performance.now() + timeoutMs
   while (await isLocked(nodeDisk, path)) {
-    if (Date.now() > endMs) {
+    if (performance.now() > endMs) {
       const what = `the node of ${path} still runs after ${timeoutMs} ms`
       throw new CommandError('timeout', what, hint)
     }

@@ -8,8 +8,8 @@ const HAND_OVER_POLL_MS = 20
 /** Clients should not have to wait for an election because of a planned stop (thesis 3.10). */
 export async function handOver(runtime: Runtime): Promise<void> {
   if (!runtime.isLeader || !runtime.handOver()) return
-  const until = Date.now() + HAND_OVER_MS_MAX
-  while (runtime.isLeader && Date.now() < until) {
+  const until = performance.now() + HAND_OVER_MS_MAX
+  while (runtime.isLeader && performance.now() < until) {
     await new Promise((resolve) => setTimeout(resolve, HAND_OVER_POLL_MS))
   }
 }

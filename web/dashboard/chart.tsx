@@ -4,6 +4,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import Plot from 'uplot'
 import { numberText } from './elements.tsx'
 import type { Point } from './rates.ts'
+import { wallMsOf } from './steady-clock.ts'
 
 export interface Line {
   readonly label: string
@@ -33,7 +34,7 @@ export function Chart({ lines, points }: { lines: readonly Line[]; points: reado
   }, [])
   useLayoutEffect(() => {
     const columns = lines.map(({ field }) => points.map((point) => point[field]))
-    plot.current?.setData([points.map(({ atMs }) => atMs / 1000), ...columns])
+    plot.current?.setData([points.map(({ atMs }) => wallMsOf(atMs) / 1000), ...columns])
   }, [lines, points])
   return (
     <div ref={frame} class="chart">

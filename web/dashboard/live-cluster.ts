@@ -8,6 +8,7 @@ import type { ClientRole } from '../../protocol/secure/client-hello.ts'
 import { addressOf, type Credentials, storeCredentials } from './credentials.ts'
 import { type Point, Rates } from './rates.ts'
 import { bestInformed, changesBetween } from './statuses.ts'
+import { steadyNowMs } from './steady-clock.ts'
 
 const STATUS_EVERY_MS = 500
 const METRICS_EVERY_MS = 1000
@@ -67,7 +68,7 @@ export class LiveCluster {
     storeCredentials(credentials)
     this.#follow(home)
     void this.#repeat(METRICS_EVERY_MS, () => {
-      const point = this.#rates.point(Date.now())
+      const point = this.#rates.point(steadyNowMs())
       this.points.value = [...this.points.value, point].slice(-POINTS_MAX)
     })
   }
@@ -118,7 +119,7 @@ export class LiveCluster {
       if (!this.#answers.value.get(address)) return
       const answer = await this.#get(`${address}/metrics`)
       const text = answer?.ok ? await answer.text().catch(() => null) : null
-      if (text !== null) this.#rates.add(text, Date.now())
+      if (text !== null) this.#rates.add(text, steadyNowMs())
     })
   }
 

@@ -1,0 +1,19 @@
+/**
+ * The clock of the charts. It never goes back, as the wall clock may. Unlike `performance.now()` it also counts the time that a laptop
+ * sleeps, or the writes of a whole night would show as those of one second.
+ */
+let last = { steadyMs: 0, monotonicMs: performance.now(), wallMs: Date.now() }
+
+export function steadyNowMs(): number {
+  const [monotonicMs, wallMs] = [performance.now(), Date.now()]
+  const [ranMs, passedMs] = [monotonicMs - last.monotonicMs, wallMs - last.wallMs]
+  // The wall clock counts whole milliseconds: the larger of two nearly equal steps would run fast.
+  const stepMs = passedMs > ranMs + 1000 ? passedMs : ranMs
+  last = { steadyMs: last.steadyMs + stepMs, monotonicMs, wallMs }
+  return last.steadyMs
+}
+
+/** A time of `steadyNowMs` by the wall clock, as that was set at the last reading. */
+export function wallMsOf(steadyMs: number): number {
+  return last.wallMs - last.steadyMs + steadyMs
+}

@@ -1,10 +1,9 @@
-#!/usr/bin/env -S UV_THREADPOOL_SIZE=16 node
+#!/usr/bin/env node
 /**
  * The executable `raft-p2p`: parses the command line by the table in table.ts and runs one command. It must never print a
  * stack trace unless `--log-level debug` asks for it.
  *
- * The first line sets the size of the thread pool, so that hung fsyncs do not hold up name lookups. It must happen there: before the
- * first module runs, the loader has started the pool, and its size is fixed. Started as `node cli.js` it has Node's default of 4.
+ * The first line takes no arguments: BusyBox and the shims of pnpm do not understand `env -S`.
  */
 // These two come first: signals must be handled, and secrets hidden, before anything else is loaded.
 import './signals.ts'
@@ -15,7 +14,8 @@ import { EXIT, type Invocation, type Io, reportFailure, UsageError } from './com
 import { unknownCommand } from './help/unknown.ts'
 import { COMMANDS, type CommandSpec, GROUPS, helpBelow } from './table.ts'
 
-/** For the processes that a command starts. */
+// So that hung fsyncs do not hold up name lookups. The first asynchronous file operation starts the pool and fixes its size. The
+// executable is CommonJS, whose loader does none; the loader of ES modules does.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
 const io: Io = {

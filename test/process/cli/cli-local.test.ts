@@ -322,9 +322,9 @@ cli('wal dump of what is no log says so', async () => {
   assert.is(empty.stdout, '')
 })
 
-cli('the executable itself asks for a larger thread pool', () => {
+cli('the executable starts without `env -S`', () => {
   const head = readFileSync(CLI, 'utf8').split('\n', 1)[0]
-  assert.is(head, '#!/usr/bin/env -S UV_THREADPOOL_SIZE=16 node')
+  assert.is(head, '#!/usr/bin/env node')
   const { status, stdout } = spawnSync(CLI, ['--version'], { encoding: 'utf8' })
   assert.is(status, 0)
   assert.is(stdout, `${VERSION}\n`)

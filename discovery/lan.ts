@@ -3,6 +3,7 @@
  * and the DHT nodes of the others. A node whose listener is on loopback sends nothing: no other machine could reach it, and `local`
  * serves this machine.
  */
+import { createSocket, type Socket } from 'node:dgram'
 import b4a from 'b4a'
 import {
   type Endpoint,
@@ -145,7 +146,7 @@ export class LanDiscovery implements Discovery {
   }
 
   #open(open: OpenMdns, address: string): LanSocket {
-    const mdns = open({ interface: address, bind: '0.0.0.0' })
+    const mdns = open({ interface: address, bind: '0.0.0.0', socket: exclusiveSocket() })
     const socket: LanSocket = {
       address,
       mdns,
@@ -234,4 +235,17 @@ export class LanDiscovery implements Discovery {
     await Promise.all([...this.#sockets].map(([address, socket]) => this.#drop(address, socket)))
     await this.#loop
   }
+}
+
+/**
+ * For multicast-dns, which has no option for it. The workers of node:cluster would share one socket, and each packet would reach only
+ * one of them. Other processes can still bind the port.
+ */
+function exclusiveSocket(): Socket {
+  const socket = createSocket({ type: 'udp4', reuseAddr: true })
+  const bind = socket.bind.bind(socket)
+  return Object.assign(socket, {
+    bind: (port: number, address: string, done: () => void) =>
+      bind({ port, address, exclusive: true }, done),
+  })
 }

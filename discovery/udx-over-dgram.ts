@@ -19,7 +19,7 @@ export async function udxOverDgram(host: string, port: number): Promise<UdxOverD
 }
 
 async function bound(host: string, port: number): Promise<Socket> {
-  const socket = createSocket('udp4').bind(port, host)
+  const socket = createSocket('udp4').bind({ port, address: host, exclusive: true })
   await once(socket, 'listening')
   return socket
 }

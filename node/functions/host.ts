@@ -62,7 +62,8 @@ export class FunctionHost {
   }): Promise<string> {
     const { client } = await this.#connect()
     const { name: node } = await client.status()
-    const listen = (at: number) => once(this.#server.listen(at, host), 'listening')
+    const listen = (at: number) =>
+      once(this.#server.listen({ port: at, host, exclusive: true }), 'listening')
     await (port === null ? listen(PORT_DEFAULT).catch(() => listen(0)) : listen(port))
     const shown = host === '0.0.0.0' || host === '::' ? hostname() : host
     const taken = (this.#server.address() as AddressInfo).port

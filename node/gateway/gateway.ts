@@ -182,7 +182,8 @@ export class Gateway {
   /** Rejects with the error of the system, such as EADDRINUSE; another address may be tried then. */
   async listen(wanted: { host: string; port: number }): Promise<{ host: string; port: number }> {
     const server = this.#server
-    await once(server.listen({ ...wanted, backlog: 1024 }), 'listening')
+    // Exclusive: the workers of node:cluster would share one port, even port 0.
+    await once(server.listen({ ...wanted, backlog: 1024, exclusive: true }), 'listening')
     server.on('error', (error) => {
       this.#options.log('error', 'gateway.failed', { error: describe(error) })
     })

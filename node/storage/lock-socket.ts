@@ -27,7 +27,8 @@ export async function listenAt(path: string): Promise<LockSocket> {
   server.unref().on('error', () => {})
   const close = () => new Promise<void>((settle) => server.close(() => settle()))
   try {
-    await once(server.listen(path), 'listening')
+    // Exclusive: in a worker of node:cluster the primary would hold the socket, and share it.
+    await once(server.listen({ path, exclusive: true }), 'listening')
     return { close }
   } catch (error) {
     await close()

@@ -37,8 +37,15 @@ export interface DhtNodes {
   destroy(): Promise<void>
 }
 
+/**
+ * This file overrides private methods of dht-rpc, hyperdht's base class, so package.json pins it. npm, pnpm and Bun usually give
+ * hyperdht that copy. Yarn gives it the newest 6.x, and a package cannot override that: so the base class is set here.
+ */
 export async function loadHyperDht(): Promise<HyperDhtClass> {
   const { default: HyperDHT } = await import('hyperdht')
+  const { default: Pinned } = await import('dht-rpc')
+  Object.setPrototypeOf(HyperDHT, Pinned)
+  Object.setPrototypeOf(HyperDHT.prototype, Pinned.prototype)
   return HyperDHT as HyperDhtClass
 }
 
@@ -221,7 +228,7 @@ function freePort(host: string, port: number): Promise<number | null> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4')
     socket.once('error', () => resolve(null))
-    socket.bind(port, host, () => {
+    socket.bind({ port, address: host, exclusive: true }, () => {
       const free = socket.address().port
       socket.close(() => resolve(free))
     })

@@ -36,8 +36,8 @@ export function check(
   return { name, result, detail, steps }
 }
 
-/** The least minor version of each major one, as `engines` in package.json has them. */
-const NODE_VERSIONS: Readonly<Record<string, number>> = { 20: 20, 24: 24 }
+/** As `engines` in package.json has it. */
+const NODE_MIN = { major: 20, minor: 20 }
 const MDNS_GROUP = '224.0.0.251'
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
@@ -52,9 +52,9 @@ export function checkRuntime(runtime: string, platform: string): Check {
   if (platform !== 'linux' && platform !== 'darwin') {
     return check('runtime', 'failed', detail, step('Use Linux, macOS, or WSL on Windows'))
   }
-  const [name, major = '', minor] = runtime.split(/[ .]/)
-  const isTested = name !== 'node' || Number(minor) >= (NODE_VERSIONS[major] ?? Number.NaN)
-  if (isTested) return check('runtime', 'ok', detail)
+  const [name, major, minor] = runtime.split(/[ .]/)
+  const aboveMin = Number(major) - NODE_MIN.major || Number(minor) - NODE_MIN.minor
+  if (name !== 'node' || aboveMin >= 0) return check('runtime', 'ok', detail)
   return check('runtime', 'warning', `${detail} is not tested`, step('Install the newest Node 24'))
 }
 

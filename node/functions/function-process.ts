@@ -1,11 +1,9 @@
 /**
- * The process of one version of a function, as its host sees it. The runtime lets it read the files of this package only, write none and start no
+ * The process of one version of a function, as its host sees it. The runtime lets it read its own program only, write no file and start no
  * process. One that stops answering is ended.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http'
-import { createRequire } from 'node:module'
-import { dirname } from 'node:path'
 import { createInterface } from 'node:readline'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
@@ -217,11 +215,8 @@ export async function exportsOf(code: string): Promise<readonly string[]> {
 
 /** With the permissions that the runtime knows. Throws where there are none. */
 function commandLine(): string[] {
-  const child = fileURLToPath(new URL('./child.js', import.meta.url))
-  const own = dirname(dirname(dirname(child)))
-  const { resolve } = createRequire(import.meta.url)
-  const packages = ['ws', 'croner'].map((name) => dirname(resolve(`${name}/package.json`)))
-  const readable = [own, `${dirname(own)}/package.json`, ...packages]
+  // One file with all that it imports (scripts/bundle-function.ts).
+  const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
   if ('Bun' in globalThis) throw new Error(NOT_ON_BUN)
   if ('Deno' in globalThis) {
     const heap = `--v8-flags=--max-old-space-size=${HEAP_MB_MAX}`
@@ -231,15 +226,17 @@ function commandLine(): string[] {
       heap,
       '--allow-net',
       '--allow-env',
-      `--allow-read=${readable}`,
+      `--allow-read=${child}`,
       child,
     ]
   }
-  const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
+  const known = process.allowedNodeEnvironmentFlags
   return [
     process.execPath,
-    isStable ? '--permission' : '--experimental-permission',
-    ...readable.map((path) => `--allow-fs-read=${path.endsWith('.json') ? path : `${path}/*`}`),
+    known.has('--permission') ? '--permission' : '--experimental-permission',
+    `--allow-fs-read=${child}`,
+    // Since Node 25 the network needs a permission.
+    ...(known.has('--allow-net') ? ['--allow-net'] : []),
     `--max-old-space-size=${HEAP_MB_MAX}`,
     '--no-warnings',
     child,

@@ -91,8 +91,8 @@ export function libraryPage(source: Source): Page {
 
 function targetFiles(): string[] {
   const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-  const found = JSON.stringify(exports).matchAll(/\.\/dist\/([\w/-]+)\.js/g)
-  return [...found].map(([, path]) => `${path}.ts`)
+  const found = JSON.stringify(exports).matchAll(/\.\/dist\/(?:cjs\/)?([\w/-]+)\.js/g)
+  return [...new Set([...found].map(([, path]) => `${path}.ts`))]
 }
 
 function linkTo(heading: string): string {

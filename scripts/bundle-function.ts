@@ -1,0 +1,50 @@
+/**
+ * A step of the build: makes dist/node/functions/child.mjs, the program that runs a deployed function. It holds the packages that it
+ * imports, because its process may read no other file. Where packages lie depends on the package manager: pnpm reaches them through
+ * symbolic links, and Yarn keeps them in archives that only its own loader opens.
+ */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { build, type Plugin } from 'esbuild'
+
+const ROOT = fileURLToPath(new URL('..', import.meta.url))
+const PACKAGES = ['ws', 'croner']
+
+/** A function connects with a token, so it never loads the code for topics, which is native. */
+const withoutTopics: Plugin = {
+  name: 'without topics',
+  setup({ onResolve }) {
+    onResolve({ filter: /\/topic[\w-]*\.ts$/ }, ({ kind }) =>
+      kind === 'dynamic-import' ? { external: true } : null,
+    )
+  },
+}
+
+const licenses = PACKAGES.map(
+  (name) => `/* ${name}\n\n${readFileSync(join(ROOT, 'node_modules', name, 'LICENSE'), 'utf8')}*/`,
+)
+// ws is CommonJS, and requires Node's modules.
+const defineRequire = "const require = (await import('node:module')).createRequire(import.meta.url)"
+
+const { metafile } = await build({
+  absWorkingDir: ROOT,
+  entryPoints: ['node/functions/child.ts'],
+  outfile: 'dist/node/functions/child.mjs',
+  tsconfig: 'tsconfig.build.json',
+  bundle: true,
+  platform: 'node',
+  format: 'esm',
+  target: 'node20',
+  metafile: true,
+  // Optional native helpers of ws.
+  external: ['bufferutil', 'utf-8-validate'],
+  banner: { js: [...licenses, defineRequire].join('\n') },
+  plugins: [withoutTopics],
+})
+
+for (const path of Object.keys(metafile.inputs)) {
+  const name = /.*node_modules\/((@[^/]+\/)?[^/]+)/.exec(path)?.[1]
+  if (name === undefined || PACKAGES.includes(name)) continue
+  throw new Error(`child.mjs holds ${name} without its license: add it to PACKAGES`)
+}

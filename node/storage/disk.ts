@@ -98,4 +98,6 @@ export interface HostDisk extends Disk {
   /** Removes one file and nothing else; one that is gone is fine. Not durable. */
   unlink(path: string): void
   makeSymlink(target: string, path: string): void
+  /** `id` tells the file from a copy of it. Null when there is none, or this user may not look. */
+  inode(path: string): { readonly id: string; readonly modifiedMs: number } | null
 }

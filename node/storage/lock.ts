@@ -3,20 +3,26 @@
  * ends, works on Node, Bun and Deno, and between containers that share a volume on one kernel (not over NFS). It must
  * never be taken from a process that lives.
  *
- * The socket is `lock/<id>.sock`, the id random for each attempt. A starter makes `lock.<id>/<id>.sock`, listens, and
+ * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A starter listens in a directory `lock.<id>`, and
  * renames that directory onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of
  * many starters wins. A dead socket in `lock` is removed first, *by its own name*: a starter that has looked and then
  * slept removes nothing that came since. With one fixed name that remove could hit the next holder's socket.
+ *
+ * On macOS a refused connection does not prove a death (lock-holder.ts), but 0.1.0 believes so and removes the socket. There a guard,
+ * `<pid>-<id>.held`, lies beside the socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
  */
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
 import type { HostDisk } from './disk.ts'
+import { holderLives, socketTable } from './lock-holder.ts'
 import { type LockSocket, listenAt } from './lock-socket.ts'
 import { StorageError } from './storage.ts'
 
 const LOCK_FOLDER = 'lock'
+const SOCKET = '.sock'
+const GUARD = '.held'
 /** sun_path holds 108 bytes on Linux, 104 on macOS. Node cuts a longer one silently, Deno throws. */
 const SOCKET_PATH_BYTES_MAX = 100
 /** In each lost round another process took the lock. This many in a row have another cause. */
@@ -30,7 +36,8 @@ export interface DirectoryLock {
 
 interface Candidate {
   readonly folder: string
-  readonly socket: string
+  /** Of the socket and the guard, without their endings. */
+  readonly name: string
   readonly server: LockSocket
 }
 
@@ -70,7 +77,7 @@ export async function acquireLock(disk: HostDisk, directory: string): Promise<Di
 /** Whether a live process holds the directory. Changes nothing. */
 export async function isLocked(disk: HostDisk, directory: string): Promise<boolean> {
   const lock = `${resolve(directory)}/${LOCK_FOLDER}`
-  for (const name of sockets(disk, lock)) {
+  for (const name of entries(disk, lock)) {
     if ((await probe(disk, `${lock}/${name}`)) === 'live') return true
   }
   return false
@@ -91,7 +98,9 @@ function holding(disk: HostDisk, place: string, candidate: Candidate): Directory
     directory: place,
     release() {
       release ??= (async () => {
-        disk.unlink(`${place}/${LOCK_FOLDER}/${candidate.socket}`)
+        const path = `${place}/${LOCK_FOLDER}/${candidate.name}`
+        removeEntry(disk, path + GUARD)
+        removeEntry(disk, path + SOCKET)
         await candidate.server.close()
       })()
       return release
@@ -101,29 +110,35 @@ function holding(disk: HostDisk, place: string, candidate: Candidate): Directory
 
 /** True when a live holder is there; otherwise the sockets of dead ones are gone. */
 async function clearDead(disk: HostDisk, lock: string): Promise<boolean> {
-  for (const name of sockets(disk, lock)) {
+  for (const name of entries(disk, lock)) {
     const path = `${lock}/${name}`
     const state = await probe(disk, path)
     if (state === 'live') return true
-    if (state === 'dead') disk.unlink(path)
+    if (state === 'dead') removeEntry(disk, path)
   }
   return false
 }
 
-function sockets(disk: HostDisk, folder: string): string[] {
-  return disk.list(folder).filter((name) => name.endsWith('.sock'))
+/** Sockets first: they answer without a look at the process. */
+function entries(disk: HostDisk, folder: string): string[] {
+  const names = disk.list(folder)
+  return [SOCKET, GUARD].flatMap((kind) => names.filter((name) => name.endsWith(kind)))
+}
+
+function removeEntry(disk: HostDisk, path: string): void {
+  if (path.endsWith(SOCKET)) disk.unlink(path)
+  else if (disk.stat(path) !== null) disk.remove(path)
 }
 
 /** Null when another process removed the directory before the socket was in it. */
 async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate | null> {
   const id = randomBytes(8).toString('hex')
   const folder = `${LOCK_FOLDER}.${id}`
-  const socket = `${id}.sock`
+  // As long as the id: a longer path would need the folder for temporary files sooner.
+  const name = `${process.pid}-${id}`.slice(0, id.length)
   disk.makeEphemeralDirectory(`${place}/${folder}`)
-  const server = await withShortPath(disk, `${place}/${folder}/${socket}`, (path) =>
-    listenAt(path).catch((error: Error) => error),
-  )
-  if ('close' in server) return { folder, socket, server }
+  const server = await listenIn(disk, `${place}/${folder}/${name}`).catch((error: Error) => error)
+  if ('close' in server) return { folder, name, server }
   const failure = server
   // The code is no help here: libuv calls a missing directory EACCES.
   if (disk.stat(`${place}/${folder}`) === null) return null
@@ -134,11 +149,21 @@ async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate |
   })
 }
 
-/**
- * `dead`: no process listens on the socket. `gone`: the socket does not exist. Every unclear case counts as live: the full backlog
- * of a stopped process, or a socket of another user.
- */
-function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> {
+function listenIn(disk: HostDisk, path: string): Promise<LockSocket> {
+  return withShortPath(disk, path + SOCKET, (short) => {
+    if (socketTable(disk) === null) disk.makeEphemeralDirectory(path + GUARD)
+    return listenAt(short)
+  })
+}
+
+/** `dead`: its holder has ended. `gone`: the socket does not exist. Every unclear case counts as live, such as a socket of another user. */
+async function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> {
+  const answer = path.endsWith(SOCKET) ? await knock(disk, path) : 'refused'
+  if (answer !== 'refused') return answer
+  return (await holderLives(disk, path)) ? 'live' : 'dead'
+}
+
+function knock(disk: HostDisk, path: string): Promise<'live' | 'refused' | 'gone'> {
   return withShortPath(
     disk,
     path,
@@ -150,7 +175,7 @@ function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> 
           settle('live')
         })
         connection.on('error', (failure: NodeJS.ErrnoException) => {
-          if (failure.code === 'ECONNREFUSED') settle('dead')
+          if (failure.code === 'ECONNREFUSED') settle('refused')
           else settle(failure.code === 'ENOENT' ? 'gone' : 'live')
         })
       }),
@@ -185,7 +210,7 @@ async function removeStrays(disk: HostDisk, place: string): Promise<void> {
   for (const name of disk.list(place)) {
     if (!name.startsWith(`${LOCK_FOLDER}.`)) continue
     const states: string[] = []
-    for (const socket of sockets(disk, `${place}/${name}`)) {
+    for (const socket of entries(disk, `${place}/${name}`)) {
       states.push(await probe(disk, `${place}/${name}/${socket}`))
     }
     if (!states.includes('live')) disk.remove(`${place}/${name}`)

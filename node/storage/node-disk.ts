@@ -163,6 +163,15 @@ export const nodeDisk: HostDisk = {
   makeSymlink(pointsTo, target) {
     guarded('symlink', target, () => fs.symlinkSync(pointsTo, target))
   },
+
+  inode(target) {
+    try {
+      const { dev, ino, mtimeMs } = fs.statSync(target)
+      return { id: `${dev}:${ino}`, modifiedMs: mtimeMs }
+    } catch {
+      return null
+    }
+  },
 }
 
 /** What this user may still write to the disk of `target`. Null when the system does not tell. */

@@ -162,6 +162,10 @@ export class MemoryDisk implements HostDisk {
     this.#directories.add(path)
   }
 
+  inode(): null {
+    return null
+  }
+
   moveOntoEmpty(): 'moved' {
     return 'moved'
   }

@@ -88,6 +88,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/raft/shapes.ts#isObject': 'asks for the type of a value',
   'node/raft/shapes.ts#isInteger': 'compares a number with two others',
   'node/raft/change.ts#isJoint': 'a rule over a configuration that was read before',
+  'node/storage/lock-holder.ts': "searches the kernel's list of sockets for one name",
   'node/storage/lock.ts#isLocked': 'asks the system for a socket',
   'cli/connect/find-cluster.ts#findCluster': 'asks other processes; what they answer has rows',
   'cli/node/exhaustion.ts#isExhaustion': 'compares the code of an error with two others',

@@ -1,6 +1,6 @@
 /**
  * One member of the replicated state machine: consensus core, state machine, sessions, and the requests that wait. Pure: input in,
- * effects out. It must never know its driver, the time, or how frames travel.
+ * effects out. It must never know its driver, the time of day, or how frames travel.
  */
 
 import type { Command } from '../../protocol/protocol.ts'
@@ -58,6 +58,8 @@ export interface ReplicaOptions extends AppliedStateOptions {
   /** The state restored from `raft.snapshot`; null: nothing is applied. */
   readonly applied?: AppliedState | null
   readonly tickMs: number
+  /** The monotonic clock, for log time alone. Without it each tick takes exactly `tickMs`. */
+  readonly nowMs?: () => number
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
   readonly leaderViewTicks: number
@@ -100,16 +102,21 @@ export class Replica {
     invariant(this.#applied.index === this.#raft.log.appliedIndex, 'state and log differ in index')
     this.#clock = new LogClock({
       raft: this.#raft,
-      tickMs: options.tickMs,
+      nowMs: options.nowMs ?? (() => this.#tick * options.tickMs),
       logTimeMs: () => this.#applied.logTimeMs,
       dueMs: () => nextDueMs(this.committed, this.#applied),
+      // Leases, invitations and grace periods. A session may stay longer.
+      wantsCheckpoints: () => {
+        const { logTimeMs, leaseDueMs } = this.#applied
+        return nextDueMs(this.committed, { logTimeMs, dueMs: leaseDueMs }) !== null
+      },
     })
     this.#writes = new WriteIntake({
       raft: this.#raft,
       committed: () => this.committed,
       applied: () => this.#applied,
       retryLater: (requester) => this.#redirect(requester),
-      stamp: () => this.#clock.stamp(),
+      clock: this.#clock,
     })
     const { electionTicks, random } = options.raft
     this.#forwards = new Forwards({ patienceTicks: electionTicks, life: random.next() })

@@ -10,6 +10,7 @@ import type { Raft } from '../raft/raft.ts'
 import type { ConfigurationRecord, EntryId } from '../raft/types.ts'
 import { type AppliedState, readCommand } from '../state/applied-state.ts'
 import { bytesInRun, COMMAND_BYTES_MAX, encodeRun, RUN_BYTES_MAX } from '../state/command-run.ts'
+import { type LogClock, STAMP_AGE_MS_MAX } from '../state/log-clock.ts'
 import { StateQuota } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
 import { Proposals } from './proposals.ts'
@@ -37,8 +38,7 @@ interface WriteIntakeParts {
     AppliedState,
     'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf'
   >
-  /** Puts the present log time into the log (LogClock.stamp). */
-  readonly stamp: () => boolean
+  readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
   /** The write was taken and did not enter the log, because this node hands its leadership over. */
   readonly retryLater: (requester: Requester) => void
 }
@@ -46,8 +46,8 @@ interface WriteIntakeParts {
 export class WriteIntake {
   readonly #parts: WriteIntakeParts
   readonly #proposals = new Proposals<Requester>()
-  /** The present log time stands in the log, in front of the writes that were gathered. */
-  #isStamped = false
+  /** Until this log time, the time entry in front of the gathered writes serves further ones. */
+  #stampedUntilMs = 0
   readonly quota: StateQuota
 
   constructor(parts: WriteIntakeParts) {
@@ -87,14 +87,19 @@ export class WriteIntake {
     return null
   }
 
+  /** One time entry serves a whole turn, unless the process stalls in it: a lease must not begin before it was asked for. */
   #stamp(): boolean {
-    this.#isStamped ||= this.#parts.stamp()
-    return this.#isStamped
+    const { clock } = this.#parts
+    const { estimateMs } = clock
+    if (estimateMs < this.#stampedUntilMs) return true
+    if (!clock.stamp()) return false
+    this.#stampedUntilMs = estimateMs + STAMP_AGE_MS_MAX
+    return true
   }
 
   /** Makes one entry of all writes since the last call. */
   propose(): void {
-    this.#isStamped = false
+    this.#stampedUntilMs = 0
     const { gathered } = this.#proposals
     if (gathered.length === 0) return
     const result = this.#parts.raft.propose('command', encodeRun(gathered))

@@ -73,7 +73,7 @@ export function startClock(
     mark('clock: a stall counts as one tick')
     late = true
     timers.afterInputs(() => {
-      // To read the sockets may have taken long. No tick may follow another too early, or log time would run ahead (rule 49).
+      // To read the sockets may have taken long. No tick may follow another too early, or timeouts would be short.
       if (!stopped) timer.refresh()
       run()
     })

@@ -578,7 +578,7 @@ export class Runtime implements Service, TransportEvents {
       const { electionMs, heartbeatMs, seed, autopilot } = this.#parts
       const settings = { self: this.#self, machine, electionMs, heartbeatMs, seed, autopilot }
       const options = replicaOptions(settings, this.#limits, start, restored)
-      this.#replica = new Replica(options)
+      this.#replica = new Replica({ ...options, nowMs: this.#parts.nowMs })
       const parts = { replica: this.#replica, service: this, peers: this.#peers }
       this.#contact = new LeaderContact(parts, options.raft)
       storage.releaseRecovered()

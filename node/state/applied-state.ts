@@ -200,9 +200,14 @@ export class AppliedState {
     const now = this.#movedMs
     const sessions = this.#sessions.dueMs(now, this.#sessionTtlMs) ?? Number.POSITIVE_INFINITY
     const keys = this.#keys.dueMs(now, this.#keyTtlMs) ?? Number.POSITIVE_INFINITY
-    const leases = this.#machine.dueMs ?? Number.POSITIVE_INFINITY
+    const leases = this.leaseDueMs ?? Number.POSITIVE_INFINITY
     const first = Math.min(leases, Math.max(this.#nextMoveMs, Math.min(sessions, keys)))
     return first === Number.POSITIVE_INFINITY ? null : first
+  }
+
+  /** When the first lease or key ends; null: there is none. */
+  get leaseDueMs(): number | null {
+    return this.#machine.dueMs ?? null
   }
 
   get #nextMoveMs(): number {

@@ -426,7 +426,7 @@ export class SimProcess implements EndpointOwner {
       },
       wakeIn: (delayMs, run) => wakeIn(delayMs, run, this.#timers()),
       turn: () => this.#clock?.turn(),
-      nowMs: () => this.#timeline.nowMs,
+      nowMs: this.#timers().nowMs,
       wallClock: () => new Date(EPOCH_MS + this.#timeline.nowMs),
       log: (level, event, fields = {}) => hooks.log?.(this, level, event, fields),
       fatal: (code, message) => {

@@ -168,7 +168,7 @@ sessions(
 const logTime = suite('rule 49, log time')
 
 logTime(
-  "49: log time is the last one plus the leader's own ticks: neither a clock that is ahead nor a stall ends the sessions",
+  "49: log time is the last one plus the leader's own count: neither a clock that is ahead nor a stall ends the sessions",
   () => {
     for (const seed of [1, 2, 3, 4]) {
       const { cluster, leader, session } = start(seed)

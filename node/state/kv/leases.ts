@@ -20,6 +20,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { mark } from '../../raft/marks.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
+import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
@@ -28,8 +29,6 @@ export const LEASE_BYTES = 256
 const LEASED_KEY_BYTES = 64
 /** Copying the table for a snapshot takes a few milliseconds with so many. */
 export const LEASES_MAX = 131_072
-/** Log time moves in ticks, and the one under way when a lease began must not count. No tick is longer (options/limits.ts). */
-const TICK_MS_MAX = 100
 /** The times in a list of leases have 32 bits: 49 days. */
 const LISTED_MS_MAX = 0xffff_ffff
 /** id, ttl, end. */
@@ -206,7 +205,7 @@ export class Leases {
     for (const [lease, { ttlMs, endsMs, keys }] of this.#leases) {
       if (lease <= after) continue
       if (leases.length >= limit) return { leases, more: true }
-      const remainingMs = Math.min(ttlMs, Math.max(0, endsMs - TICK_MS_MAX - nowMs))
+      const remainingMs = Math.min(ttlMs, Math.max(0, endsMs - STAMP_AGE_MS_MAX - nowMs))
       leases.push({ lease, ttlMs, remainingMs, keys: keys.size })
     }
     return { leases, more: false }
@@ -216,14 +215,17 @@ export class Leases {
     const leases: LeaseInfo[] = []
     for (const [deadlineMs, keys] of this.#deadlines.from(deadlineOf(first))) {
       if (leases.length >= limit) return { leases, more: true }
-      const remainingMs = Math.min(LISTED_MS_MAX, Math.max(0, deadlineMs - TICK_MS_MAX - nowMs))
+      const remainingMs = Math.min(
+        LISTED_MS_MAX,
+        Math.max(0, deadlineMs - STAMP_AGE_MS_MAX - nowMs),
+      )
       leases.push({ lease: sharedLeaseOf(deadlineMs), ttlMs: remainingMs, remainingMs, keys })
     }
     return { leases, more: false }
   }
 
   #endOf(ttlMs: number): number {
-    return this.#nowMs + ttlMs + TICK_MS_MAX
+    return this.#nowMs + ttlMs + STAMP_AGE_MS_MAX
   }
 
   #set(id: number, lease: Lease): void {

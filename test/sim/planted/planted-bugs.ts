@@ -370,16 +370,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'log time runs ahead of the clocks',
     file: 'node/state/log-clock.ts',
-    find: 'const SHORTEST_TICK = 0.9\n',
-    replace: 'const SHORTEST_TICK = 2\n',
+    find: 'Math.min(nowMs - this.#readMs, GAP_MS_MAX)',
+    replace: '2 * Math.min(nowMs - this.#readMs, GAP_MS_MAX)',
     breaks: 'rule 49',
     check: 'lease',
   },
   {
     name: 'ticks from before the last time entry count once more',
     file: 'node/state/log-clock.ts',
-    find: '    this.#startMs = this.#options.logTimeMs()\n    this.#ticks = -1\n',
-    replace: '    this.#startMs = this.#options.logTimeMs()\n',
+    find: '    this.#countedMs = this.#options.logTimeMs()\n',
+    replace:
+      '    const self = this as { fromMs?: number }\n' +
+      '    this.#countedMs += this.#options.logTimeMs() - (self.fromMs ?? 0)\n' +
+      '    self.fromMs = this.#options.logTimeMs()\n',
     breaks: 'rule 49',
     check: 'lease',
   },

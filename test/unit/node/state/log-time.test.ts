@@ -217,17 +217,22 @@ function clockLab() {
         : { ok: true as const, id: { term: raft.term, index: 5 + proposed.length } }
     },
   }
-  const lab = { raft, proposed, refusing: false, logTimeMs: 0, dueMs: 50 as number | null }
+  const times = { nowMs: 7000, logTimeMs: 0, dueMs: 50 as number | null }
+  const lab = { raft, proposed, refusing: false, hasLeases: false, ...times }
   const clock = new LogClock({
     raft: raft as never,
-    tickMs: 10,
+    nowMs: () => lab.nowMs,
     logTimeMs: () => lab.logTimeMs,
     dueMs: () => lab.dueMs,
+    wantsCheckpoints: () => lab.hasLeases,
   })
   const apply = (entry: Partial<Entry> & Pick<Entry, 'index' | 'kind'>) =>
     clock.applied({ term: raft.term, payload: NOTHING, ...entry })
-  const tick = (count: number) => {
-    for (let i = 0; i < count; i++) clock.tick()
+  const tick = (count: number, gapMs = 9) => {
+    for (let i = 0; i < count; i++) {
+      lab.nowMs += gapMs
+      clock.tick()
+    }
   }
   return { ...lab, lab, clock, apply, tick }
 }
@@ -236,8 +241,8 @@ const clocks = suite("the leader's clock")
 
 clocks('a leader proposes when something is due, once', () => {
   const { lab, proposed, tick, apply, clock } = clockLab()
-  tick(6)
-  assert.is(proposed.length, 0, '45 ms at least: the first tick may have come at once')
+  tick(5)
+  assert.is(proposed.length, 0)
   tick(1)
   assert.equal(proposed.map(decodeLogTime), [54])
   tick(2)
@@ -272,7 +277,7 @@ clocks('nobody else does, nor a leader who does not know yet what time it is', (
 clocks('what was refused, or lost with the term, is proposed again', () => {
   const { lab, proposed, tick, apply } = clockLab()
   lab.refusing = true
-  tick(9)
+  tick(8)
   assert.is(proposed.length, 3)
   lab.refusing = false
   tick(3)
@@ -293,7 +298,7 @@ clocks('a state from elsewhere brings its time, and what went by before does not
   lab.logTimeMs = 50_000
   lab.dueMs = 50_100
   clock.restart()
-  tick(12)
+  tick(11)
   assert.is(clock.estimateMs, 50_099)
   assert.is(proposed.length, 0)
   tick(1)
@@ -304,16 +309,16 @@ clocks("another leader's time entry counts, even when it moves nothing", () => {
   const { lab, tick, clock, apply } = clockLab()
   lab.raft.role = 'follower'
   tick(1000)
-  assert.is(clock.estimateMs, 8991)
+  assert.is(clock.estimateMs, 9000)
   apply({ index: 6, kind: 'time', term: 3 })
   tick(1)
-  assert.is(clock.estimateMs, 0)
+  assert.is(clock.estimateMs, 9)
 })
 
 clocks('a command that needs the time waits until the leader has applied all earlier terms', () => {
   const { lab, proposed, tick, clock } = clockLab()
   lab.dueMs = null
-  tick(11)
+  tick(10)
   lab.raft.log.termAt = () => 2
   assert.is(clock.stamp(), false)
   assert.is(proposed.length, 0)
@@ -321,6 +326,40 @@ clocks('a command that needs the time waits until the leader has applied all ear
   assert.is(clock.stamp(), true)
   assert.equal(proposed.map(decodeLogTime), [90])
 })
+
+clocks('it counts the time that passed, between ticks too, and one second of a stall', () => {
+  const { lab, tick, clock } = clockLab()
+  tick(1000, 105.25)
+  tick(1, 700)
+  lab.nowMs += 50
+  assert.is(clock.estimateMs, 106_000)
+  tick(1, 3_600_000)
+  assert.is(clock.estimateMs, 106_950)
+})
+
+clocks(
+  'with leases it logs the time 1, 2, 4... seconds after an election, then each minute',
+  () => {
+    const { lab, proposed, tick, apply } = clockLab()
+    Object.assign(lab, { dueMs: null, hasLeases: true })
+    const lead = (seconds: number): number[] => {
+      const [before, beganMs] = [proposed.length, lab.logTimeMs]
+      lab.raft.term++
+      lab.raft.log.termAt = () => lab.raft.term
+      tick(1, 0)
+      for (let i = 0; i < seconds; i++) {
+        tick(1, 1000)
+        lab.logTimeMs = decodeLogTime(proposed.at(-1) ?? NOTHING) ?? 0
+        apply({ index: 5 + proposed.length, kind: 'time' })
+      }
+      return proposed.slice(before).map((one) => ((decodeLogTime(one) ?? 0) - beganMs) / 1000)
+    }
+    assert.equal(lead(184), [1, 2, 4, 8, 16, 32, 64, 124, 184])
+    assert.equal(lead(5), [1, 2, 4])
+    lab.hasLeases = false
+    assert.equal(lead(100), [])
+  },
+)
 
 clocks('log time is eight bytes and nothing else', () => {
   for (const ms of [0, 1, 2 ** 40, Number.MAX_SAFE_INTEGER]) {
@@ -339,8 +378,7 @@ clocks('log time is eight bytes and nothing else', () => {
 // --- whole replicas -----------------------------------------------------------------------------------------------------
 
 const OPTIONS = { sessionTtlMs: 1000, keyTtlMs: 1000 }
-/** Of log time, which may run this much behind the ticks. */
-const TTL_TICKS = Math.ceil(1000 / TICK_MS / 0.9) + 1
+const TTL_TICKS = Math.ceil(1000 / TICK_MS) + 1
 
 function open(cluster: ReplicaCluster, node: ReplicaNode, requestId: number): number {
   node.replica.request(requestId, openSession())
@@ -498,6 +536,50 @@ leases(
     assert.equal(cluster.nodes.map(leasesAt), [0, 0, 0])
   },
 )
+
+leases('an idle lease of 40 seconds ends less than a second late', () => {
+  const cluster = new ReplicaCluster({})
+  const leader = cluster.elect()
+  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 40_000 })
+  leader.replica.request(2, operate({ session: open(cluster, leader, 1), sequence: 1 }, grant))
+  assert.ok(cluster.answerOf(leader, 2).ok)
+  cluster.tick(40_000 / TICK_MS)
+  assert.equal(cluster.nodes.map(leasesAt), [1, 1, 1])
+  cluster.tick(500 / TICK_MS)
+  assert.equal(cluster.nodes.map(leasesAt), [0, 0, 0])
+})
+
+leases('a lease ends although all nodes restart more often than it lasts', () => {
+  const cluster = new ReplicaCluster({})
+  const leader = cluster.elect()
+  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 10_000 })
+  leader.replica.request(2, operate({ session: open(cluster, leader, 1), sequence: 1 }, grant))
+  assert.ok(cluster.answerOf(leader, 2).ok)
+  const left = [1, 2, 3, 4, 5].map(() => {
+    for (const node of cluster.nodes) cluster.crash(node)
+    for (const node of cluster.nodes) cluster.restart(node)
+    const next = cluster.elect()
+    cluster.tick(3000 / TICK_MS)
+    return leasesAt(next)
+  })
+  assert.equal([left[2], left[4]], [1, 0])
+})
+
+leases('a lease that is granted after a stall within a turn has a time entry of its own', () => {
+  let stalledMs = 0
+  const cluster = new ReplicaCluster({ options: { nowMs: () => stalledMs } })
+  const leader = cluster.elect()
+  const session = open(cluster, leader, 1)
+  const follower = cluster.nodes.find((node) => node !== leader) as ReplicaNode
+  for (const [at, waitMs] of [0, 99, 1].entries()) {
+    stalledMs += waitMs
+    const { command } = operate({ session, sequence: at + 1 }, GRANT) as { command: Uint8Array }
+    const forward = { type: 'forward', requestId: at + 1, request: 'command' } as const
+    leader.replica.receive(follower.peer, { ...forward, body: encodeRun([command]) })
+  }
+  cluster.settle()
+  assert.is(timesIn(leader), 2)
+})
 
 expiry.run()
 clocks.run()

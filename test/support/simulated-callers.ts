@@ -114,7 +114,7 @@ export class SimulatedProcess implements Clock {
         return list
       },
       grantLease: (ttlMs: number, options?: CallOptions) =>
-        this.#lease({ type: 'grantLease', ttlMs }, options),
+        this.#lease({ type: 'grantLease', ttlMs }, options).then(({ lease }) => ({ lease })),
       keepLease: (lease: number, options?: CallOptions) =>
         this.#lease({ type: 'keepLease', lease }, options),
       revokeLease: (lease: number, options?: CallOptions) =>

@@ -33,8 +33,8 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'a lease begins at the time of the last entry, not now',
     file: 'node/replica/write-intake.ts',
-    find: 'this.#isStamped ||= this.#parts.stamp()',
-    replace: 'this.#isStamped = true',
+    find: 'if (estimateMs < this.#stampedUntilMs) return true',
+    replace: 'if (estimateMs >= 0) return true',
     breaks: 'docs/guide/keys.md, leases',
     check: 'lease',
   },

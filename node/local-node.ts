@@ -46,6 +46,7 @@ import {
   type DataDirectory,
   dataRoot,
   markLeft,
+  openProgramFolders,
   removeEndpoint,
   takeDirectory,
 } from './storage/directory.ts'
@@ -69,7 +70,15 @@ export interface NodeEvents {
 /** `machine` null: the key-value store. */
 export async function startNode(
   options: NodeOptions,
-  { log, machine }: { readonly log: Log; readonly machine: StateMachine | null },
+  {
+    log,
+    machine,
+    folders = [],
+  }: {
+    readonly log: Log
+    readonly machine: StateMachine | null
+    readonly folders?: readonly string[]
+  },
 ): Promise<LocalNode> {
   if (parseTopic(options.topic).isPhrase) refuseGuessable(options)
   const cache = openStretchCache(nodeDisk, dataRoot())
@@ -87,6 +96,7 @@ export async function startNode(
   )
   try {
     if (directory.left) archive(nodeDisk, directory.path)
+    openProgramFolders(nodeDisk, directory.path, folders)
     const node = new LocalNode({ options, derived, directory, log, machine, makeTraces })
     await node.start()
     return node

@@ -15,8 +15,10 @@ import {
 import { createLog, type Log, type LogFunction, logInto } from './options/log.ts'
 import { parseTopic } from './options/topic.ts'
 import type { StateMachine } from './state/machine.ts'
+import { isProgramFolder } from './storage/directory.ts'
 
 export type { Endpoint } from '../discovery/addresses.ts'
+export { hideArguments } from './local/process-title.ts'
 export { StartError, type StartErrorCode } from './local/start-error.ts'
 export type { LocalNode, NodeEvents } from './local-node.ts'
 export { defineMachine } from './machines/define-machine.ts'
@@ -35,6 +37,11 @@ export interface NodeHooks {
    * and `query` of the client library; there are no endpoints for keys then. `defineMachine` makes one from plain functions.
    */
   readonly machine?: StateMachine | (() => StateMachine) | undefined
+  /**
+   * Folders in `node.directory` for files of the program that belong to the node's cluster. The node creates them, `rejoin` and `leave`
+   * archive them with its data, and a blank node starts with empty ones. A name has lower-case letters, digits and hyphens.
+   */
+  readonly folders?: readonly string[] | undefined
 }
 
 /**
@@ -43,17 +50,22 @@ export interface NodeHooks {
  */
 export async function createNode(
   { topic, ...options }: ProgramOptions & { readonly topic: string },
-  { log, machine, ...others }: NodeHooks = {},
+  { log, machine, folders = [], ...others }: NodeHooks = {},
 ): Promise<LocalNode> {
   if (typeof topic !== 'string') throw new UsageError('createNode needs a "topic", which is a text')
   const [other] = Object.keys(others)
   if (other !== undefined) {
     throw new UsageError(
-      `the second argument of createNode takes "log" and "machine", not "${other}"`,
+      `the second argument of createNode takes "log", "machine" and "folders", not "${other}"`,
     )
   }
   if ('log' in options || 'machine' in options) {
     throw new UsageError('write it so: createNode(options, { log, machine })')
+  }
+  if (!Array.isArray(folders) || !folders.every(isProgramFolder)) {
+    throw new UsageError(
+      `"folders" takes a list of names such as "uploads" that the node does not use itself, not ${JSON.stringify(folders)}`,
+    )
   }
   const { isPhrase } = parseTopic(topic)
   const given = gatherProgramOptions(options, process.env)
@@ -62,7 +74,7 @@ export async function createNode(
   if (typeof own === 'string') {
     throw new UsageError(`"machine" has no ${own}(): make one with defineMachine`)
   }
-  return startNode(resolved, { log: logOf(log, resolved), machine: own })
+  return startNode(resolved, { log: logOf(log, resolved), machine: own, folders })
 }
 
 function logOf(tell: NodeHooks['log'], { logFormat, logLevel }: NodeOptions): Log {

@@ -22,6 +22,8 @@ import { StorageError } from './storage.ts'
 const LEFT_FILE = 'left'
 const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
+/** Names the folders of the program around the node, one a line. */
+const FOLDERS_FILE = 'folders'
 const ARCHIVE_PREFIX = 'archive-'
 export const APPLICATION_FOLDER = 'raft-p2p'
 export const DISCOVERY_DIGITS = 16
@@ -220,28 +222,79 @@ export function foreignNames(disk: HostDisk, directory: string, own: readonly st
 /**
  * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller holds the lock. The topic stays.
  * After a crash in between, calling it again moves the rest, to the next n. Until then no node starts here, because the identity is
- * bound and its log is gone. The mark of leaving moves last. `unfinished`: the folders of an interrupted `recover` are archived too, or
- * its new cluster would move in later.
+ * bound and its log is gone. The mark of leaving moves last. `alongside`: the program's folders are archived too, and so are those of an
+ * interrupted `recover`, or its new cluster would move in later.
  */
 export function archive(
   disk: HostDisk,
   directory: string,
-  unfinished: readonly string[] = [RESEEDING_FOLDER, RESEEDED_FOLDER],
+  alongside: readonly string[] = [
+    RESEEDING_FOLDER,
+    RESEEDED_FOLDER,
+    ...programFolders(disk, directory),
+    FOLDERS_FILE,
+  ],
 ): string {
-  const numbers = disk
-    .list(directory)
-    .filter((name) => name.startsWith(ARCHIVE_PREFIX))
-    .map((name) => Number(name.slice(ARCHIVE_PREFIX.length)))
-    .filter((number) => Number.isSafeInteger(number))
-  const path = `${directory}/${ARCHIVE_PREFIX}${Math.max(0, ...numbers) + 1}`
+  const path = `${directory}/${ARCHIVE_PREFIX}${lastArchive(disk, directory) + 1}`
   disk.makeDirectory(path)
   removeEndpoint(disk, directory)
-  for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, ...unfinished, IDENTITY_FILE, LEFT_FILE]) {
+  for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, ...alongside, IDENTITY_FILE, LEFT_FILE]) {
     if (disk.stat(`${directory}/${name}`) !== null) {
       disk.rename(`${directory}/${name}`, `${path}/${name}`)
     }
   }
   return path
+}
+
+/** 0 when there is none. */
+function lastArchive(disk: HostDisk, directory: string): number {
+  const numbers = disk
+    .list(directory)
+    .filter((name) => name.startsWith(ARCHIVE_PREFIX))
+    .map((name) => Number(name.slice(ARCHIVE_PREFIX.length)))
+    .filter((number) => Number.isSafeInteger(number))
+  return Math.max(0, ...numbers)
+}
+
+/** Whether a program may have a folder of this name in a data directory. The node's own files with a dot cannot clash. */
+export function isProgramFolder(name: unknown): name is string {
+  const own = [LOG_FOLDER, SNAPSHOT_FOLDER, RESEEDING_FOLDER, RESEEDED_FOLDER, 'restoring']
+  if (typeof name !== 'string' || !/^[a-z][a-z0-9-]{0,63}$/.test(name)) return false
+  return (
+    ![...own, LEFT_FILE, TOPIC_FILE, FOLDERS_FILE].includes(name) && !/^(archive|lock)\b/.test(name)
+  )
+}
+
+function programFolders(disk: HostDisk, directory: string): string[] {
+  const bytes = readSmall(disk, `${directory}/${FOLDERS_FILE}`) ?? NOTHING
+  return new TextDecoder().decode(bytes).split('\n').filter(isProgramFolder)
+}
+
+/**
+ * Creates the program's folders and records their names for `archive`; the caller holds the lock. What such a folder holds while the
+ * directory has no node belongs to an earlier one, whose `rejoin` did not know the folder: it joins that node's archive now.
+ */
+export function openProgramFolders(
+  disk: HostDisk,
+  directory: string,
+  names: readonly string[],
+): void {
+  const isBlank = !holdsNode(disk, directory)
+  const last = lastArchive(disk, directory)
+  for (const name of names) {
+    const folder = `${directory}/${name}`
+    if (isBlank && disk.list(folder).some((entry) => entry !== 'lost+found')) {
+      const isFree = last > 0 && disk.stat(`${directory}/${ARCHIVE_PREFIX}${last}/${name}`) === null
+      const path = `${directory}/${ARCHIVE_PREFIX}${isFree ? last : last + 1}`
+      disk.makeDirectory(path)
+      disk.rename(folder, `${path}/${name}`)
+    }
+    disk.makeDirectory(folder)
+  }
+  const known = programFolders(disk, directory)
+  if (names.every((name) => known.includes(name))) return
+  const lines = [...new Set([...known, ...names])].map((name) => `${name}\n`)
+  disk.replace(`${directory}/${FOLDERS_FILE}`, new TextEncoder().encode(lines.join('')))
 }
 
 /** The topic is a secret: mode 0600, and in no path name. */

@@ -1,5 +1,6 @@
 // timeout: 90 s
 /** A node inside a program: its options are checked, it tells what happens, and nothing that goes wrong in it ends the program. */
+import { readdirSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -9,6 +10,8 @@ import {
   type NodeHooks,
   UsageError,
 } from '../../../node/node.ts'
+import { archive } from '../../../node/storage/directory.ts'
+import { nodeDisk } from '../../../node/storage/node-disk.ts'
 import { Counter } from '../../support/counter.ts'
 import { failure, until, within } from '../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
@@ -66,9 +69,31 @@ embedded(
 embedded('a wrong log or machine is refused too', async () => {
   const refused = (hooks: object) => started(hooks).then(() => 'started', String)
   assert.match(await refused({ log: true }), '"log" takes a function or false')
-  assert.match(await refused({ machin: 1 }), 'takes "log" and "machine", not "machin"')
+  assert.match(await refused({ machin: 1 }), 'takes "log", "machine" and "folders", not "machin"')
+  for (const folders of ['blobs', ['wal'], ['../up'], ['archive-1'], ['identity.json'], [1]]) {
+    assert.match(await refused({ folders }), '"folders" takes a list of names')
+  }
   assert.match(await refused({ machine: 'votes.js' }), '"machine" has no apply()')
   assert.match(await refusalOf({ log: false }), 'createNode(options, { log, machine })')
+})
+
+embedded('a folder of the program stays with the data of its node', async () => {
+  const data = temporaryDirectory()
+  const blobsIn = (place = '.') => readdirSync(`${data}/${place}/blobs`)
+  const run = async (): Promise<void> => (await started({ folders: ['blobs'] }, data)).stop()
+  await run()
+  writeFileSync(`${data}/blobs/first`, '')
+  await run()
+  assert.equal(blobsIn(), ['first'])
+  archive(nodeDisk, data)
+  assert.equal(blobsIn('archive-1'), ['first'])
+
+  await run()
+  writeFileSync(`${data}/blobs/second`, '')
+  // As the `rejoin` of 0.1.0 does, which knows no such folders.
+  archive(nodeDisk, data, [])
+  await run()
+  assert.equal([blobsIn(), blobsIn('archive-2')], [[], ['second']])
 })
 
 embedded('an option is a value or what its flag takes', async () => {

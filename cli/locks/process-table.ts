@@ -1,0 +1,58 @@
+/** The live processes of this machine: from /proc on Linux, and from `ps` elsewhere. Synchronous, so that it also works at exit. */
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+
+export interface ProcessRow {
+  readonly pid: number
+  readonly parent: number
+  /** The id of its session. The `ps` of macOS shows none, so there its process group stands in. */
+  readonly session: number
+  /** Tells it from a later process with the same pid. */
+  readonly start: string
+  /** Its process group gets the signals of the terminal's keys. */
+  readonly isForeground: boolean
+  /** Contains `NAME=value` for each variable that it started with. Empty for a process of another user. */
+  readonly environment: () => string
+}
+
+/** Without zombies: they run no code, and the first process of a container may never reap them. */
+export function processTable(): ProcessRow[] {
+  return process.platform === 'linux' ? tableOfProc() : tableOfPs()
+}
+
+function tableOfProc(): ProcessRow[] {
+  return readdirSync('/proc').flatMap((name) => {
+    const stat = /^\d+$/.test(name) ? textOf(`/proc/${name}/stat`) : ''
+    // The name of the program stands in brackets and may contain anything.
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+    const [state, parent, group, session, , foreground] = fields
+    const [threads, start] = [fields[17], fields[19]]
+    if (start === undefined || (state === 'Z' && Number(threads) <= 1)) return []
+    const ids = { pid: Number(name), parent: Number(parent), session: Number(session) }
+    const environment = (): string => textOf(`/proc/${name}/environ`)
+    return [{ ...ids, start, isForeground: group === foreground, environment }]
+  })
+}
+
+export function tableOfPs(): ProcessRow[] {
+  const columns = ['pid', 'ppid', 'pgid', 'stat', 'lstart', 'command']
+  const args = ['axeww', ...columns.flatMap((name) => ['-o', `${name}=`])]
+  const options = { encoding: 'latin1', env: { LC_ALL: 'C' }, maxBuffer: 1 << 28 } as const
+  const lines = (spawnSync('/bin/ps', args, options).stdout ?? '').split('\n')
+  return lines.flatMap((line) => {
+    const match = /^ *(\d+) +(\d+) +(\d+) +([^Z ]\S*) +(.{24})(.*)/.exec(line)
+    if (match === null) return []
+    const [, pid, parent, group, state = '', start = '', rest = ''] = match
+    const ids = { pid: Number(pid), parent: Number(parent), session: Number(group) }
+    return [{ ...ids, start, isForeground: state.includes('+'), environment: () => rest }]
+  })
+}
+
+/** Empty when the process has ended meanwhile, or belongs to another user. */
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, 'latin1')
+  } catch {
+    return ''
+  }
+}

@@ -41,6 +41,12 @@ import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
 import { Exchange } from './http/exchange.ts'
+import {
+  headBytesMaxFor,
+  refusalOfUnparsed,
+  UPGRADE_SETTINGS,
+  useOriginForm,
+} from './http/incoming.ts'
 import { createDispatch, type Dispatch } from './http/routes.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import {
@@ -54,7 +60,7 @@ import { checkCluster, KEY_VALUE_CHECKS, OPAQUE_CHECKS } from './requests/reques
 import { Store } from './requests/store.ts'
 import { Clients } from './ws/clients.ts'
 import { localWebSocket } from './ws/local-socket.ts'
-import { refuseUpgrade } from './ws/refuse-upgrade.ts'
+import { answerProblem, refuseUpgrade } from './ws/refuse-upgrade.ts'
 
 export { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
@@ -95,7 +101,6 @@ export interface GatewayOptions extends TokenEpochs {
 /** What an HTTP connection has asked for and not been answered: the first runs, the others wait for it. */
 type Pipeline = Exchange[]
 
-const HEAD_BYTES_MAX = 16 * 1024
 /** A close has room for 123 bytes. */
 const TOPIC_ALONE =
   'the cluster has renewed its secret, and the topic alone opens nothing: `raft-p2p token` prints a token'
@@ -159,6 +164,7 @@ export class Gateway {
       store: this.#store,
       limits,
       keyValue,
+      tokens: () => this.#accessOptions,
       access: (request) => this.#access(request),
       admit: ({ socket }, priority) => this.#connections.admit(socket, priority),
       failed: (error) => options.log('error', 'request.failed', { error: describe(error) }),
@@ -281,8 +287,9 @@ export class Gateway {
       requestTimeout: limits.bodyTimeoutMs,
       keepAliveTimeout: limits.keepAliveMs,
       connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headerTimeoutMs),
-      maxHeaderSize: HEAD_BYTES_MAX,
+      maxHeaderSize: headBytesMaxFor(limits.keyBytesMax),
       noDelay: true,
+      ...UPGRADE_SETTINGS,
     }
     const { tls } = this.#options
     const server =
@@ -306,7 +313,19 @@ export class Gateway {
     // The client waits for `100 Continue` before it sends the body. The handler asks for the body once it has not refused the request.
     server.on('checkContinue', onRequest)
     server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
+    server.on('clientError', (error, socket) => this.#unparsed(error, socket))
     return server
+  }
+
+  #unparsed(error: Error, socket: Duplex): void {
+    // The parser fails again with each further piece of the request.
+    if (socket.writableEnded) return
+    // The refusal must not pass for the answer to an earlier request, which may be applied.
+    const [first] = this.#pipelines.get(socket) ?? []
+    if (!socket.writable || first?.answered || first?.request.complete) return void socket.destroy()
+    first?.call.end()
+    const { refusal, status } = refusalOfUnparsed(error, headBytesMaxFor(this.#limits.keyBytesMax))
+    answerProblem(socket, refusal, { status })
   }
 
   #connected(socket: Socket): void {
@@ -316,6 +335,7 @@ export class Gateway {
   }
 
   #requested(request: IncomingMessage, response: ServerResponse): void {
+    useOriginForm(request)
     const { socket } = request
     const { lingerMs, pipelinedMax } = this.#limits
     this.#connections.asked(socket)
@@ -353,6 +373,7 @@ export class Gateway {
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    useOriginForm(request)
     const [path] = (request.url ?? '').split('?', 1)
     this.#connections.asked(socket)
     if (path === PEER_PATH && this.#closing === null) {

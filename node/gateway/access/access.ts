@@ -26,6 +26,8 @@ export interface Caller {
   readonly epoch?: number
   /** It has shown no token, and runs as the same user as the node. So it could read the admin token in the data directory. */
   readonly isSameUser?: true
+  /** It has shown a ticket: the renewal that belongs behind each event id (tickets.ts). */
+  readonly idSuffix?: () => string
 }
 
 /** Resolves with the caller, or with the refusal to answer with. */
@@ -141,7 +143,7 @@ export function subprotocolsOf(request: IncomingMessage): string[] {
 /** Why a request is not taken for one that a program on this machine has sent itself, or null. */
 function whyNotLocal(request: IncomingMessage): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
-  // What nginx speaks by default, and hardly any client: this also stops a proxy that runs as the same user as the node.
+  // What nginx before 1.29.7 speaks by default, and hardly any client. A later nginx of the node's own user looks like any local program.
   if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
   const isPassedOn = Object.keys(request.headers).some((name) =>
     /^(forwarded|x-forwarded-.*|x-real-ip|via)$/.test(name),

@@ -7,6 +7,7 @@ import { CLIENT_ROLES } from '../../../protocol/secure/client-hello.ts'
 import { flag, integer, isInteger, isObject, oneOf, text } from '../../raft/shapes.ts'
 import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { requireBoundedJson } from '../requests/json-bounds.ts'
 import { errorBody, errorBodyOf, Refusal, refuse } from '../requests/refusal.ts'
 import type { Exchange } from './exchange.ts'
 
@@ -67,6 +68,7 @@ export async function runVerb(
   name: AdminVerb,
 ): Promise<void> {
   const bytes = await exchange.body('a request of this kind', BODY_BYTES_MAX)
+  requireBoundedJson(bytes, parts.limits)
   exchange.json(await ask(parts, exchange, name, parseArguments(name, bytes)))
 }
 

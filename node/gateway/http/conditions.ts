@@ -2,47 +2,65 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Condition } from '../../../protocol/protocol.ts'
 import { refuse } from '../requests/refusal.ts'
+import type { RevisionSet } from '../requests/revision-sets.ts'
 
 export function etagOf(revision: number): string {
   return `"${revision}"`
 }
 
-/** The condition of a write. Throws a Refusal for what the machine cannot check in one step. */
-export function writeCondition(headers: IncomingHttpHeaders): Condition {
-  const match = headers['if-match']
-  const noneMatch = headers['if-none-match']
-  if (match !== undefined && noneMatch !== undefined) {
-    throw refuse('bad-request', 'a write takes If-Match or If-None-Match, not both')
+/** `*`, or the revisions that a list of entity tags names (RFC 9110, 8.8.3). A tag that is no revision matches nothing. */
+type Tags = '*' | readonly number[]
+
+const ABSENT = 0
+/** A list may have empty elements, and a tag may hold commas. */
+const LISTED_TAG = /(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,[ \t,]*|$)/gy
+
+/** The condition of a write. Throws a Refusal for a malformed header. */
+export function writeCondition(headers: IncomingHttpHeaders): Condition | RevisionSet {
+  const match = wellFormedTags('If-Match', headers['if-match'], 'strong')
+  const noneMatch = wellFormedTags('If-None-Match', headers['if-none-match'], 'weak') ?? []
+  if (noneMatch === '*') return match === undefined ? { type: 'absent' } : oneOf([])
+  if (match !== undefined && match !== '*') {
+    return oneOf(match.filter((revision) => !noneMatch.includes(revision)))
   }
-  if (noneMatch !== undefined) {
-    if (noneMatch.trim() === '*') return { type: 'absent' }
-    throw refuse('bad-request', 'on a write, If-None-Match takes only *')
-  }
-  if (match === undefined) return { type: 'none' }
-  if (match.trim() === '*') return { type: 'exists' }
-  const revision = revisionOf(match.trim())
-  if (revision === null) {
-    throw refuse('bad-request', 'If-Match takes one ETag of this key, such as "17", or *')
-  }
-  return { type: 'revision', revision }
+  if (noneMatch.length === 0) return { type: match === '*' ? 'exists' : 'none' }
+  return { type: 'noneOf', revisions: match === '*' ? [ABSENT, ...noneMatch] : noneMatch }
 }
 
-/** What a read's conditional headers make of a key at `revision` (0: absent): 200, 304 or 412. */
+/** What a read's conditional headers make of a key at `revision`: 200, 304 or 412. A malformed header matches nothing. */
 export function readStatus(headers: IncomingHttpHeaders, revision: number): 200 | 304 | 412 {
-  const match = headers['if-match']
-  if (match !== undefined && !lists(match, revision)) return 412
-  const noneMatch = headers['if-none-match']
-  return noneMatch !== undefined && lists(noneMatch, revision) ? 304 : 200
+  const { 'if-match': match, 'if-none-match': noneMatch } = headers
+  const lists = (tags: Tags | null): boolean => tags === '*' || tags?.includes(revision) === true
+  if (match !== undefined && !lists(tagsOf(match, 'strong'))) return 412
+  return noneMatch !== undefined && lists(tagsOf(noneMatch, 'weak')) ? 304 : 200
 }
 
-function lists(header: string, revision: number): boolean {
-  if (revision === 0) return false
-  if (header.trim() === '*') return true
-  return header.split(',').some((tag) => revisionOf(tag.trim().replace(/^W\//, '')) === revision)
+function oneOf(revisions: readonly number[]): Condition | RevisionSet {
+  // No key is at revision 0, so that condition never holds.
+  const [revision = 0] = revisions
+  return revisions.length > 1 ? { type: 'oneOf', revisions } : { type: 'revision', revision }
 }
 
-function revisionOf(tag: string): number | null {
-  const digits = /^"(\d{1,16})"$/.exec(tag)?.[1]
-  const revision = Number(digits)
-  return digits !== undefined && Number.isSafeInteger(revision) ? revision : null
+function wellFormedTags(
+  name: string,
+  header: string | undefined,
+  comparison: 'strong' | 'weak',
+): Tags | undefined {
+  const tags = header === undefined ? undefined : tagsOf(header, comparison)
+  if (tags !== null) return tags
+  throw refuse('bad-request', `${name} takes ETags with their quotes, such as "17", or *`)
+}
+
+/** Null: the header is malformed, or empty, as from an empty variable in a script. */
+function tagsOf(header: string, comparison: 'strong' | 'weak'): Tags | null {
+  if (header.trim() === '*') return '*'
+  const list = header.replace(/^[ \t,]+/, '')
+  const revisions = new Set<number>()
+  let length = 0
+  for (const [whole, weak, tag = ''] of list.matchAll(LISTED_TAG)) {
+    length += whole.length
+    const isRevision = /^[1-9]\d*$/.test(tag) && Number.isSafeInteger(Number(tag))
+    if (isRevision && (weak === undefined || comparison === 'weak')) revisions.add(Number(tag))
+  }
+  return length > 0 && length === list.length ? [...revisions] : null
 }

@@ -7,7 +7,9 @@ import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import { errorBody, Refusal, refuse, tooLarge } from '../requests/refusal.ts'
+import { corsHeaders, EVENT_STREAM_HEADERS, retryStream } from './browsers.ts'
 import { etagOf } from './conditions.ts'
+import { codedBytesMax, codingOf, uncompressed } from './content-coding.ts'
 import type { Operation } from './openapi-parts.ts'
 import { type ProblemOptions, problemOf } from './problem.ts'
 import type { Target } from './request-target.ts'
@@ -97,11 +99,20 @@ export class Exchange {
     this.#headers = { ...this.#headers, ...headers }
   }
 
-  /** The whole body, which is `what`. Refuses before it holds more than `bytesMax`. */
-  body(what: string, bytesMax: number): Promise<Uint8Array> {
+  /** The whole body, decoded, which is `what`. Refuses before it holds much more than `bytesMax`. */
+  async body(what: string, bytesMax: number): Promise<Uint8Array> {
+    const coding = this.hasBody ? codingOf(this.request.headers) : ''
+    if (coding === '') return this.#receive(what, bytesMax, bytesMax)
+    const coded = await this.#receive(what, bytesMax, codedBytesMax(bytesMax))
+    const decode = (): Uint8Array => uncompressed(coded, coding, { what, bytesMax })
+    return this.call.whenRoom('read', decode, ({ length }) => length)
+  }
+
+  /** `bytesMax` is the limit that a refusal names. */
+  #receive(what: string, bytesMax: number, sentBytesMax: number): Promise<Uint8Array> {
     const { request } = this
     const announced = Number(request.headers['content-length'] ?? 0)
-    if (announced > bytesMax) throw tooLarge(what, announced, bytesMax)
+    if (announced > sentBytesMax) throw tooLarge(what, announced, bytesMax)
     return this.call.wait((resolve, reject, onAbandon) => {
       const chunks: Uint8Array[] = []
       let length = 0
@@ -109,7 +120,7 @@ export class Exchange {
       const onData = (chunk: Uint8Array): void => {
         length += chunk.length
         chunks.push(chunk)
-        if (length > bytesMax) {
+        if (length > sentBytesMax) {
           stop()
           reject(tooLarge(what, length, bytesMax))
         } else if (length > SMALL_BODY_BYTES && !this.call.reader.received(chunk.length)) {
@@ -207,6 +218,11 @@ export class Exchange {
   }
 
   refuse(refusal: Refusal, options?: ProblemOptions): void {
+    const body = retryStream(this.request, this.operation, refusal.body)
+    if (body !== null) {
+      const headers = { ...EVENT_STREAM_HEADERS, ...corsHeaders(this.request) }
+      return this.reply({ status: 200, headers, body })
+    }
     const { revision } = refusal.details
     if (revision !== undefined) this.header({ etag: etagOf(revision) })
     const { status, headers, text } = problemOf(refusal, options)
@@ -229,11 +245,13 @@ export class Exchange {
 
   /** True unless the client waits for `100 Continue`, which it will not get any more. */
   #expectsMore(): boolean {
-    return this.request.headers.expect === undefined || this.#continued
+    // HTTP/1.0 has no interim answers (RFC 9110, 10.1.1).
+    const { headers, httpVersion } = this.request
+    return headers.expect === undefined || httpVersion === '1.0' || this.#continued
   }
 
   #continue(): void {
-    if (this.request.headers.expect === undefined || this.#continued) return
+    if (this.#expectsMore()) return
     this.#continued = true
     this.#response.writeContinue()
   }

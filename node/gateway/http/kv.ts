@@ -7,6 +7,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { refuse } from '../requests/refusal.ts'
 import { requireBound, requireKey } from '../requests/request-checks.ts'
+import { writeKeyAt } from '../requests/revision-sets.ts'
 import type { PageRequest, PrintPage, Read, Store } from '../requests/store.ts'
 import { etagOf, readStatus, writeCondition } from './conditions.ts'
 import type { Exchange } from './exchange.ts'
@@ -24,14 +25,17 @@ export async function writeKey(
   type: KvOperation['type'],
 ): Promise<void> {
   const key = keyOf(store, exchange)
-  const condition = writeCondition(exchange.request.headers)
+  const guard = writeCondition(exchange.request.headers)
+  const condition = 'revisions' in guard ? { type: 'none' } : guard
   const value = OPERATIONS[type].hasValue
     ? await exchange.body('a value', store.limits.valueBytesMax)
     : null
   const attributes = type === 'put' ? attributesOf(exchange) : {}
   const carried = value === null ? {} : { value, ...attributes }
   const operation = { type, key, condition, ...carried } as KvOperation
-  const { revision, existed, count } = await store.writeKey(exchange.call, operation)
+  const { revision, existed, count } = await ('revisions' in guard
+    ? writeKeyAt(store, exchange.call, operation, guard)
+    : store.writeKey(exchange.call, operation))
   if (type === 'delete') return exchange.json({ revision, deleted: existed })
   exchange.header({ etag: etagOf(revision) })
   exchange.json(count === undefined ? { revision } : { revision, value: count })
@@ -41,10 +45,11 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
   const read = await store.get(exchange.call, keyOf(store, exchange), consistencyOf(exchange))
   tellLag(exchange, read)
   const got = read.value
-  const status = readStatus(exchange.request.headers, got?.revision ?? 0)
-  if (got !== null) exchange.header({ etag: etagOf(got.revision) })
-  if (status === 412) throw refuse('compare-failed', 'the key is not at the revision of If-Match')
+  // Whatever the conditions say (RFC 9110, 13.2.1).
   if (got === null) throw refuse('not-found', 'no such key')
+  const status = readStatus(exchange.request.headers, got.revision)
+  exchange.header({ etag: etagOf(got.revision) })
+  if (status === 412) throw refuse('compare-failed', 'the key is not at the revision of If-Match')
   if (status === 304) return exchange.reply({ status })
   const headers = { ...SANDBOX, 'content-type': contentTypeOf(got.mediaType) }
   // A copy, because the answer may wait for a slow client.

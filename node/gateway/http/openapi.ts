@@ -9,6 +9,7 @@ import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
+import { UNKNOWN_CODING } from './content-coding.ts'
 import {
   ANY_WHOLE,
   BASE64,
@@ -33,6 +34,7 @@ import {
 } from './openapi-parts.ts'
 import { MEANINGS, OTHER_REQUEST } from './problem.ts'
 import { STORE_ROUTES } from './store-routes.ts'
+import { TICKET_OPERATION, TICKET_PATH } from './watch-tickets.ts'
 
 export interface RouteRow {
   readonly method: string
@@ -233,6 +235,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
   ])
   return {
     ...Object.fromEntries(ofStore),
+    [`POST ${TICKET_PATH}`]: TICKET_OPERATION,
     ...VERB_OPERATIONS,
     'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
     'GET /healthz': { summary: 'the process lives', answer: PLAIN },
@@ -296,6 +299,10 @@ export function openApiOf(routes: readonly RouteRow[], limits: GatewayLimits): J
           ...problem(['bad-request']),
           description: 'the Idempotency-Key came with another request before',
         },
+        [UNKNOWN_CODING]: {
+          ...problem(['bad-request']),
+          description: 'Content-Encoding is neither gzip nor deflate',
+        },
       },
       parameters: { cluster: CLUSTER },
       securitySchemes: {
@@ -328,6 +335,9 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
         304: { description: unchanged, headers: headersJson(['ETag']) },
       }),
       ...problemsOf([...(role === null ? [] : COMMON_ERRORS), ...errors], all),
+      ...(body !== undefined && {
+        [UNKNOWN_CODING]: { $ref: `#/components/responses/${UNKNOWN_CODING}` },
+      }),
     },
   }
 }

@@ -11,20 +11,36 @@ export interface Target {
   readonly query: ReadonlyMap<string, Uint8Array>
 }
 
-/** Throws a Refusal. */
+/** Of a target such as `http://host:7700/v1/kv`. Null for any other form, and with a user name, which could hide the host. */
+export function splitAuthority(
+  url: string,
+): { readonly authority: string; readonly rest: string } | null {
+  const [start, authority] = /^https?:\/\/([^/?#@]+)(?=[/?]|$)/i.exec(url) ?? []
+  if (start === undefined || authority === undefined) return null
+  const rest = url.slice(start.length)
+  return { authority, rest: rest.startsWith('/') ? rest : `/${rest}` }
+}
+
+/** Of the origin form. Throws a Refusal. */
 export function parseTarget(url: string): Target {
-  if (!url.startsWith('/')) throw refuse('bad-request', 'the request target must start with "/"')
+  if (!url.startsWith('/'))
+    throw refuse('bad-request', 'the request target is a path or an http URL')
   const mark = url.indexOf('?')
   if (mark === -1) return { path: url, query: new Map() }
   const query = new Map<string, Uint8Array>()
   for (const pair of url.slice(mark + 1).split('&')) {
     if (pair === '') continue
     const equals = pair.indexOf('=')
-    const name = equals === -1 ? pair : pair.slice(0, equals)
+    const name = nameOf(equals === -1 ? pair : pair.slice(0, equals))
     if (query.has(name)) throw refuse('bad-request', `the parameter "${name}" is there twice`)
     query.set(name, decodePercent(equals === -1 ? '' : pair.slice(equals + 1), 'form'))
   }
   return { path: url.slice(0, mark), query }
+}
+
+/** All known names are ASCII, so other escapes stay as they are. */
+function nameOf(encoded: string): string {
+  return encoded.replaceAll('+', ' ').replace(/%[0-7][0-9a-f]/gi, decodeURIComponent)
 }
 
 /** In a `form` (the query), "+" is a space; in a `path` it is itself. Throws a Refusal. */
@@ -52,4 +68,12 @@ export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array 
 export function wordOf(target: Target, name: string): string | null {
   const bytes = target.query.get(name)
   return bytes === undefined ? null : String.fromCharCode(...bytes.subarray(0, 64))
+}
+
+/** False when it is absent. Python writes `True`, and PHP `1`. Throws a Refusal. */
+export function flagOf(target: Target, name: string): boolean {
+  const word = wordOf(target, name)?.toLowerCase() ?? 'false'
+  if (word === 'true' || word === '1') return true
+  if (word === 'false' || word === '0') return false
+  throw refuse('bad-request', `${name} is true or false`)
 }

@@ -6,7 +6,6 @@ import { type Access, refusalWithout } from '../access/access.ts'
 import type { Priority } from '../connections.ts'
 import { errorBodyOf, Refusal, refuse, refuseOverloaded } from '../requests/refusal.ts'
 import { checkCluster } from '../requests/request-checks.ts'
-import type { Store } from '../requests/store.ts'
 import {
   ADMIN_VERBS,
   type AdminParts,
@@ -16,6 +15,8 @@ import {
   showConfig,
 } from './admin.ts'
 import { sendBackup } from './backup.ts'
+import { corsHeaders } from './browsers.ts'
+import { unknownCoding } from './content-coding.ts'
 import { sendDashboard } from './dashboard.ts'
 import { requireDeclared } from './declared-inputs.ts'
 import type { Exchange, Method } from './exchange.ts'
@@ -24,6 +25,7 @@ import { openApiOf, operationsWith, type RouteRow } from './openapi.ts'
 import type { Operation } from './openapi-parts.ts'
 import { parseTarget } from './request-target.ts'
 import { STORE_ROUTES } from './store-routes.ts'
+import { sendTicket, TICKET_PATH, type TicketParts, ticketHolderOf } from './watch-tickets.ts'
 
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']
 
@@ -43,8 +45,7 @@ type FindRoute = (method: string, path: string) => DeclaredRoute | null
 
 export type Dispatch = (exchange: Exchange) => Promise<void>
 
-export interface RouteParts extends AdminParts {
-  readonly store: Store
+export interface RouteParts extends AdminParts, TicketParts {
   readonly access: Access
   /** The state machine knows keys; without it there are no endpoints for them. */
   readonly keyValue: boolean
@@ -104,6 +105,8 @@ export function createDispatch(parts: RouteParts): Dispatch {
       const route: Route = { role, isData: true, run: (exchange) => run(parts.store, exchange) }
       add(hasHead ? [method, 'HEAD'] : [method], path, route)
     }
+    const run: Route['run'] = (exchange) => sendTicket(parts, exchange)
+    add(['POST'], TICKET_PATH, { role: 'read', isData: true, run })
   }
   const verb = (name: AdminVerb): Route => ({
     role: 'admin',
@@ -128,7 +131,12 @@ export function createDispatch(parts: RouteParts): Dispatch {
       await dispatch(parts, find, exchange)
     } catch (error) {
       if (!(error instanceof Refusal)) parts.failed(error)
-      exchange.refuse(error instanceof Refusal ? error : new Refusal(errorBodyOf(error)))
+      const refusal = error instanceof Refusal ? error : new Refusal(errorBodyOf(error))
+      // These two come before the caller is known, and say nothing of the cluster. A page must be able to read why it failed.
+      if (refusal.body.code === 'unauthorised' || refusal.body.code === 'bad-request') {
+        exchange.header(corsHeaders(exchange.request))
+      }
+      exchange.refuse(refusal)
     }
   }
 }
@@ -136,19 +144,19 @@ export function createDispatch(parts: RouteParts): Dispatch {
 async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): Promise<void> {
   const { request } = exchange
   const method = request.method ?? ''
+  if (method === 'OPTIONS') return answerPreflight(exchange)
   exchange.target = parseTarget(request.url ?? '')
   const { path } = exchange.target
-  if (method === 'OPTIONS') return answerPreflight(exchange)
   const route = find(method, path)
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // A stranger learns nothing of which paths there are.
-  const caller = await parts.access(request)
+  const caller = ticketHolderOf(parts, exchange) ?? (await parts.access(request))
   if (caller instanceof Refusal) throw caller
   // The client may have gone, and the node may be stopping.
   if (exchange.answered) return
   exchange.caller = caller
-  if (caller.origin !== null) exchange.header(corsHeaders(caller.origin))
+  exchange.header(corsHeaders(request))
   const priority = caller.role !== 'admin' ? 'ordinary' : route?.isData ? 'admin' : 'operator'
   if (!parts.admit(request, priority)) {
     exchange.header({ connection: 'close' })
@@ -159,7 +167,10 @@ async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange):
   if (forbidden !== null) throw new Refusal(forbidden)
   const wrongCluster = checkCluster(parts.service, request.headers['raft-cluster-id'])
   if (wrongCluster !== null) throw wrongCluster
-  if (method !== 'GET' && method !== 'HEAD') await requireDeclared(exchange, route.operation)
+  if (method === 'GET' || method === 'HEAD') return route.run(exchange)
+  const undecodable = exchange.hasBody ? unknownCoding(request.headers) : null
+  if (undecodable !== null) return exchange.refuse(...undecodable)
+  await requireDeclared(exchange, route.operation)
   return route.run(exchange)
 }
 
@@ -170,24 +181,15 @@ function answerUnrouted(find: FindRoute, exchange: Exchange): void {
   exchange.refuse(refusal, { status: 405, headers: { allow: allowed.join(', ') } })
 }
 
-function corsHeaders(origin: string): Record<string, string> {
-  return {
-    'access-control-allow-origin': origin,
-    'access-control-expose-headers': 'ETag, Raft-Lag-Ms, Raft-Role, Retry-After',
-    vary: 'Origin',
-  }
-}
-
 /** A browser asks first, and cannot send a token with the question. The request itself is checked when it comes. */
 function answerPreflight(exchange: Exchange): void {
-  const { origin } = exchange.request.headers
-  if (origin !== undefined) {
+  if (exchange.request.headers.origin !== undefined) {
     exchange.header({
-      ...corsHeaders(origin),
+      ...corsHeaders(exchange.request),
       'access-control-allow-methods': METHODS.join(', '),
       'access-control-allow-headers':
         'Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, ' +
-        'Raft-Cluster-Id, Traceparent, Tracestate',
+        'Raft-Cluster-Id, Traceparent, Tracestate, Content-Encoding, Cache-Control',
       'access-control-max-age': '600',
     })
   }

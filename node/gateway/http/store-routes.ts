@@ -34,6 +34,7 @@ import {
   WHOLE,
 } from './openapi-parts.ts'
 import { watchKeys } from './watch-stream.ts'
+import { TICKET } from './watch-tickets.ts'
 import { changeLease, deleteKeys, runTransaction } from './wide-operations.ts'
 
 interface StoreRoute {
@@ -61,8 +62,12 @@ const CONSISTENCY = inQuery(
 const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
 /** A revision, or the cursor of a watch. */
 const PLACE = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
-const MATCH = inHeader('If-Match', TEXT, 'only at this ETag; *: only if the key exists')
-const NONE_MATCH = inHeader('If-None-Match', TEXT, 'a write takes * only: if the key is absent')
+const MATCH = inHeader('If-Match', TEXT, 'only at one of these ETags; *: only if the key exists')
+const NONE_MATCH = inHeader(
+  'If-None-Match',
+  TEXT,
+  'only at none of these ETags; *: only if the key is absent',
+)
 
 const BYTES = { '*/*': {} }
 const REVISION = { revision: WHOLE }
@@ -154,6 +159,7 @@ export const STORE_ROUTES: StoreRoutes = {
   revokeLease: leaseRoute('revokeLease', '/v1/leases/revoke', 'end it now', { lease: COUNT }),
   watch: {
     method: 'GET',
+    hasHead: true,
     path: '/v1/watch',
     role: 'read',
     run: watchKeys,
@@ -169,7 +175,8 @@ export const STORE_ROUTES: StoreRoutes = {
         ),
         inQuery('cursors', oneOfWords('true', 'false'), 'the id of each event is its cursor'),
         inQuery('previous', oneOfWords('true', 'false'), 'with what the key held before'),
-        inHeader('Last-Event-ID', PLACE, 'go on behind this one'),
+        TICKET,
+        inHeader('Last-Event-ID', TEXT, 'the id of an event: go on behind it'),
       ],
       answer: { 'text/event-stream': {} },
       errors: ['compacted', 'too-large'],

@@ -8,41 +8,46 @@ import {
   textOfPlace,
   type WatchPlace,
 } from '../../../protocol/protocol.ts'
+import { RENEWAL_MARK } from '../access/tickets.ts'
 import { refuse } from '../requests/refusal.ts'
 import type { Store } from '../requests/store.ts'
 import type { Watch, WatchRequest } from '../requests/watch.ts'
+import { EVENT_STREAM_HEADERS, errorEvent, RETRY_MS } from './browsers.ts'
 import type { Exchange, StreamSource } from './exchange.ts'
-import { wordOf } from './request-target.ts'
+import { flagOf, wordOf } from './request-target.ts'
 
 /** Changes as the text of the stream, or why it ends. */
 type Given = Uint8Array | ErrorBody
 
-/** After this time a browser that has lost its stream asks again, with the id of the last event. */
-const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 
 export async function watchKeys(store: Store, exchange: Exchange): Promise<void> {
   const request = requestOf(exchange)
-  const textOf = printerFrom(request, wordOf(exchange.target, 'cursors') === 'true')
-  const print = (changes: Changes): Uint8Array => Buffer.from(textOf(changes))
+  const textOf = printerFrom(request, flagOf(exchange.target, 'cursors'))
+  const idSuffix = exchange.caller?.idSuffix ?? (() => '')
+  const print = (changes: Changes): Uint8Array => Buffer.from(textOf(changes, idSuffix()))
   exchange.stream(new WatchStream(await store.watch(exchange.call, request, print)))
 }
 
 function requestOf(exchange: Exchange): WatchRequest {
   const { target } = exchange
   const key = target.query.get('key')
+  const prefix = target.query.get('prefix') ?? NOTHING
+  if (key !== undefined && prefix.length > 0) {
+    throw refuse('bad-request', 'a watch takes key or prefix, not both')
+  }
   return {
-    target: key ?? target.query.get('prefix') ?? NOTHING,
+    target: key ?? prefix,
     isKey: key !== undefined,
     ...startOf(exchange),
-    hasPrevious: wordOf(target, 'previous') === 'true',
+    hasPrevious: flagOf(target, 'previous'),
   }
 }
 
 /** The browser sends the id of the last event when it asks again, with the same address as before. */
 function startOf({ target, request }: Exchange): WatchPlace {
-  const last = request.headers['last-event-id']
-  const word = String(last ?? wordOf(target, 'from') ?? '0')
+  const last = request.headers['last-event-id'] || undefined
+  const [word = ''] = String(last ?? wordOf(target, 'from') ?? '0').split(RENEWAL_MARK)
   if (/^\d{1,15}$/.test(word)) return { from: Number(word) + (last === undefined ? 0 : 1), skip: 0 }
   const place = parsePlace(word)
   if (place !== null) return place
@@ -50,7 +55,7 @@ function startOf({ target, request }: Exchange): WatchPlace {
 }
 
 class WatchStream implements StreamSource {
-  readonly headers = { 'content-type': 'text/event-stream' }
+  readonly headers = EVENT_STREAM_HEADERS
   readonly sizeBytes = null
   readonly #watch: Watch
   /** What came before the stream was ready for it. */
@@ -92,7 +97,7 @@ class WatchStream implements StreamSource {
   #textOf(given: Given): Uint8Array {
     if ('code' in given) {
       this.#isOver = true
-      return Buffer.from(`event: error\ndata: ${JSON.stringify(given)}\n\n`)
+      return Buffer.from(errorEvent(given))
     }
     return given
   }
@@ -102,22 +107,25 @@ class WatchStream implements StreamSource {
  * With `hasCursors` the id of each event is its cursor. Otherwise only the last event of a revision has an id, the revision: a client that
  * goes on behind it gets each revision whole. Without events the id alone moves on, which no browser shows to the page.
  */
-function printerFrom(start: WatchPlace, hasCursors: boolean): (changes: Changes) => string {
+function printerFrom(
+  start: WatchPlace,
+  hasCursors: boolean,
+): (changes: Changes, idSuffix: string) => string {
   let place = start
-  const idLine = (at: WatchPlace): string => {
-    if (hasCursors) return `id: ${textOfPlace(at)}\n`
-    return at.skip === 0 ? `id: ${at.from - 1}\n` : ''
+  const idLine = (at: WatchPlace, suffix: string): string => {
+    if (hasCursors) return `id: ${textOfPlace(at)}${suffix}\n`
+    return at.skip === 0 ? `id: ${at.from - 1}${suffix}\n` : ''
   }
-  return (changes) => {
+  return (changes, idSuffix) => {
     const { from, events } = changes
-    if (events.length === 0) return `retry: ${RETRY_MS}\n${idLine(changes)}\n`
+    if (events.length === 0) return `retry: ${RETRY_MS}\n${idLine(changes, idSuffix)}\n`
     const texts = events.map(({ type, item, previous }, at) => {
       const { revision } = item
       const isLast = revision < from && events[at + 1]?.item.revision !== revision
       place = placeAfter(place, revision, isLast)
       const before = previous === null ? {} : { previous: itemJson(previous) }
       const data = JSON.stringify({ type, ...itemJson(item), ...before })
-      return `${idLine(place)}data: ${data}\n\n`
+      return `${idLine(place, idSuffix)}data: ${data}\n\n`
     })
     return texts.join('')
   }

@@ -1,8 +1,10 @@
 /** Transactions, range deletes and leases over HTTP (docs/reference/http.md). */
+import { isUtf8 } from 'node:buffer'
 import { decodeJsonObject } from '../../../protocol/json.ts'
 import { outcomeJson, parseTransaction } from '../../../protocol/kv/kv-json.ts'
 import { resultsFrom, toTransaction } from '../../../protocol/kv/transaction.ts'
 import { type LeaseOperation, rangeOf } from '../../../protocol/protocol.ts'
+import { requireBoundedJson } from '../requests/json-bounds.ts'
 import { refuse } from '../requests/refusal.ts'
 import { requireSteps, wellFormed } from '../requests/request-checks.ts'
 import type { Store } from '../requests/store.ts'
@@ -66,8 +68,13 @@ export async function jsonBody<T>(
 ): Promise<T> {
   const bytes = await exchange.body('the body', BODY_VALUES_MAX * limits.valueBytesMax)
   return exchange.call.convert('read', bytes.length, () => {
+    if (bytes.length === 0 && exchange.operation?.isBodyOptional === true) return parse({})
+    requireBoundedJson(bytes, limits)
     const json = decodeJsonObject(bytes)
-    if (json === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
+    if (json === null) {
+      const reason = isUtf8(bytes) ? 'not JSON, or not one JSON object' : 'not JSON in UTF-8'
+      throw refuse('bad-request', `the body is ${reason}`)
+    }
     requireDeclaredFields(json, exchange.operation)
     return parse(json)
   })

@@ -16,12 +16,17 @@ import { errorBody, Refusal, refuse } from './refusal.ts'
 /** A UUID has 36 characters; a name made of a few fields still fits. */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255
 
-/** Refuses what is no key rather than make a promise that is not kept. */
-function requireName(name: string): void {
-  if (/^[\x21-\x7e]+$/.test(name) && name.length <= IDEMPOTENCY_KEY_CHARS_MAX) return
+/** A String of RFC 9651, as the draft of the header asks for. Parameters behind it mean nothing. */
+const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"(?:; *[a-z*][\w.*-]*(?:=[^;, ]+)?)*$/
+
+/** `"a"` and `a` are one key. Refuses what is no key rather than make a promise that is not kept. */
+function nameOf(given: string): string {
+  const unquoted = QUOTED.exec(given)?.[1]?.replace(/\\(.)/g, '$1')
+  const name = unquoted ?? (/^[\x21-\x7e]+$/.test(given) ? given : '')
+  if (name.length > 0 && name.length <= IDEMPOTENCY_KEY_CHARS_MAX) return name
   throw refuse(
     'bad-request',
-    `Idempotency-Key is 1 to ${IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters without spaces`,
+    `Idempotency-Key is 1 to ${IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters, in quotes if it has spaces`,
   )
 }
 
@@ -31,8 +36,8 @@ export async function writeKeyed(
   call: Call,
   write: { readonly name: string; readonly operation: Uint8Array; readonly timeoutMs: number },
 ): Promise<Uint8Array> {
-  const { name, operation, timeoutMs } = write
-  requireName(name)
+  const { operation, timeoutMs } = write
+  const name = nameOf(write.name)
   const command = encodeCommand({
     kind: 'keyed',
     session: 0,

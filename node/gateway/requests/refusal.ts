@@ -37,6 +37,14 @@ export function tooLarge(what: string, length: number, bytesMax: number): Refusa
   return refuse('too-large', `${what} has at most ${bytesMax} bytes, not ${length}`)
 }
 
+/** `revision`: of the key now; 0 when it is absent. */
+export function conditionFailed(revision: number): Refusal {
+  if (revision === 0) return refuse('compare-failed', 'the key is absent')
+  return new Refusal(errorBody('compare-failed', `the key is at revision ${revision}`), {
+    revision,
+  })
+}
+
 export const TOO_MANY_CLIENTS = 'too many clients; try again, or another node'
 
 export function refuseOverloaded(): Refusal {

@@ -38,7 +38,7 @@ import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
 import { writeKeyed } from './idempotent-writes.ts'
 import { ReadTurns } from './read-turns.ts'
-import { errorBody, Refusal, refuse } from './refusal.ts'
+import { conditionFailed, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
 import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './watch.ts'
@@ -103,10 +103,8 @@ export class Store {
     const result = decodeKvResult(await this.#write(call, encoded))
     if (result.succeeded) return result
     const { revision, refused } = result
-    const details = revision === 0 ? {} : { revision }
-    if (refused !== undefined) throw new Refusal(errorOfRefusal(refused), details)
-    const present = revision === 0 ? 'absent' : `at revision ${revision}`
-    throw new Refusal(errorBody('compare-failed', `the key is ${present}`), details)
+    if (refused === undefined) throw conditionFailed(revision)
+    throw new Refusal(errorOfRefusal(refused), revision === 0 ? {} : { revision })
   }
 
   /** Any operation on several keys or none, with the decoder of its result. */

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { SUBPROTOCOL } from '../../../protocol/protocol.ts'
-import { problemOf } from '../http/problem.ts'
+import { type ProblemOptions, problemOf } from '../http/problem.ts'
 import type { Refusal } from '../requests/refusal.ts'
 
 const CLOSE_TRY_LATER = 1013
@@ -44,8 +44,9 @@ function closeAtOnce(request: IncomingMessage, socket: Duplex, code: number, rea
   })
 }
 
-function answerProblem(socket: Duplex, refusal: Refusal): void {
-  const { status, headers, text } = problemOf(refusal)
+/** On a socket that the HTTP server does not serve any more. */
+export function answerProblem(socket: Duplex, refusal: Refusal, options?: ProblemOptions): void {
+  const { status, headers, text } = problemOf(refusal, options)
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}`)
   socket.end(
     [

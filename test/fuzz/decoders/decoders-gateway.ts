@@ -22,6 +22,7 @@ import {
   checkQuery,
   KEY_VALUE_CHECKS,
 } from '../../../node/gateway/requests/request-checks.ts'
+import type { RevisionSet } from '../../../node/gateway/requests/revision-sets.ts'
 import { Clients } from '../../../node/gateway/ws/clients.ts'
 import { readCommand } from '../../../node/state/applied-state.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
@@ -52,6 +53,8 @@ import { type AnyRow, always, guard, orNull, row, throwing } from './rows.ts'
 
 const percent = (all: Uint8Array): string =>
   [...all].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('')
+
+const escaped = (name: string): string => name.replace(/[%&=+]/g, encodeURIComponent)
 
 // --- targets and headers ----------------------------------------------------------------------------------------------
 
@@ -102,12 +105,20 @@ const headers = fc.dictionary(fc.constantFrom(...HEADERS), headerText, {
   noNullPrototype: true,
 })
 
-const writeHeaders: fc.Arbitrary<Condition> = fc.oneof(
+const writeHeaders: fc.Arbitrary<Condition | RevisionSet> = fc.oneof(
   fc.record({ type: fc.constantFrom('none' as const, 'absent' as const, 'exists' as const) }),
   fc.record({ type: fc.constant('revision' as const), revision: u64 }),
 )
 
-function headersFor(condition: Condition): IncomingHttpHeaders {
+function headersFor(condition: Condition | RevisionSet): IncomingHttpHeaders {
+  if ('revisions' in condition) {
+    const tags = condition.revisions
+      .filter((revision) => revision > 0)
+      .map(etagOf)
+      .join(', ')
+    if (condition.type === 'oneOf') return { 'if-match': tags }
+    return { 'if-none-match': tags, ...(condition.revisions.includes(0) && { 'if-match': '*' }) }
+  }
   if (condition.type === 'absent') return { 'if-none-match': '*' }
   if (condition.type === 'exists') return { 'if-match': '*' }
   return condition.type === 'revision' ? { 'if-match': etagOf(condition.revision) } : {}
@@ -149,7 +160,7 @@ const HTTP: readonly AnyRow[] = [
     encode: ({ path, query }) =>
       query.size === 0
         ? path
-        : `${path}?${[...query].map(([name, one]) => `${name}=${percent(one)}`).join('&')}`,
+        : `${path}?${[...query].map(([name, one]) => `${escaped(name)}=${percent(one)}`).join('&')}`,
     decode: throwing(parseTarget, Refusal),
     sound: (target) => {
       assert.match(target.path, /^\/[^?]*$/)
@@ -174,7 +185,7 @@ const HTTP: readonly AnyRow[] = [
       assert.is(decoded.length, text.length - 2 * escapes)
     },
   }),
-  row<unknown, Condition>({
+  row<unknown, Condition | RevisionSet>({
     name: 'condition of a write',
     covers: ['node/gateway/http/conditions.ts#writeCondition'],
     kind: 'json',

@@ -77,6 +77,7 @@ openapi('the cluster', async () => {
   await post('/v1/members/remove', 400, { body: { name: 'n1' }, isWrong: true })
   await node.call('PUT /v1/config', 200, { body: { settings: { maxVoters: 3 } } })
   await post('/v1/leader/transfer', 200)
+  await post('/v1/watch/ticket', 200, { body: { validMs: 5000 } })
   await post('/v1/token', 200, { body: { role: 'read' } })
   // The new leader refuses changes until it has committed an entry.
   await succeeds('/v1/invite', { once: true, validMs: 60_000 })

@@ -51,7 +51,7 @@ hostile('garbage instead of HTTP', async () => {
     'GET\r\n\r\n',
     `GET /${'a'.repeat(40_000)} HTTP/1.1\r\nHost: localhost\r\n\r\n`,
     'GET /v1/kv HTTP/1.1\r\n\r\n',
-    'GET http://localhost/v1/kv HTTP/1.1\r\nHost: localhost\r\n\r\n',
+    'GET ftp://localhost/v1/kv HTTP/1.1\r\nHost: localhost\r\n\r\n',
     'PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: -1\r\n\r\n',
     'PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n',
     'GET /v1/client HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n',

@@ -131,11 +131,12 @@ kv('writes are conditional on the revision', async () => {
   const gone = await http(lab, '/v1/kv/a', { method: 'DELETE', headers: { 'if-match': newer } })
   assert.is(gone.status, 200)
   for (const headers of [
-    { 'if-match': 'W/"1"' },
-    { 'if-match': '"1", "2"' },
     { 'if-match': 'nonsense' },
-    { 'if-none-match': '"1"' },
-    { 'if-match': '*', 'if-none-match': '*' },
+    { 'if-match': '' },
+    { 'if-match': '"1" "2"' },
+    { 'if-match': '*, "1"' },
+    { 'if-none-match': '1' },
+    { 'if-none-match': '' },
   ]) {
     assert.is((await put(headers as Record<string, string>)).status, 400, JSON.stringify(headers))
   }

@@ -1,0 +1,68 @@
+/**
+ * Tickets let an EventSource watch, which cannot send a token. A ticket is its end by the wall clock, signed with the read token. So every
+ * node can check it without any state, and it ends with the tokens of its epoch.
+ *
+ * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream adds a
+ * renewal to each event id, which the browser sends back in Last-Event-ID. A renewal counts only together with its ticket.
+ */
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import type { TokenEpochs } from '../../options/client-tokens.ts'
+import { type Refusal, refuse } from '../requests/refusal.ts'
+import { type Caller, TOKEN_EXPIRED } from './access.ts'
+
+export const TICKET_MS = { min: 1000, default: 60_000, max: 600_000 } as const
+/** How long a page may be disconnected. */
+export const RENEWAL_MS = 600_000
+/** Between an event id and its renewal. */
+export const RENEWAL_MARK = '~'
+
+const SIGNATURE_CHARS = 22
+/** The `subject` of a ticket. That of a renewal is its ticket. */
+const FIRST = ''
+
+interface Signer {
+  readonly epoch: number | undefined
+  readonly key: string
+}
+
+/** For a caller of this epoch; without one, of the present epoch. Throws a Refusal. */
+export function issueTicket(valid: TokenEpochs, epoch: number | undefined, endsMs: number): string {
+  const signer = signersOf(valid).find((one) => one.epoch === (epoch ?? valid.epoch))
+  if (signer === undefined) throw refuse('unauthorised', TOKEN_EXPIRED)
+  return signed(signer, FIRST, endsMs)
+}
+
+export function holderOfTicket(
+  valid: TokenEpochs,
+  shown: { readonly ticket: string; readonly lastEventId: string; readonly origin: string | null },
+  now: () => number = Date.now,
+): Caller | Refusal {
+  const { ticket, lastEventId, origin } = shown
+  const signer = signersOf(valid).find((one) => endOf(one, FIRST, ticket) > 0)
+  if (signer === undefined) return refuse('unauthorised', 'this ticket is not valid here')
+  const [, renewal = ''] = lastEventId.split(RENEWAL_MARK)
+  if (Math.max(endOf(signer, FIRST, ticket), endOf(signer, ticket, renewal)) <= now()) {
+    return refuse('unauthorised', 'this ticket has expired: POST /v1/watch/ticket gives a new one')
+  }
+  const { epoch } = signer
+  const idSuffix = (): string => RENEWAL_MARK + signed(signer, ticket, now() + RENEWAL_MS)
+  return { role: 'read', origin, idSuffix, ...(epoch !== undefined && { epoch }) }
+}
+
+function signersOf(valid: TokenEpochs): Signer[] {
+  return [valid, ...(valid.earlier ? [valid.earlier] : [])]
+    .map(({ epoch, tokens }) => ({ epoch, key: tokens.read }))
+    .filter(({ key }) => key !== '')
+}
+
+function signed({ key }: Signer, subject: string, endsMs: number): string {
+  const hmac = createHmac('sha256', key).update(`watch ticket ${endsMs} ${subject}`)
+  return `${endsMs}.${hmac.digest('base64url').slice(0, SIGNATURE_CHARS)}`
+}
+
+/** 0: the signer has not made this text. */
+function endOf(signer: Signer, subject: string, text: string): number {
+  const endsMs = Number(/^\d{1,15}/.exec(text)?.[0] ?? 0)
+  const [given, right] = [Buffer.from(text), Buffer.from(signed(signer, subject, endsMs))]
+  return given.length === right.length && timingSafeEqual(given, right) ? endsMs : 0
+}

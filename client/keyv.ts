@@ -1,13 +1,28 @@
-/** A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv writes into each value when it expires, and checks that. */
-import type { Client } from './client.ts'
-import { SharedLeases } from './coordination/shared-leases.ts'
+/**
+ * A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv writes into each value when it expires, and checks that.
+ *
+ * Keyv writes `NAMESPACE:` in front of each key, unless it has `useKeyPrefix: false`, and does not tell the store which. So the store goes
+ * by the key. Below the prefix:
+ *
+ *   NAMESPACE:KEY      a key that came with its namespace
+ *   NAMESPACE:\0KEY    a bare key, which came without
+ *   KEY                a key without a namespace, or a bare key of any namespace that 0.1.0 wrote: only those have no media type
+ *   \0NAMESPACE        the namespace was cleared at this revision, which hides the older bare keys of 0.1.0 from it
+ */
+import { textOf } from '../protocol/kv/transaction.ts'
+import type { Client, KvItem } from './client.ts'
+import { type CacheClient, SharedLeases } from './coordination/shared-leases.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with. Default `keyv/`. */
   readonly prefix?: string
 }
 
-type KeyvClient = Pick<Client, 'get' | 'put' | 'delete' | 'deleteRange' | 'list' | 'grantLease'>
+type KeyvClient = CacheClient &
+  Pick<Client, 'get' | 'getItem' | 'cas' | 'delete' | 'deleteRange' | 'list' | 'listBytes'>
+
+const BARE = '\0'
+const MEDIA_TYPE = 'text/plain; charset=utf-8'
 
 /** Keeps Keyv's entries in the cluster: `new Keyv({ store: keyvStore(db) })`. */
 export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvStore {
@@ -18,8 +33,9 @@ export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvS
 export class KeyvStore {
   /** Keyv 5 gives an iterator only to stores of the dialects that it knows. In etcd, too, a list of keys has an order. */
   readonly opts = { dialect: 'etcd', url: '' }
-  /** Set by Keyv, which also writes it in front of each key. */
-  namespace: string | undefined
+  #namespace: string | undefined
+  /** Several instances of Keyv may share a store, and each sets its own. */
+  readonly #namespaces = new Set<string>()
   readonly #db: KeyvClient
   readonly #prefix: string
   readonly #leases: SharedLeases
@@ -27,12 +43,26 @@ export class KeyvStore {
   constructor(db: KeyvClient, { prefix = 'keyv/' }: KeyvStoreOptions) {
     this.#db = db
     this.#prefix = prefix
-    this.#leases = new SharedLeases(db)
+    this.#leases = new SharedLeases(db, MEDIA_TYPE)
+  }
+
+  /** Set by Keyv. */
+  get namespace(): string | undefined {
+    return this.#namespace
+  }
+
+  /** @internal */
+  set namespace(namespace: string | undefined) {
+    this.#namespace = namespace
+    if (namespace) this.#namespaces.add(namespace)
   }
 
   /** A linearizable read; undefined when the key is absent. */
   async get(key: string): Promise<string | undefined> {
-    return (await this.#db.get(this.#prefix + key)) ?? undefined
+    const value = await this.#db.get(this.#placeOf(key))
+    if (value !== null) return value
+    const old = await this.#oldItem(key)
+    return old === null ? undefined : textOf(old.value)
   }
 
   /** One read for each key, so the values may be of different revisions. */
@@ -40,29 +70,64 @@ export class KeyvStore {
     return Promise.all(keys.map((key) => this.get(key)))
   }
 
-  /** The lease only makes room, some time after `ttlMs`. */
-  set(key: string, value: string, ttlMs?: number): Promise<void> {
-    return this.#leases.put(this.#prefix + key, value, ttlMs)
+  /** The cluster deletes the key after `ttlMs`. */
+  async set(key: string, value: string, ttlMs?: number): Promise<void> {
+    await this.#leases.put(this.#placeOf(key), value, ttlMs)
+    await this.#deleteOld(key)
   }
 
   /** True when the key existed. */
   async delete(key: string): Promise<boolean> {
-    return (await this.#db.delete(this.#prefix + key)).deleted
+    const [{ deleted }, wasOld] = await Promise.all([
+      this.#db.delete(this.#placeOf(key)),
+      this.#deleteOld(key),
+    ])
+    return deleted || wasOld
   }
 
   /** Deletes the keys of the namespace; without one, all keys below the prefix. */
   async clear(): Promise<void> {
-    await this.#db.deleteRange({ prefix: this.#prefixOf(this.namespace) })
+    const { namespace } = this
+    await this.#db.deleteRange({ prefix: this.#prefixOf(namespace) })
+    if (!namespace) return
+    const { items, more } = await this.#db.listBytes(this.#prefix, { keysOnly: true })
+    if (!more && items.every(({ mediaType }) => mediaType !== '')) return
+    await this.#leases.put(this.#prefix + BARE + namespace, '')
   }
 
   /** The entries of the namespace, in the order of the keys. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
-    for await (const { key, value } of this.#db.list(this.#prefixOf(namespace))) {
-      yield [key.slice(this.#prefix.length), value]
+    const prefix = this.#prefixOf(namespace)
+    for await (const { key, value } of this.#db.list(prefix)) {
+      if (!key.startsWith(prefix + BARE)) yield [key.slice(this.#prefix.length), value]
+      else if (namespace) yield [key.slice(prefix.length + BARE.length), value]
     }
   }
 
+  #isBare(key: string): boolean {
+    return !!this.namespace && ![...this.#namespaces].some((one) => key.startsWith(`${one}:`))
+  }
+
+  #placeOf(key: string): string {
+    return this.#isBare(key) ? this.#prefixOf(this.namespace) + BARE + key : this.#prefix + key
+  }
+
+  /** What 0.1.0 stored for a bare key. */
+  async #oldItem(key: string): Promise<KvItem | null> {
+    if (!this.#isBare(key)) return null
+    const item = await this.#db.getItem(this.#prefix + key)
+    if (item?.mediaType !== '') return null
+    const cleared = await this.#db.getItem(this.#prefix + BARE + this.namespace)
+    return item.revision > (cleared?.revision ?? 0) ? item : null
+  }
+
+  /** It would come back when the newer value is gone. */
+  async #deleteOld(key: string): Promise<boolean> {
+    const old = await this.#oldItem(key)
+    return old !== null && (await this.#db.cas(old.key, { revision: old.revision }, null)).succeeded
+  }
+
   #prefixOf(namespace: string | undefined): string {
-    return namespace === undefined ? this.#prefix : `${this.#prefix}${namespace}:`
+    return namespace ? `${this.#prefix}${namespace}:` : this.#prefix
   }
 }

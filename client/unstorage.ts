@@ -8,12 +8,14 @@ import { SharedLeases } from './coordination/shared-leases.ts'
 export interface UnstorageDriverOptions {
   /** What all keys begin with. Default `unstorage/`. */
   readonly prefix?: string
+  /** In seconds, for the items that are set without one. */
+  readonly ttl?: number | undefined
   /** Told why a watch ended too early, for example because the token has expired. Without it that is an unhandled rejection. */
   readonly onWatchError?: (error: unknown) => void
 }
 
 interface SetOptions {
-  /** In seconds. The key is deleted some time after, at most four times as late. */
+  /** In seconds; 0: the item does not expire. It is deleted less than a second late. */
   readonly ttl?: number | undefined
 }
 
@@ -31,7 +33,7 @@ export interface UnstorageDriver {
   getItem(key: string): Promise<string | null>
   /** The value as bytes; null when the key is absent. */
   getItemRaw(key: string): Promise<Uint8Array | null>
-  /** With `ttl` the key gets a lease. */
+  /** With `ttl` the item expires. */
   setItem(key: string, value: string, options?: SetOptions): Promise<void>
   /** As `setItem`, also for bytes. */
   setItemRaw(key: string, value: Value, options?: SetOptions): Promise<void>
@@ -50,7 +52,7 @@ export function unstorageDriver(db: Client, options: UnstorageDriverOptions = {}
   const { prefix = 'unstorage/' } = options
   const leases = new SharedLeases(db)
   const set = (key: string, value: Value, { ttl }: SetOptions = {}) =>
-    leases.put(prefix + key, value, ttl === undefined ? undefined : ttl * 1000)
+    leases.put(prefix + key, value, (ttl ?? options.ttl ?? 0) * 1000)
   const nameOf = (key: Uint8Array) => textOf(key).slice(prefix.length)
   return {
     name: 'raft-p2p',

@@ -1,11 +1,26 @@
 /**
- * Leases for values of a cache. A lease of its own for each value would cost a write, and there are only so many. So values of about the same
- * age share one: each lives at least as long as it was given, and at most four times as long.
+ * Puts the values of a cache with their time to live. A cluster below feature level 2 has no `ttlMs`, and only so many leases. There,
+ * values of about the same age share one: each lives at least as long as it was given, and at most four times as long. No lease lasts
+ * longer than 24 hours, so a longer time is then for ever.
  */
 
 import { RaftError } from '../../protocol/errors.ts'
-import { DELETED_KEYS_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
-import { type LeaseClient, SYSTEM_CLOCK } from './kept-lease.ts'
+import type { PutAttributes } from '../../protocol/kv/transaction.ts'
+import {
+  DELETED_KEYS_MAX,
+  KEY_TTL_MS_MAX,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+} from '../../protocol/protocol.ts'
+import type { Client } from '../client.ts'
+import { SYSTEM_CLOCK } from './clock.ts'
+
+export type CacheClient = Pick<Client, 'grantLease' | 'keepLease' | 'put'>
+
+/** After this time the cluster may have been upgraded. */
+const ASK_AGAIN_MS = 60_000
+/** A value with more than this shares a lease that is kept alive for it. */
+const SHARED_MS_MAX = LEASE_TTL_MS_MAX / 2
 
 interface SharedLease {
   readonly id: Promise<{ readonly lease: number }>
@@ -16,28 +31,54 @@ interface SharedLease {
 }
 
 export class SharedLeases {
-  readonly #db: Pick<LeaseClient, 'grantLease' | 'put'>
+  readonly #db: CacheClient
+  readonly #mediaType: string | undefined
+  /** Since the cluster last refused `ttlMs`. */
+  #sinceRefusalMs = () => Number.POSITIVE_INFINITY
   /** By the time to live of the lease. */
   readonly #current = new Map<number, SharedLease>()
 
-  constructor(db: Pick<LeaseClient, 'grantLease' | 'put'>) {
+  constructor(db: CacheClient, mediaType?: string) {
     this.#db = db
+    this.#mediaType = mediaType
   }
 
-  /** Without `ttlMs`, or with one of more than 12 hours, the key has no lease. */
-  async put(key: string, value: string | Uint8Array, ttlMs?: number): Promise<void> {
-    if (ttlMs === undefined || !(ttlMs <= LEASE_TTL_MS_MAX / 2)) {
-      await this.#db.put(key, value)
-      return
+  /** As in Keyv and unstorage, a time of 0 is for ever. A negative one is over at once. */
+  async put(key: string, value: string | Uint8Array, wantedMs?: number): Promise<void> {
+    const put = async (attributes: PutAttributes) => {
+      await this.#db.put(key, value, { ...attributes, mediaType: this.#mediaType })
     }
-    const shared = this.#leaseFor(ttlMs)
+    if (!wantedMs || !(wantedMs <= KEY_TTL_MS_MAX)) return put({})
+    const ttlMs = Math.max(1, Math.ceil(wantedMs))
+    if (this.#sinceRefusalMs() >= ASK_AGAIN_MS) {
+      try {
+        return await put({ ttlMs })
+      } catch (error) {
+        if (!(error instanceof RaftError) || error.code !== 'unsupported') throw error
+        this.#sinceRefusalMs = SYSTEM_CLOCK.measure()
+      }
+    }
+    return ttlMs > LEASE_TTL_MS_MAX ? put({}) : this.#withLease(ttlMs, put)
+  }
+
+  async #withLease(
+    ttlMs: number,
+    put: (attributes: PutAttributes) => Promise<void>,
+  ): Promise<void> {
+    const putWith = async ({ id }: SharedLease) => {
+      const { lease } = await id
+      if (ttlMs > SHARED_MS_MAX) await this.#db.keepLease(lease)
+      await put({ lease })
+    }
+    const sharedMs = Math.min(ttlMs, SHARED_MS_MAX)
+    const shared = this.#leaseFor(sharedMs)
     try {
-      await this.#db.put(key, value, await shared.id)
+      await putWith(shared)
     } catch (error) {
       // A later value gets another lease. This one does too, if its lease was revoked, or ended while this process stood still.
       this.#current.delete(shared.ttlMs)
       if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
-      await this.#db.put(key, value, await this.#leaseFor(ttlMs).id)
+      await putWith(this.#leaseFor(sharedMs))
     }
   }
 

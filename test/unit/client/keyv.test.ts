@@ -1,10 +1,12 @@
 /** The store for Keyv: its own test suite, and what that does not ask. */
-import { keyvIteratorTests, default as keyvTestSuite } from '@keyv/test-suite'
-import Keyv from 'keyv'
+import { keyvIteratorTests, keyvNamespaceTest, default as keyvTestSuite } from '@keyv/test-suite'
+import Keyv, { type KeyvOptions } from 'keyv'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type KeyvStore, keyvStore } from '../../../client/keyv.ts'
 import { type Client, connect } from '../../../client/node.ts'
+import { textOf } from '../../../protocol/kv/transaction.ts'
+import { isSharedLease } from '../../../protocol/protocol.ts'
 import { closeLabs, openLab } from '../../support/gateway-lab.ts'
 import { vitestWords } from '../../support/vitest-words.ts'
 
@@ -26,23 +28,80 @@ type Suite = (test: unknown, keyv: typeof Keyv, store: () => KeyvStore) => void
 for (const tests of [keyvTestSuite, keyvIteratorTests] as unknown as Suite[]) {
   tests(vitestWords(official), Keyv, () => keyvStore(db))
 }
+const BareKeyv = class extends Keyv {
+  constructor(options: KeyvOptions) {
+    super({ ...options, useKeyPrefix: false })
+  }
+}
+for (const tests of [keyvNamespaceTest, keyvIteratorTests] as unknown as Suite[]) {
+  tests(vitestWords(official), BareKeyv as typeof Keyv, () => keyvStore(db))
+}
 official.run()
 
-own('values of about the same age share a lease, which makes room for others', async () => {
+own('a value with a time to live is a key that expires, without a lease of its own', async () => {
   const keyv = new Keyv({ store: keyvStore(db, { prefix: 'cache/' }), namespace: 'a' })
-  for (let i = 0; i < 100; i++) await keyv.set(`${i}`, i, 60_000 + i)
-  await keyv.set('kept', 'without an end')
-  const { leases } = await db.leases()
+  const times = { day: 86_400_000, part: 0.5, past: -5, zero: 0, ever: Number.POSITIVE_INFINITY }
+  for (const [key, ttlMs] of Object.entries(times)) assert.ok(await keyv.set(key, 1, ttlMs))
+  const { items } = await db.listBytes('cache/')
   assert.equal(
-    leases.map(({ ttlMs, keys }) => [ttlMs, keys]),
-    [[131_072, 100]],
+    items.filter(({ lease }) => isSharedLease(lease)).map(({ key }) => textOf(key)),
+    ['cache/a:day', 'cache/a:part', 'cache/a:past'],
   )
-  // As if the process had stood still until the lease had ended.
-  await db.revokeLease(leases[0]?.lease ?? 0)
-  assert.is(await keyv.get('7'), undefined)
-  assert.is(await keyv.set('7', 'again', 60_000), true)
-  assert.is(await keyv.get('7'), 'again')
-  assert.is(await keyv.get('kept'), 'without an end')
+  assert.equal((await db.leases()).leases, [])
+})
+
+function bareKeyv(prefix: string, namespace: string): Keyv {
+  return new Keyv({ store: keyvStore(db, { prefix }), namespace, useKeyPrefix: false })
+}
+
+async function entriesOf(keyv: Keyv): Promise<unknown[]> {
+  const entries: unknown[] = []
+  for await (const entry of keyv.iterator?.(undefined) ?? []) entries.push(entry)
+  return entries
+}
+
+own('without key prefixes each key is its own, whatever it looks like', async () => {
+  const [a, b] = [bareKeyv('bare/', 'a'), bareKeyv('bare/', 'b')]
+  const none = bareKeyv('bare/', '')
+  const keys = ['x', 'a:x', 'b:x']
+  await none.set('x', 'of none')
+  for (const key of keys) await b.set(key, `b ${key}`)
+  for (const key of keys) await a.set(key, `a ${key}`)
+  assert.equal(await b.get(keys), ['b x', 'b a:x', 'b b:x'])
+  assert.equal((await entriesOf(a)).sort(), keys.map((key) => [key, `a ${key}`]).sort())
+  await a.clear()
+  assert.equal(await a.get(keys), [undefined, undefined, undefined])
+  assert.is((await db.list('bare/')).items.length, 4)
+  assert.is(await none.get('x'), 'of none')
+})
+
+own(
+  'what 0.1.0 stored without key prefixes is read until it is set, deleted or cleared',
+  async () => {
+    const keys = ['set', 'deleted', 'user:1']
+    for (const key of keys) await db.put(`old/${key}`, '{"value":"old"}')
+    const [a, b] = [bareKeyv('old/', 'a'), bareKeyv('old/', 'b')]
+    assert.equal(await a.get(keys), ['old', 'old', 'old'])
+    await a.set('set', 'new')
+    assert.is(await a.delete('deleted'), true)
+    assert.equal(await a.get(keys), ['new', undefined, 'old'])
+    assert.is(await db.get('old/set'), null)
+    await bareKeyv('old/', 'a').clear()
+    assert.equal([await a.get('user:1'), await b.get('user:1')], [undefined, 'old'])
+    assert.equal(await entriesOf(bareKeyv('old/', '')), [['user:1', 'old']])
+  },
+)
+
+own('instances that share a store keep their keys where 0.1.0 has them', async () => {
+  const store = keyvStore(db, { prefix: 'shared/' })
+  for (const keyv of ['a', 'b'].map((namespace) => new Keyv({ store, namespace }))) {
+    await keyv.set('x', 1)
+  }
+  const { items } = await db.list('shared/')
+  assert.equal(
+    items.map(({ key }) => key),
+    ['shared/a:x', 'shared/b:x'],
+  )
 })
 
 own('clear deletes the keys of its namespace only', async () => {

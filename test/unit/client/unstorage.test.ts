@@ -3,8 +3,9 @@
 import { createStorage, prefixStorage, type Storage, type WatchEvent } from 'unstorage'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Client, connect, type WatchOptions } from '../../../client/node.ts'
+import { type Client, connect, RaftError, type WatchOptions } from '../../../client/node.ts'
 import { unstorageDriver } from '../../../client/unstorage.ts'
+import { deadlineOf, errorBody } from '../../../protocol/protocol.ts'
 import { closeLabs, eventually, openLab } from '../../support/gateway-lab.ts'
 
 let db: Client
@@ -110,13 +111,47 @@ test('a watch that cannot begin fails, and one that ends too early says why', as
   assert.is(told, expired)
 })
 
-test('a time to live deletes the key some time later', async () => {
-  await storage.setItem('short', 1, { ttl: 60 })
-  const { leases } = await db.leases()
-  assert.equal(
-    leases.map(({ ttlMs, keys }) => [ttlMs, keys]),
-    [[131_072, 1]],
-  )
+/** In seconds; Infinity: the item does not expire. Log time stands still in this service. */
+async function endOf(key: string): Promise<number> {
+  const { lease = 0 } = (await db.getItem(`unstorage/${key}`)) ?? {}
+  return lease === 0 ? Number.POSITIVE_INFINITY : Math.floor(deadlineOf(lease) / 1000)
+}
+
+test('an item expires after its ttl, or that of the driver, and not with 0', async () => {
+  const timed = createStorage({ driver: unstorageDriver(db, { ttl: 5 }) })
+  for (const ttl of [60, 86_400, 31_536_000, 0.0001, 0, undefined]) {
+    await timed.setItem('a', 1, { ttl })
+    assert.is(await endOf('a'), ttl === 0 ? Number.POSITIVE_INFINITY : Math.floor(ttl ?? 5))
+  }
+  await storage.setItems([
+    { key: 'b', value: 1, options: { ttl: 7 } },
+    { key: 'c', value: 1 },
+  ])
+  await storage.setItemRaw('d', Uint8Array.of(1), { ttl: 9 })
+  assert.equal(await Promise.all(['b', 'c', 'd'].map(endOf)), [7, Number.POSITIVE_INFINITY, 9])
+  assert.equal((await db.leases()).leases, [])
+})
+
+test('below feature level 2, items of about the same age share a lease, for up to a day', async () => {
+  let refusals = 0
+  const put: Client['put'] = async (key, value, options) => {
+    if (options?.ttlMs === undefined) return db.put(key, value, options)
+    refusals++
+    throw new RaftError(errorBody('unsupported', ''))
+  }
+  const old = { put, grantLease: db.grantLease.bind(db), keepLease: db.keepLease.bind(db) }
+  const driver = unstorageDriver(old as Client)
+  const leases = async () => (await db.leases()).leases.map(({ ttlMs, keys }) => [ttlMs, keys])
+  for (const ttl of [60, 61, 0, 50_000, 86_400, 86_401]) await driver.setItem(`${ttl}`, '', { ttl })
+  assert.equal(await leases(), [
+    [131_072, 2],
+    [86_400_000, 2],
+  ])
+  // As if the process had stood still until the leases had ended.
+  for (const { lease } of (await db.leases()).leases) await db.revokeLease(lease)
+  for (const ttl of [60, 86_400]) await driver.setItem(`${ttl}`, '', { ttl })
+  assert.equal(await storage.getKeys(), ['0', '60', '86400', '86401'])
+  assert.is(refusals, 1)
 })
 
 test.run()

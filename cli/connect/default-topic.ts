@@ -2,11 +2,10 @@
  * One topic for nodes that share a disk and are given no topic, such as the containers of a compose file. The first node makes it. When
  * several start at once, all use the same topic.
  */
-import { randomBytes } from 'node:crypto'
-import { closeSync, fsyncSync, linkSync, openSync, rmSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { randomTopic } from '../../node/options/topic.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { writeWhole } from '../../protocol/files/draft.ts'
 import { CommandError } from '../command.ts'
 import { readTopicFile } from './find-cluster.ts'
 
@@ -25,16 +24,9 @@ export function readOrMakeTopic(path: string): string {
 
 /** The file appears whole or not at all. If another node was faster, its file stays. */
 function makeTopic(path: string): void {
-  const draft = `${path}.${randomBytes(8).toString('hex')}.tmp`
-  const file = openSync(draft, 'wx', 0o600)
   try {
-    writeSync(file, `${randomTopic()}\n`)
-    fsyncSync(file)
-    linkSync(draft, path)
+    writeWhole(path, `${randomTopic()}\n`, { isExclusive: true })
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
-  } finally {
-    closeSync(file)
-    rmSync(draft, { force: true })
   }
 }

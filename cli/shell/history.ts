@@ -1,6 +1,8 @@
 /** The lines that the user typed, in a file that only the user may read. Errors of the file are ignored. */
-import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { writeWhole } from '../../protocol/files/draft.ts'
+import { makeOwnedDirectory } from '../../protocol/files/owner.ts'
 
 export const HISTORY_LINES_MAX = 1000
 const LINE_CHARS_MAX = 4096
@@ -40,12 +42,9 @@ function readLines(path: string): string[] {
 
 /** Replaces the whole file, so that a crash leaves the old one or the new one. */
 function writeLines(path: string, lines: readonly string[]): void {
-  const draft = `${path}.${process.pid}`
   try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-    writeFileSync(draft, `${lines.join('\n')}\n`, { mode: 0o600 })
-    chmodSync(draft, 0o600)
-    renameSync(draft, path)
+    makeOwnedDirectory(dirname(path))
+    writeWhole(path, `${lines.join('\n')}\n`)
   } catch {
     // The home folder may be read-only. The history stays in memory.
   }

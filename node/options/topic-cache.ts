@@ -3,7 +3,6 @@
  * phrases and keys in clear, like the topic file beside it. Its name is fixed, because a name made from a fast hash of the phrase would
  * let another user test guesses without scrypt. A lost or damaged file costs only time, so every failure is ignored.
  */
-import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { HostDisk } from '../storage/disk.ts'
 import type { StretchCache } from './topic.ts'
@@ -46,22 +45,11 @@ function isEntry(item: unknown): item is Entry {
   return typeof phrase === 'string' && typeof key === 'string' && /^[0-9a-f]{64}$/.test(key)
 }
 
-/** Writes a temporary file and renames it, so that nodes that start at the same time leave a whole file. */
 function write(disk: HostDisk, path: string, directory: string, entries: readonly Entry[]): void {
-  const temporary = `${path}.${randomBytes(6).toString('hex')}`
   try {
     disk.makeDirectory(directory)
-    disk.replace(temporary, new TextEncoder().encode(JSON.stringify(entries)))
-    disk.rename(temporary, path)
+    disk.replace(path, new TextEncoder().encode(JSON.stringify(entries)))
   } catch {
-    discard(disk, temporary)
-  }
-}
-
-function discard(disk: HostDisk, temporary: string): void {
-  try {
-    disk.remove(temporary)
-  } catch {
-    // The disk fails again. The temporary file stays.
+    // The phrase is stretched again at the next start.
   }
 }

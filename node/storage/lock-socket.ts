@@ -1,6 +1,7 @@
 /** The listening socket of lock.ts. It closes each connection, and keeps no process alive. */
 import { once } from 'node:events'
 import { createServer } from 'node:net'
+import { inheritOwner } from '../../protocol/files/owner.ts'
 
 export interface LockSocket {
   close(): Promise<void>
@@ -19,7 +20,18 @@ const ACCEPT_AGAIN_MS = 100
 /** Rejects when it cannot listen. */
 export async function listenAt(path: string): Promise<LockSocket> {
   const { Deno } = globalThis as { Deno?: DenoGlobal }
-  if (Deno !== undefined) return listenOnDeno(Deno, path)
+  const socket = Deno === undefined ? await listenOnNode(path) : listenOnDeno(Deno, path)
+  try {
+    // The directory's owner could not probe a socket that a killed command of root has left, and would take it for live.
+    inheritOwner(path)
+    return socket
+  } catch (error) {
+    await socket.close()
+    throw error
+  }
+}
+
+async function listenOnNode(path: string): Promise<LockSocket> {
   const server = createServer((connection) => {
     connection.on('error', () => {})
     connection.destroy()

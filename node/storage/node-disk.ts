@@ -4,6 +4,8 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
+import { Draft } from '../../protocol/files/draft.ts'
+import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../../protocol/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
 import { StorageError } from './storage.ts'
 
@@ -60,7 +62,9 @@ export const nodeDisk: HostDisk = {
   },
 
   makeDirectory(target) {
-    guarded('make directory', target, () => makeDirectory(path.resolve(target)))
+    // Each new directory is durable only when its parent has been synced.
+    const made = (directory: string) => syncDirectory(path.dirname(directory))
+    guarded('make directory', target, () => makeOwnedDirectory(path.resolve(target), made))
   },
 
   syncDirectory(target) {
@@ -68,16 +72,16 @@ export const nodeDisk: HostDisk = {
   },
 
   replace(target, bytes) {
-    const temporary = `${target}.tmp`
+    const draft = guarded('create', target, () => new Draft(target))
     try {
-      writeTemporary(temporary, bytes)
-    } catch (failure) {
-      // A half-written file would hold on to room that is needed.
-      fs.rmSync(temporary, { force: true })
-      throw failure
+      guarded('write', target, () => draft.write(bytes))
+      draft.commit()
+    } catch (cause) {
+      if (cause instanceof StorageError) throw cause
+      throw storageError((cause as Cause).syscall ?? 'fsync', target, cause as Cause)
+    } finally {
+      draft.discard()
     }
-    guarded('rename', target, () => fs.renameSync(temporary, target))
-    syncDirectory(path.dirname(target))
   },
 
   overwrite(target, position, bytes) {
@@ -140,6 +144,7 @@ export const nodeDisk: HostDisk = {
 
   makeEphemeralDirectory(target) {
     guarded('make directory', target, () => fs.mkdirSync(target, { mode: DIRECTORY_MODE }))
+    guarded('chown', target, () => unlessMissing(() => inheritOwner(target), undefined))
   },
 
   moveOntoEmpty(from, to) {
@@ -256,6 +261,11 @@ function allocate(
     const give = (error: StorageError) => {
       fs.close(fd, () => fs.unlink(temporary, () => done(error, null)))
     }
+    try {
+      inheritOwner(temporary, fd)
+    } catch (cause) {
+      return give(storageError('chown', temporary, cause as Cause))
+    }
     fillWithZeros(fd, temporary, content, (fillFailure) => {
       if (fillFailure !== null) return give(fillFailure)
       fs.fsync(fd, (syncFailure) => {
@@ -359,31 +369,6 @@ function writeAllSync(fd: number, bytes: Uint8Array, position: number): void {
   while (at < bytes.length) at += fs.writeSync(fd, bytes, at, bytes.length - at, position + at)
 }
 
-function writeTemporary(temporary: string, bytes: Uint8Array): void {
-  const fd = guarded('create', temporary, () => fs.openSync(temporary, 'w', FILE_MODE))
-  try {
-    // An older file of that name would keep its own mode.
-    guarded('protect', temporary, () => fs.fchmodSync(fd, FILE_MODE))
-    guarded('write', temporary, () => writeAllSync(fd, bytes, 0))
-    guarded('fsync', temporary, () => fs.fsyncSync(fd))
-  } finally {
-    fs.closeSync(fd)
-  }
-}
-
-/** Each new directory is durable only when its parent has been synced. */
-function makeDirectory(target: string): void {
-  if (fs.existsSync(target)) return
-  const parent = path.dirname(target)
-  makeDirectory(parent)
-  try {
-    fs.mkdirSync(target, { mode: DIRECTORY_MODE })
-  } catch (cause) {
-    if ((cause as Cause).code !== 'EEXIST') throw cause
-  }
-  syncDirectory(parent)
-}
-
 function syncDirectory(target: string): void {
   const fd = guarded('open', target, () => fs.openSync(target, 'r'))
   try {
@@ -430,5 +415,7 @@ function storageError(call: string, target: string, cause: Cause): StorageError 
       place,
     )
   }
-  return new StorageError('io', `Could not ${call} ${target}: ${cause.message}`, place)
+  const advice = cause.code === 'EACCES' ? ownerAdvice(target) : null
+  const what = `Could not ${call} ${target}: ${cause.message}`
+  return new StorageError('io', advice === null ? what : `${what}. ${advice}`, place)
 }

@@ -27,7 +27,10 @@ async function calls(work: (done: Done) => void, fails = ''): Promise<string[]> 
   const seen: string[] = []
   const names = new Map<number, string>()
   const durable = new Map<number, boolean>()
-  const nameOf = (path: unknown): string => String(path).replace(root, '') || '/'
+  const nameOf = (path: unknown): string =>
+    String(path)
+      .replace(root, '')
+      .replace(/\.raft-p2p-.*/, 'draft') || '/'
   const note = (name: string, first: unknown): string => {
     const call = name.replace('Sync', '').replace('writev', 'write')
     const said = `${call} ${typeof first === 'number' ? names.get(first) : nameOf(first)}`
@@ -107,7 +110,7 @@ const TABLE: readonly [name: string, work: (done: Done) => void, wanted: string[
   [
     'replace',
     now(() => nodeDisk.replace(`${root}/file`, BYTES)),
-    ['write /file.tmp', 'fsync /file.tmp', 'rename /file.tmp', 'fsync /'],
+    ['write /draft', 'fsync /draft', 'rename /draft', 'fsync /'],
   ],
   [
     'overwrite',

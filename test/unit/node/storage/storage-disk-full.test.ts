@@ -94,7 +94,7 @@ declare('a file that cannot be replaced for want of room stays as it was', () =>
   }
   assert.is((error as { code?: string } | null)?.code, 'disk-full')
   assert.is(fs.readFileSync(path, 'utf8'), 'old')
-  assert.not.ok(fs.existsSync(`${path}.tmp`))
+  assert.not.ok(fs.readdirSync(root).some((name) => name.endsWith('.tmp')))
 })
 
 full.run()

@@ -1,0 +1,204 @@
+/**
+ * Writes a file whole or not at all: a temporary file with a unique name, fsync, rename, and an fsync of the directory. Of concurrent
+ * writers the last one wins. It must never rename over anything but a regular file. The log and the snapshots of a node have crash
+ * protocols of their own (docs/internals/wal.md).
+ */
+import { createHash, randomBytes } from 'node:crypto'
+import fs from 'node:fs'
+import { hostname } from 'node:os'
+import { basename, dirname, isAbsolute, join } from 'node:path'
+import { heirOf, isShared, setOwner } from './owner.ts'
+import { writeAll } from './write-all.ts'
+
+export interface DraftOptions {
+  /**
+   * The user named this file as an output: one that exists keeps its mode, and a new one belongs to this process. Other files always get
+   * mode 0600, and a new one that root writes goes to the owner of its directory.
+   */
+  readonly isOutput?: boolean
+  /** A file that exists stays, and `commit` throws EEXIST. */
+  readonly isExclusive?: boolean
+}
+
+const PRIVATE = 0o600
+const GROUP_BITS = 0o070
+const LINKS_MAX = 40
+/** A drop box cannot be opened, and some network file systems cannot sync a directory. */
+const CANNOT_SYNC = ['EACCES', 'EINVAL', 'ENOTSUP', 'EPERM']
+/** Host, process id, random. */
+const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
+/** A draft of another host or container counts as abandoned after this time without a write. */
+const IDLE_MS_MAX = 60 * 60_000
+
+/** All methods throw the system's errors, which have a `code` and a `syscall`. */
+export class Draft {
+  readonly #target: string
+  readonly #path: string
+  readonly #options: DraftOptions
+  #fd: number | null
+
+  constructor(path: string, options: DraftOptions = {}) {
+    const { isOutput = false } = options
+    const { target, old } = destinationOf(path)
+    removeAbandoned(dirname(target))
+    const name = `.raft-p2p-${hostTag()}-${process.pid}-${randomBytes(6).toString('hex')}.tmp`
+    this.#target = target
+    this.#path = join(dirname(target), name)
+    this.#options = options
+    this.#fd = fs.openSync(this.#path, 'wx', PRIVATE)
+    try {
+      if (isOutput && old !== null) keepAccess(this.#fd, old)
+      const owner = isOutput ? null : (heirOf(target) ?? old)
+      if (owner !== null && owner.uid !== process.geteuid?.()) setOwner(this.#fd, owner)
+    } catch (error) {
+      this.discard()
+      throw error
+    }
+  }
+
+  write(bytes: Uint8Array): void {
+    writeAll(this.#open(), bytes)
+  }
+
+  /** The file has its name and is durable when this returns. */
+  commit(): void {
+    fs.fsyncSync(this.#open())
+    this.#close()
+    // Something else may have taken the name during a long write.
+    regularFileAt(this.#target)
+    if (this.#options.isExclusive) fs.linkSync(this.#path, this.#target)
+    else fs.renameSync(this.#path, this.#target)
+    try {
+      syncDirectory(dirname(this.#target))
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException
+      if (!this.#options.isOutput || !CANNOT_SYNC.includes(code)) throw error
+    }
+  }
+
+  /** Removes the temporary file. Idempotent, harmless after `commit`, and never throws: the next draft removes what stays. */
+  discard(): void {
+    attempt(() => this.#close())
+    if (fs.existsSync(this.#path)) attempt(() => fs.unlinkSync(this.#path))
+  }
+
+  #open(): number {
+    if (this.#fd === null) throw new Error('bug: the draft is closed')
+    return this.#fd
+  }
+
+  #close(): void {
+    const fd = this.#fd
+    this.#fd = null
+    if (fd !== null) fs.closeSync(fd)
+  }
+}
+
+export function writeWhole(
+  path: string,
+  content: Uint8Array | string,
+  options?: DraftOptions,
+): void {
+  const draft = new Draft(path, options)
+  try {
+    draft.write(typeof content === 'string' ? Buffer.from(content) : content)
+    draft.commit()
+  } finally {
+    draft.discard()
+  }
+}
+
+export function isDraftName(name: string): boolean {
+  return DRAFT_NAME.test(name)
+}
+
+/** Follows symbolic links, also to a file that does not exist yet. `old`: the file whose owner and mode may be kept. */
+function destinationOf(path: string): { target: string; old: fs.Stats | null } {
+  const self = process.geteuid?.()
+  const linkOwners: number[] = []
+  let named = path
+  for (let links = 0; links <= LINKS_MAX; links++) {
+    if (named.endsWith('/')) throw failure('EISDIR', `${path} is a directory`)
+    const folder = fs.realpathSync.native(dirname(named))
+    const target = join(folder, basename(named))
+    const found = fs.lstatSync(target, { throwIfNoEntry: false })
+    if (found?.isSymbolicLink() === true) {
+      linkOwners.push(found.uid)
+      const next = fs.readlinkSync(target)
+      named = isAbsolute(next) ? next : `${folder}/${next}`
+      continue
+    }
+    const directory = fs.statSync(folder)
+    // Another user's link must not make this process, perhaps root, write where that user cannot.
+    if (linkOwners.some((uid) => uid !== self && uid !== 0 && uid !== directory.uid)) {
+      throw failure('ELINK', `${path} is another user's symbolic link`)
+    }
+    const old = regularFileAt(target)
+    // Nor may a file that another user has left in /tmp get the new content.
+    return { target, old: old?.uid !== self && isShared(directory) ? null : old }
+  }
+  throw failure('ELOOP', `${path} is a loop of symbolic links`)
+}
+
+function regularFileAt(path: string): fs.Stats | null {
+  const found = fs.lstatSync(path, { throwIfNoEntry: false })
+  if (found === undefined || found.isFile()) return found ?? null
+  if (found.isDirectory()) throw failure('EISDIR', `${path} is a directory`)
+  throw failure('EFTYPE', `${path} is not a regular file`)
+}
+
+/** Only root can keep another user as the owner. If the group cannot be kept either, its permissions must not pass to another one. */
+function keepAccess(fd: number, old: fs.Stats): void {
+  const made = fs.fstatSync(fd)
+  const hasGroup = setOwner(fd, old) || setOwner(fd, { uid: made.uid, gid: old.gid })
+  // FAT and some network file systems have no modes.
+  attempt(() => fs.fchmodSync(fd, old.mode & 0o777 & ~(hasGroup ? 0 : GROUP_BITS)))
+}
+
+/** Removes the drafts of killed writers, whatever their targets. A wrong guess costs no data: that writer fails at its rename. */
+function removeAbandoned(directory: string): void {
+  for (const name of attempt(() => fs.readdirSync(directory)) ?? []) {
+    const [, host, pid] = DRAFT_NAME.exec(name) ?? []
+    if (host === undefined) continue
+    const path = join(directory, name)
+    attempt(() => {
+      const isDead = host === hostTag() && !isAlive(Number(pid))
+      if (isDead || Date.now() - fs.lstatSync(path).mtimeMs > IDLE_MS_MAX) fs.unlinkSync(path)
+    })
+  }
+}
+
+/** Equal for processes that see the same process ids. */
+function hostTag(): string {
+  const namespace = attempt(() => fs.readlinkSync('/proc/self/ns/pid'))
+  return createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH'
+  }
+}
+
+function syncDirectory(path: string): void {
+  const fd = fs.openSync(path, 'r')
+  try {
+    fs.fsyncSync(fd)
+  } finally {
+    fs.closeSync(fd)
+  }
+}
+
+function attempt<T>(work: () => T): T | null {
+  try {
+    return work()
+  } catch {
+    return null
+  }
+}
+
+function failure(code: string, message: string): Error {
+  return Object.assign(new Error(message), { code })
+}

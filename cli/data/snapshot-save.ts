@@ -1,49 +1,39 @@
 /**
  * `raft-p2p snapshot save <file>`: the whole state of the cluster as one checksummed file, taken while writes go on. The file gets its
- * name only when all of it is there and its checksum fits.
+ * name only when all of it is there and its checksum fits. `-` is stdout.
  */
 import { createHash } from 'node:crypto'
-import { type FileHandle, open, rename, rm } from 'node:fs/promises'
-import { dirname } from 'node:path'
 import type { Client, Snapshot } from '../../client/client.ts'
-import { CommandError, type Run, report } from '../command.ts'
+import { CommandError, type Invocation, type Run, UsageError } from '../command.ts'
 import { findCluster } from '../connect/find-cluster.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
+import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
+import { withProgress } from '../output/progress.ts'
+import { needWholeOutput } from '../stdio.ts'
 
 const STATUS_MS_MAX = 1000
 
-type Saved = Awaited<ReturnType<typeof write>>
-
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args
+  if (isStdout(file)) {
+    if (invocation.io.stdout.isTTY === true) {
+      throw new UsageError(
+        'a backup is binary, and stdout is a terminal: redirect it, or name a file',
+      )
+    }
+    needWholeOutput()
+  }
   const target = await findCluster(invocation)
   const timeoutMs = timeoutOf(invocation)
-  const partial = `${file}.part`
-  const orUnwritable = (error: unknown): never => {
-    throw unwritable(file, error)
-  }
-  // Opened before the cluster is asked for a backup, because a backup without a place is useless. Another user of the folder may have
-  // put a link to a file of this user there: it is removed, not followed.
-  await rm(partial, { force: true }).catch(orUnwritable)
-  const handle = await open(partial, 'wx', 0o600).catch(orUnwritable)
-  let saved: Saved
-  try {
-    try {
-      // The snapshot belongs to the connection, which therefore stays with its node.
-      saved = await withClientAt(
-        { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
-        async (client) => write(file, handle, await begin(client, timeoutMs)),
-      )
-    } finally {
-      await handle.close()
-    }
-    await rename(partial, file).catch(orUnwritable)
-  } catch (error) {
-    await rm(partial, { force: true })
-    throw error
-  }
+  const saved = await withOutput(invocation, file, (write) =>
+    // The snapshot belongs to the connection, which therefore stays with its node.
+    withClientAt(
+      { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
+      async (client) => transfer(invocation, await begin(client, timeoutMs), write),
+    ),
+  )
   const { bytes, index, sha256 } = saved
-  return report(invocation, saved, [
+  return reportOutput(invocation, file, { file, ...saved }, [
     `OK ${file}  (${bytes} bytes, index ${index}, sha256 ${sha256})`,
   ])
 }
@@ -70,20 +60,22 @@ async function whyNone(client: Client, timeoutMs: number): Promise<CommandError>
   return new CommandError('timeout', `${status.name} has no snapshot ready within ${timeoutMs} ms`)
 }
 
-async function write(file: string, handle: FileHandle, snapshot: Snapshot) {
+async function transfer(invocation: Invocation, snapshot: Snapshot, write: Write) {
   const hash = createHash('sha256')
   let bytes = 0
-  for await (const chunk of chunksOf(snapshot)) {
-    hash.update(chunk)
-    bytes += chunk.length
-    // Unlike `write`, it goes on until all of it is written.
-    await handle.writeFile(chunk).catch((error) => Promise.reject(unwritable(file, error)))
-  }
-  await handle.sync().catch((error) => Promise.reject(unwritable(file, error)))
+  const task = { label: 'saving', unit: 'bytes', total: snapshot.sizeBytes } as const
+  await withProgress(invocation, task, async (advance) => {
+    for await (const chunk of chunksOf(snapshot)) {
+      hash.update(chunk)
+      bytes += chunk.length
+      await write(chunk)
+      advance(chunk.length)
+    }
+  })
   const sha256 = hash.digest('hex')
   if (sha256 !== snapshot.checksum) throw brokenOff('its checksum is another')
   const { clusterId, index } = snapshot
-  return { file, bytes, sha256, clusterId, index }
+  return { bytes, sha256, clusterId, index }
 }
 
 async function* chunksOf({ chunks }: Snapshot): AsyncGenerator<Uint8Array> {
@@ -97,18 +89,4 @@ async function* chunksOf({ chunks }: Snapshot): AsyncGenerator<Uint8Array> {
 function brokenOff(why: string): CommandError {
   const hint = 'Nothing was saved: try again, or name another node with --connect URL'
   return new CommandError('unreachable', `the backup did not arrive as it was sent: ${why}`, hint)
-}
-
-function unwritable(file: string, error: unknown): CommandError {
-  const { code, message } = error as { readonly code?: string; readonly message: string }
-  const why: Readonly<Record<string, string>> = {
-    ENOENT: `there is no folder ${dirname(file)}`,
-    ENOTDIR: `${dirname(file)} is no folder`,
-    EISDIR: 'it is a folder',
-    EACCES: 'permission denied',
-    EROFS: 'the file system is read-only',
-    ENOSPC: 'the disk is full',
-  }
-  const reason = (code === undefined ? undefined : why[code]) ?? message
-  return new CommandError('unwritable', `${file} cannot be written: ${reason}`)
 }

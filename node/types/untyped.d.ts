@@ -1,5 +1,6 @@
 // Packages that ship no TypeScript types; only what this project uses is described.
 declare module 'b4a'
+declare module 'cli-progress'
 declare module 'z32'
 declare module 'hypercore-crypto'
 declare module '@hyperswarm/secret-stream'

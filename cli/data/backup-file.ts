@@ -1,0 +1,136 @@
+/** The backup that `snapshot restore` reads: what it says it is, and a verified copy in a snapshot folder. */
+import { createHash } from 'node:crypto'
+import { levelOfConfiguration, refuseNewerData } from '../../node/storage/data-level.ts'
+import type { Disk } from '../../node/storage/disk.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { openSnapshots } from '../../node/storage/snapshot-folder.ts'
+import {
+  decodeSnapshotHeader,
+  SNAPSHOT_HEADER_BYTES,
+  snapshotHeaderBytes,
+  snapshotVersion,
+} from '../../node/storage/snapshot-format.ts'
+import type { SnapshotOffer } from '../../node/storage/snapshots.ts'
+import { promised } from '../../node/storage/storage.ts'
+import { CommandError, type Invocation } from '../command.ts'
+import { withOutput } from '../output/output-file.ts'
+import { type Advance, withProgress } from '../output/progress.ts'
+import type { InputStream } from './input-stream.ts'
+
+const CHUNK_BYTES = 1 << 20
+const NOTHING = new Uint8Array(0)
+
+export interface BackupFile {
+  readonly path: string
+  /** For messages: the path, or `stdin`. */
+  readonly name: string
+  readonly offer: SnapshotOffer
+}
+
+/** Of the backup, not of a node. */
+export function damaged(message: string): CommandError {
+  const hint = 'Restore another backup: this one cannot be trusted'
+  return new CommandError('corrupt-snapshot', message, hint)
+}
+
+/** Throws CommandError `corrupt-snapshot`, or StorageError. */
+export async function readBackup(
+  invocation: Invocation,
+  path: string,
+  name = path,
+): Promise<BackupFile> {
+  const sizeBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
+  const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)
+  const header = decodeSnapshotHeader(nodeDisk.readPart(path, 0, length) ?? NOTHING)
+  if (typeof header === 'string') throw damaged(`${name} is no snapshot: ${header}`)
+  refuseNewerData(levelOfConfiguration(header.meta.configuration.payload), `The backup ${name}`)
+  const hash = createHash('sha256')
+  await eachChunk(invocation, { label: 'checking', path, sizeBytes }, (bytes) => hash.update(bytes))
+  const { clusterId, index, term } = header.meta
+  return { path, name, offer: { clusterId, index, term, sizeBytes, checksum: hash.digest('hex') } }
+}
+
+/** The same for a stream, which is first written to `path`. */
+export async function receiveBackup(
+  invocation: Invocation,
+  { name, chunks }: InputStream,
+  path: string,
+): Promise<BackupFile> {
+  await withOutput(invocation, path, (write) =>
+    withProgress(
+      invocation,
+      { label: 'receiving', unit: 'bytes', total: null },
+      async (advance) => {
+        let isFirst = true
+        for await (const chunk of chunks) {
+          // A wrong stream may have no end.
+          if (isFirst && chunk.length >= SNAPSHOT_HEADER_BYTES) headerBytesOf(chunk, name)
+          isFirst = false
+          await write(chunk)
+          advance(chunk.length)
+        }
+      },
+    ),
+  )
+  return readBackup(invocation, path, name)
+}
+
+/** Only the files of a snapshot folder are verified and loaded. */
+export async function copyBackup(
+  invocation: Invocation,
+  { path, offer }: BackupFile,
+  folder: string,
+): Promise<void> {
+  const receiver = openSnapshots({ disk: nodeDisk, directory: folder }).receive(offer)
+  await eachChunk(invocation, { label: 'copying', path, sizeBytes: offer.sizeBytes }, (bytes) =>
+    promised((done) => receiver.write(bytes, done)),
+  )
+  await promised((done) => receiver.finish(done))
+}
+
+/** The disk of the machine, whose readers report their bytes. */
+export function countingDisk(advance: Advance): Disk {
+  return {
+    ...nodeDisk,
+    reader(path) {
+      const reader = nodeDisk.reader(path)
+      return {
+        read: (position, length, done) =>
+          reader.read(position, length, (error, bytes) => {
+            advance(bytes?.length ?? 0)
+            done(error, bytes)
+          }),
+        close: () => reader.close(),
+      }
+    },
+  }
+}
+
+function headerBytesOf(head: Uint8Array, name: string): number {
+  const version = snapshotVersion(head)
+  if (typeof version === 'number') refuseNewerData(version, `The backup ${name}`)
+  const length = snapshotHeaderBytes(head)
+  if (typeof length === 'number') return length
+  const what = `${name} is no snapshot: ${length}`
+  if (head[0] !== 0x1f || head[1] !== 0x8b) throw damaged(what)
+  const hint = 'It is compressed: gunzip < FILE | raft-p2p snapshot restore - --data DIR'
+  throw new CommandError('corrupt-snapshot', what, hint)
+}
+
+function eachChunk(
+  invocation: Invocation,
+  {
+    label,
+    path,
+    sizeBytes,
+  }: { readonly label: string; readonly path: string; readonly sizeBytes: number },
+  take: (bytes: Uint8Array) => unknown,
+): Promise<void> {
+  return withProgress(invocation, { label, unit: 'bytes', total: sizeBytes }, async (advance) => {
+    for (let at = 0; at < sizeBytes; at += CHUNK_BYTES) {
+      const bytes = nodeDisk.readPart(path, at, CHUNK_BYTES) ?? NOTHING
+      await take(bytes)
+      advance(bytes.length)
+    }
+  })
+}

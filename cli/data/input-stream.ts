@@ -1,0 +1,49 @@
+/** Input that can be read only once: stdin for `-`, a named pipe, or the shell's `<(command)`. */
+import { createReadStream, statSync } from 'node:fs'
+import { CommandError, type Io, UsageError } from '../command.ts'
+
+export interface InputStream {
+  /** For messages. */
+  readonly name: string
+  /** Throws CommandError `io`. */
+  readonly chunks: AsyncIterable<Uint8Array>
+}
+
+/** Null for a regular file. Throws CommandError `no-data` when there is nothing to read. */
+export function inputStream(io: Io, file: string): InputStream | null {
+  if (['-', '/dev/stdin', '/dev/fd/0'].includes(file)) {
+    if (io.stdin.isTTY === true)
+      throw new UsageError('stdin is a terminal: redirect it, or name a file')
+    return { name: 'stdin', chunks: chunksOf('stdin', () => io.stdin) }
+  }
+  const found = statOf(file)
+  if (found === undefined || found.isDirectory()) {
+    throw new CommandError('no-data', `there is no file ${file}`)
+  }
+  return found.isFile()
+    ? null
+    : { name: file, chunks: chunksOf(file, () => createReadStream(file)) }
+}
+
+function statOf(file: string): ReturnType<typeof statSync> {
+  try {
+    return statSync(file, { throwIfNoEntry: false })
+  } catch (error) {
+    throw unreadable(file, error)
+  }
+}
+
+async function* chunksOf(
+  name: string,
+  open: () => AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  try {
+    for await (const chunk of open()) yield chunk
+  } catch (error) {
+    throw unreadable(name, error)
+  }
+}
+
+export function unreadable(name: string, error: unknown): CommandError {
+  return new CommandError('io', `cannot read ${name}: ${(error as Error).message}`)
+}

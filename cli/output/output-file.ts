@@ -1,0 +1,57 @@
+/** The file that a command fills, or stdout for `-`. A file gets its name only when the command has succeeded. */
+import { Draft } from '../../protocol/files/draft.ts'
+import { expandHome } from '../../protocol/text/read.ts'
+import { type ExitCode, type Invocation, report } from '../command.ts'
+import { atAnyEnd } from '../signals.ts'
+import { unwritable } from './unwritable.ts'
+
+/** Waits while the reader is slow. */
+export type Write = (bytes: Uint8Array) => Promise<void>
+
+export function isStdout(file: string): boolean {
+  return ['-', '/dev/stdout', '/dev/fd/1'].includes(file)
+}
+
+/** The file is opened before `work` begins, so a wrong path fails first. Throws CommandError `unwritable`. */
+export async function withOutput<T>(
+  { io }: Invocation,
+  file: string,
+  work: (write: Write) => Promise<T>,
+): Promise<T> {
+  if (isStdout(file)) {
+    // After a failure it never resolves: cli.ts ends the process.
+    return work(
+      (bytes) => new Promise((done) => io.stdout.write(bytes, (error) => error ?? done())),
+    )
+  }
+  const orUnwritable = <R>(step: () => R): R => {
+    try {
+      return step()
+    } catch (error) {
+      throw unwritable(file, error)
+    }
+  }
+  let draft: Draft | undefined
+  const discard = atAnyEnd(() => draft?.discard())
+  try {
+    const opened = orUnwritable(() => new Draft(expandHome(file), { isOutput: true }))
+    draft = opened
+    const result = await work(async (bytes) => orUnwritable(() => opened.write(bytes)))
+    orUnwritable(() => opened.commit())
+    return result
+  } finally {
+    discard()
+  }
+}
+
+/** As `report`, but on stderr when stdout has the data. */
+export function reportOutput(
+  { io, json }: Invocation,
+  file: string,
+  value: unknown,
+  lines: readonly string[],
+): ExitCode {
+  const { stdout, stderr, env } = io
+  const beside = { stdout: isStdout(file) ? stderr : stdout, stderr, env }
+  return report({ io: beside as Invocation['io'], json }, value, lines)
+}

@@ -1,0 +1,67 @@
+/** A progress bar on stderr, if that is a terminal. It is erased when the work ends, so the result stands alone. */
+import { sizeText } from '../../protocol/diagnosis/finding.ts'
+import type { Invocation } from '../command.ts'
+import { atAnyEnd } from '../signals.ts'
+
+export interface Task {
+  readonly label: string
+  readonly unit: 'bytes' | 'keys'
+  /** Null when it is unknown: the line then has the amount so far, and no bar. */
+  readonly total: number | null
+}
+
+/** Adds to the amount that is done. */
+export type Advance = (amount: number) => void
+
+const BAR_COLUMNS = { min: 5, max: 30 }
+
+export async function withProgress<T>(
+  { io, json }: Pick<Invocation, 'io' | 'json'>,
+  task: Task,
+  work: (advance: Advance) => Promise<T>,
+): Promise<T> {
+  if (io.stderr.isTTY !== true || io.env.TERM === 'dumb' || json) return work(() => {})
+  const { SingleBar } = (await import('cli-progress')).default
+  const startMs = performance.now()
+  let done = 0
+  const bar = new SingleBar({
+    stream: io.stderr,
+    clearOnComplete: true,
+    // Cuts a long line, and leaves the modes of the terminal alone.
+    linewrap: true,
+    format: () => progressLine(task, done, performance.now() - startMs, io.stderr.columns || 80),
+  })
+  const stop = atAnyEnd(() => bar.stop())
+  bar.start(1, 0)
+  try {
+    return await work((amount) => {
+      done += amount
+      // Draws when the work leaves no turn to the bar's timer.
+      bar.update(0)
+    })
+  } finally {
+    stop()
+  }
+}
+
+/** `saving [=====     ]  50%  12 MiB of 24 MiB  3 s left` */
+export function progressLine(task: Task, done: number, elapsedMs: number, columns: number): string {
+  const { label, unit, total } = task
+  const textOf = (amount: number): string =>
+    unit === 'bytes' ? sizeText(amount) : amount.toLocaleString('en-US')
+  const suffix = unit === 'bytes' ? '' : ` ${unit}`
+  if (total === null) {
+    return `${label}  ${done > 0 ? `${textOf(done)}${suffix}  ` : ''}${Math.floor(elapsedMs / 1000)} s`
+  }
+  const share = total > 0 ? Math.min(1, done / total) : 1
+  const isEstimated = share > 0 && share < 1 && elapsedMs >= 1000
+  const left = isEstimated ? `  ${Math.ceil((elapsedMs / share - elapsedMs) / 1000)} s left` : ''
+  const percent = `${Math.floor(share * 100)}%`.padStart(4)
+  const amounts = `${textOf(Math.min(done, total))} of ${textOf(total)}${suffix}`
+  // By the longest that the text can be, so that the bar keeps its width.
+  const room =
+    columns - `${label} [] 100%  ${textOf(total)} of ${textOf(total)}${suffix}  9999 s left `.length
+  const width = Math.max(BAR_COLUMNS.min, Math.min(BAR_COLUMNS.max, room))
+  const filled = '='.repeat(Math.floor(share * width)).padEnd(width)
+  return `${label} [${filled}] ${percent}  ${amounts}${left}`.slice(0, columns - 1)
+}

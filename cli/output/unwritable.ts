@@ -1,0 +1,26 @@
+/** Why a file or stdout cannot be written, for the user. */
+import { dirname } from 'node:path'
+import { CommandError } from '../../protocol/command-error.ts'
+
+const HINTS: Readonly<Record<string, string>> = {
+  EFTYPE: 'To write to a pipe or a device, give - as the file, and redirect stdout',
+  ELINK: 'Name the file that it points to, or remove the link',
+}
+
+export function unwritable(file: string, error: unknown): CommandError {
+  const { code = '', message } = error as NodeJS.ErrnoException
+  const why: Readonly<Record<string, string>> = {
+    ENOENT: `there is no folder ${dirname(file)}`,
+    ENOTDIR: `${dirname(file)} is no folder`,
+    EISDIR: 'it is a folder',
+    EFTYPE: 'it is not a regular file',
+    ELINK: "it is another user's symbolic link",
+    EACCES: 'permission denied',
+    EROFS: 'the file system is read-only',
+    ENOSPC: 'the disk is full',
+    EDQUOT: 'the disk quota is exceeded',
+    EPIPE: 'its reader has ended',
+  }
+  const what = `${file} cannot be written: ${why[code] ?? message}`
+  return new CommandError('unwritable', what, HINTS[code] ?? null)
+}

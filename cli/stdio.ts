@@ -1,0 +1,58 @@
+/**
+ * stdin and stdout that lose nothing silently. Node's own ignore a short write to a file, discard all output to a block device, and read
+ * a directory or a block device as empty.
+ */
+import { closeSync, createReadStream, fstatSync } from 'node:fs'
+import { Writable } from 'node:stream'
+import { isatty } from 'node:tty'
+import { writeAll } from '../protocol/files/write-all.ts'
+
+const STDIN = 0
+const STDOUT = 1
+
+let stdin: NodeJS.ReadStream | null = null
+let isWholeOutputNeeded = false
+
+export function standardInput(): NodeJS.ReadStream {
+  if (stdin !== null) return stdin
+  const kind = fstatSync(STDIN)
+  const isMisread = kind.isDirectory() || kind.isBlockDevice()
+  stdin = isMisread ? (createReadStream('', { fd: STDIN }) as never) : process.stdin
+  return stdin
+}
+
+export function standardOutput(): NodeJS.WriteStream {
+  const kind = fstatSync(STDOUT)
+  if (kind.isFIFO() || kind.isSocket() || isatty(STDOUT)) return process.stdout
+  const file = new Writable({
+    write(chunk: Uint8Array, _encoding, done) {
+      try {
+        writeAll(STDOUT, chunk)
+      } catch (error) {
+        return done(error as Error)
+      }
+      done()
+    },
+  })
+  return file as NodeJS.WriteStream
+}
+
+/** NFS reports a full disk or an exceeded quota only at the close. Returns the error, if any. */
+export function closeOutput(): Error | null {
+  try {
+    if (fstatSync(STDOUT).isFile()) closeSync(STDOUT)
+    return null
+  } catch (error) {
+    return error as Error
+  }
+}
+
+/** For an output of which a part is useless, such as a backup. */
+export function needWholeOutput(): void {
+  isWholeOutputNeeded = true
+}
+
+/** The reader of the output may end early, as `head` does. */
+export function isHarmless(error: Error): boolean {
+  return (error as NodeJS.ErrnoException).code === 'EPIPE' && !isWholeOutputNeeded
+}

@@ -4,6 +4,9 @@ import type { CommandSpec } from '../declaration.ts'
 import { CLIENT, COMMON, DATA, flagsOf, TOPIC, YES } from '../flags.ts'
 
 const MACHINE = flagsOf(JOIN_FLAGS.filter(({ flag }) => flag.startsWith('machine')))
+const REVISIONS = {
+  'revision-above N': 'new revisions are higher than N, even if the clock is wrong',
+}
 
 export const WAL_DUMP: CommandSpec = {
   usage: 'wal dump <dir>',
@@ -19,6 +22,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
     flags: {
       ...DATA,
       'confirm DIGITS': 'confirm with the first 8 digits of the old clusterId',
+      ...REVISIONS,
       ...MACHINE,
       ...TOPIC,
       ...COMMON,
@@ -39,15 +43,20 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'snapshot save <file>',
     help: 'back up the whole state into a file, while writes go on',
+    notes: ['The file - is stdout: raft-p2p snapshot save - | gzip > backup.raft.gz'],
     flags: CLIENT,
     load: async () => (await import('./snapshot-save.ts')).save,
   },
   {
     usage: 'snapshot restore <file>',
     help: 'make a data directory that begins a new cluster from a backup',
+    notes: [
+      'The file - is stdin: gunzip < backup.raft.gz | raft-p2p snapshot restore - --data DIR',
+    ],
     flags: {
       ...DATA,
       'name NAME': "name of the node; without it one from the host's name",
+      ...REVISIONS,
       ...MACHINE,
       ...YES,
       ...TOPIC,

@@ -17,6 +17,7 @@ import { CommandError, type Invocation, type Run, report } from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
 import { confirm } from '../output/confirm.ts'
 import { inStoppedNode, joinCommand } from './local-data.ts'
+import { floorOf, warnOfClock } from './new-revisions.ts'
 
 /** The digits of the old clusterId that are typed as confirmation. */
 const DIGITS = 8
@@ -33,6 +34,7 @@ const IMPORT_WARNING = [
 
 export const recover: Run = (invocation) =>
   inStoppedNode(invocation, belongsNowhere, async (path) => {
+    const floor = floorOf(invocation)
     if (isReseedOpen(nodeDisk, path)) {
       finishReseed(nodeDisk, path)
       const identity = readIdentity(nodeDisk, path)
@@ -55,9 +57,11 @@ export const recover: Run = (invocation) =>
         clusterId: randomBytes(16).toString('hex'),
         urls: identity.members.find((one) => one.nodeKey === identity.publicKey)?.urls ?? [],
         reason: `${isPreview ? 'imported' : 'recovered'} from cluster ${clusterId}`,
+        floor: floor(),
       },
       old,
     )
+    warnOfClock(invocation, made)
     return reportNew(invocation, path, made.record.clusterId, made)
   })
 

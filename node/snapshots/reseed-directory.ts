@@ -33,11 +33,13 @@ export interface ReseedParts {
   readonly clusterId: string
   readonly urls: readonly string[]
   readonly reason: string
+  /** As for `writeCluster`. */
+  readonly floor?: number
 }
 
 /** Rejects with StorageError. The caller has finished any earlier attempt (`isReseedOpen`, `finishReseed`). */
 export async function reseed(parts: ReseedParts, old: OldState): Promise<NewCluster> {
-  const { disk, directory, identity, clusterId, urls, reason } = parts
+  const { disk, directory, identity, clusterId, urls, reason, floor } = parts
   if (isReseedOpen(disk, directory)) throw new Error('bug: another new cluster is moving in')
   const work = `${directory}/${WRITING}`
   disk.remove(`${directory}/${MOVING}`)
@@ -51,6 +53,7 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
       clusterId,
       self,
       reason,
+      floor,
     },
     old,
   )

@@ -26,7 +26,7 @@ import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
  * old (rule 14).
  */
 export const INDEX_GAP = 1_000_000
-/** The same for revisions and session ids. One entry may hold thousands of writes; a cluster makes so many in months. */
+/** The same for revisions and ids that are above the floor (revision-floor.ts). One entry may hold thousands of writes; a cluster makes so many in months. */
 export const REVISION_GAP = 1_000_000_000_000
 
 /** What one disk knows of a cluster. */
@@ -94,12 +94,16 @@ export interface NewClusterParts {
   readonly clusterId: string
   readonly self: Omit<Member, 'memberId'>
   readonly reason: string
+  /** Revisions and ids continue above it (revision-floor.ts). Without it they rise by REVISION_GAP. */
+  readonly floor?: number | undefined
 }
 
 export interface NewCluster {
   readonly record: ConfigurationRecord
   /** The first entry of the new cluster; its log starts behind it. */
   readonly start: EntryId
+  /** False: the old numbers had passed the floor, so an earlier restore may have issued the new ones. */
+  readonly isAtFloor: boolean
 }
 
 /**
@@ -128,11 +132,11 @@ export async function writeCluster(parts: NewClusterParts, old: OldState): Promi
   const start = { term: old.last.term + 1, index: old.last.index + INDEX_GAP }
   const payload = encodeConfigurationRecord(record)
   const entry: Entry = { term: start.term, index: start.index, kind: 'configuration', payload }
-  old.applied.skip(REVISION_GAP)
+  const isAtFloor = old.applied.skip(REVISION_GAP, parts.floor)
   old.applied.apply(entry)
   await writeSnapshot(parts.snapshots, old.applied, { clusterId, entry })
   await writeFirstBatch(parts.createLog(), start)
-  return { record, start }
+  return { record, start, isAtFloor }
 }
 
 async function writeSnapshot(

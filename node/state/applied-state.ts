@@ -248,10 +248,18 @@ export class AppliedState {
     return outcomes
   }
 
-  /** Gives out none of the next `count` revisions and session ids: another copy of this state may have done so. */
-  skip(count: number): void {
-    this.#machine.skip?.(count)
+  /**
+   * Revisions, lease ids and session ids continue above `floor`, or `gap` higher if they have passed it: another copy of this state may
+   * have given out those between. Returns whether they were below the floor.
+   */
+  skip(gap: number, floor = 0): boolean {
+    const { lastId } = this.#sessions
+    const isBelow = Math.max(lastId, this.#machine.changes?.revision ?? 0) < floor
+    // A machine that only adds the count also ends near the floor, since every earlier count went to the session ids too.
+    const count = isBelow ? floor - lastId : gap
+    this.#machine.skip?.(count, isBelow ? floor : 0)
     this.#sessions.skip(count)
+    return isBelow
   }
 
   get counts(): StateMachine['counts'] {

@@ -21,9 +21,9 @@ export interface StateMachine {
   apply(operation: Uint8Array): Uint8Array
   /**
    * Leaves out the next `count` numbers that the machine would give out, such as revisions. Another copy of this state may have given
-   * them out already (reseed.ts).
+   * them out already (reseed.ts). A counter that is below `floor` may continue from there instead: the floor rises with the wall clock.
    */
-  skip?(count: number): void
+  skip?(count: number, floor?: number): void
   /**
    * How many bytes the state takes, keys and overhead included: what the limit on the state counts. Without it the size of the last
    * snapshot counts, and the operations since.

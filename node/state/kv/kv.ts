@@ -120,9 +120,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(keyspace, decoded))
   }
 
-  skip(count: number): void {
-    this.#keyspace.revision += count
-    this.#keyspace.leases.skip(count)
+  skip(count: number, floor = 0): void {
+    const { revision } = this.#keyspace
+    this.#keyspace.revision = revision < floor ? floor : revision + count
+    this.#keyspace.leases.skip(count, floor)
     // Another copy may have made other changes with these revisions.
     this.#keyspace.history.restart(this.#keyspace.revision)
   }

@@ -105,9 +105,9 @@ export class Leases {
     return this.#nextEndMs
   }
 
-  /** Gives out none of the next `count` ids. */
-  skip(count: number): void {
-    this.#lastId += count
+  /** Continues above `floor`. If the ids have passed it, gives out none of the next `count`. */
+  skip(count: number, floor = 0): void {
+    this.#lastId = this.#lastId < floor ? floor : this.#lastId + count
   }
 
   /** Returns the id. Null: there are too many. */

@@ -145,6 +145,10 @@ export class Sessions {
     return sum.hex()
   }
 
+  get lastId(): number {
+    return this.#lastId
+  }
+
   /** Gives the next `count` ids to no session: another copy of this state may have used them (reseed.ts). */
   skip(count: number): void {
     this.#lastId += count

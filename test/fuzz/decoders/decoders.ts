@@ -52,6 +52,11 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/http/dashboard.ts': 'the address of its own page',
   'node/metrics/find-traces.ts#findTraces': 'looks up a global of its own process',
   // They look something up, or ask the system; nothing is decoded.
+  'protocol/files/draft.ts#isDraftName': 'compares one text with a pattern',
+  'protocol/files/owner.ts#isShared': 'looks at the mode of a directory',
+  'cli/stdio.ts#isHarmless': 'looks at the code of an error',
+  'cli/output/output-file.ts#isStdout': 'compares one text with three names',
+  'cli/data/backup-file.ts#readBackup': 'reads through decodeSnapshotHeader, which has a row',
   'protocol/text/read.ts#readFileBytes': 'collects bytes up to a limit',
   'protocol/text/read.ts#readStreamBytes': 'collects bytes up to a limit',
   'protocol/text/read.ts#readTextFile': 'reads through decodeText, which has a row',

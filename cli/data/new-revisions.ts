@@ -1,0 +1,22 @@
+/** What `snapshot restore` and `recover` share about the revisions of the new cluster. */
+import type { NewCluster } from '../../node/snapshots/reseed.ts'
+import { FLOOR_MAX, floorAt } from '../../node/snapshots/revision-floor.ts'
+import { type Invocation, textFlag, UsageError } from '../command.ts'
+
+/** Checks `--revision-above` now. The function gives the floor at the time of its call, which comes after the confirmation. */
+export function floorOf(invocation: Invocation): () => number {
+  const text = textFlag(invocation, 'revision-above') ?? '0'
+  if (!/^\d+$/.test(text) || Number(text) > FLOOR_MAX) {
+    throw new UsageError(`--revision-above takes a whole number up to ${FLOOR_MAX}, not "${text}"`)
+  }
+  return () => Math.max(Number(text), floorAt(Date.now()))
+}
+
+export function warnOfClock({ io }: Invocation, { isAtFloor }: NewCluster): void {
+  if (isAtFloor) return
+  io.stderr.write(
+    `raft-p2p: warning: this machine's clock (${new Date().toISOString()}) is wrong, or behind that of an earlier restore.\n` +
+      '  Revisions continue above those of this data, but another restore of it may have issued them already.\n' +
+      '  If so, do it again with the right time, or with --revision-above N.\n',
+  )
+}

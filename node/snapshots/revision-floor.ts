@@ -1,0 +1,19 @@
+/**
+ * Where revisions, lease ids and session ids continue after a restore or `recover`. A backup cannot know what earlier restores of it have
+ * issued, so the wall clock orders them: the floor counts microseconds, and no cluster issues a million numbers a second.
+ */
+
+/** A recent epoch keeps the numbers at 15 digits until 2051, the most that version 0.1.0 reads in a query string. */
+const EPOCH_MS = Date.UTC(2020, 0, 1)
+const NUMBERS_PER_MS = 1000
+/** A clock outside these years is wrong, as on a machine without a battery. The last floor is 5.7e15. */
+const PLAUSIBLE_MS = { min: Date.UTC(2026, 0, 1), max: Date.UTC(2200, 0, 1) }
+
+/** Leaves room for 3,000 gaps below the ids of shared leases and 2^53. */
+export const FLOOR_MAX = 6e15
+
+/** 0 when the clock is of no use. */
+export function floorAt(wallClockMs: number): number {
+  if (wallClockMs < PLAUSIBLE_MS.min || wallClockMs > PLAUSIBLE_MS.max) return 0
+  return Math.floor(wallClockMs - EPOCH_MS) * NUMBERS_PER_MS
+}

@@ -48,6 +48,10 @@ const isEndpoint = objectOf({
   nodeKey: hex(64),
   pid: integer(0),
   adminToken: optional(text(SMALL_FILE_BYTES_MAX)),
+  /** Not written by 0.1.0. */
+  writeToken: optional(text(SMALL_FILE_BYTES_MAX)),
+  /** Tells containers apart that share a volume. Only on Linux, and not written by 0.1.0. */
+  pidNamespace: optional(text(SMALL_FILE_BYTES_MAX)),
   /** SHA-256 in hex of the certificate it shows; none without TLS. */
   fingerprint: optional(text(SMALL_FILE_BYTES_MAX)),
 })
@@ -99,7 +103,7 @@ export async function takeDirectory(
     }
     makePlace(disk, path)
     await check?.(path)
-    const lock = await acquireLock(disk, path)
+    const lock = await lockAnew(disk, path)
     return { path, lock, slot: null, archived: false, left: hasLeft(disk, path) }
   }
   const topicFolder = slotsFolder(wanted.dataRoot, wanted.discoveryKey)
@@ -133,9 +137,21 @@ function makePlace(disk: HostDisk, path: string): void {
   }
 }
 
+/** The endpoint of a killed node would look live under the new lock, and lead its token to whoever has that port now. */
+async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
+  const lock = await acquireLock(disk, path)
+  try {
+    if (readEndpoint(disk, path) !== null) removeEndpoint(disk, path)
+    return lock
+  } catch (failure) {
+    await lock.release()
+    throw failure
+  }
+}
+
 async function acquireUnlessLocked(disk: HostDisk, path: string): Promise<DirectoryLock | null> {
   try {
-    return await acquireLock(disk, path)
+    return await lockAnew(disk, path)
   } catch (failure) {
     if (failure instanceof StorageError && failure.code === 'locked') return null
     throw failure

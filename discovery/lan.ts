@@ -152,7 +152,7 @@ export class LanDiscovery implements Discovery {
       mdns,
       failed: false,
       unansweredQuestions: 0,
-      answeredMs: 0,
+      answeredMs: Number.NEGATIVE_INFINITY,
       answerTimer: null,
       secondStartMs: 0,
       packets: 0,
@@ -186,7 +186,7 @@ export class LanDiscovery implements Discovery {
   }
 
   #flooded(socket: LanSocket): boolean {
-    const nowMs = Date.now()
+    const nowMs = performance.now()
     if (nowMs - socket.secondStartMs >= 1000) {
       socket.secondStartMs = nowMs
       socket.packets = 0
@@ -196,10 +196,10 @@ export class LanDiscovery implements Discovery {
 
   #answerSoon(socket: LanSocket): void {
     if (socket.answerTimer !== null || this.#pace.closed || this.#self?.port === 0) return
-    const waitMs = Math.max(0, socket.answeredMs + ANSWER_GAP_MS - Date.now())
+    const waitMs = Math.max(0, socket.answeredMs + ANSWER_GAP_MS - performance.now())
     socket.answerTimer = setTimeout(() => {
       socket.answerTimer = null
-      socket.answeredMs = Date.now()
+      socket.answeredMs = performance.now()
       const self = this.#self
       if (self === null || socket.failed) return
       const tls = self.urls[0]?.startsWith('wss:') === true

@@ -20,10 +20,19 @@ export interface OwnAddress {
   readonly family: 4 | 6
 }
 
+/** Own addresses that are known to work, because links to other machines use them. */
+export interface WorkingAddresses {
+  /** One for each link. */
+  readonly ofLinks: readonly string[]
+  /** That of the link whose peer gets the list. */
+  readonly ofThisLink: string | null
+}
+
 export const LOOPBACK = '127.0.0.1'
 
 /** Virtual bridges have the same address on many machines: announced last, because they lead to the wrong one. */
-const VIRTUAL = /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel)/
+const VIRTUAL =
+  /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel|lx[cd]br|incusbr|mpqemubr|podman|kube-|cilium_|bridge1\d\d)/
 const WATCH_MS = 5000
 
 /** The last answer of the system. The question needs a file descriptor, and throws when the process has none left. */
@@ -118,10 +127,16 @@ export function reachableUrls(listener: {
   readonly port: number
   readonly advertise: readonly string[]
   readonly tls?: boolean
+  readonly working?: WorkingAddresses
 }): string[] {
   if (listener.advertise.length > 0) return [...listener.advertise]
   const scheme = listener.tls === true ? 'wss' : 'ws'
-  return reachableHosts(listener.host).map((host) => urlOf({ host, port: listener.port }, scheme))
+  const { ofLinks = [], ofThisLink } = listener.working ?? {}
+  const uses = (host: string): number =>
+    host === ofThisLink ? ofLinks.length + 1 : ofLinks.filter((one) => one === host).length
+  return reachableHosts(listener.host)
+    .sort((a, b) => uses(b) - uses(a))
+    .map((host) => urlOf({ host, port: listener.port }, scheme))
 }
 
 /** A ws:// or wss:// URL of bounded length: all that a hint may carry. */

@@ -171,7 +171,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       bootCounter: record.bootCounter,
       capability: derived.linkCapability,
       name: record.name,
-      urls: () => this.#urls(),
+      urls: (working) => this.#urls(working),
       clusterId: record.clusterId,
       random: Math.random,
       log: (event, fields) => log('debug', event, fields),
@@ -301,8 +301,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
     this.#clock?.stop()
     for (const timer of this.#timers) clearInterval(timer)
-    await Promise.all([this.#gateway.close(), this.#transport.close(), discovery])
+    // Before the port is free: another program may take it, and must not get this node's token.
     removeEndpoint(nodeDisk, this.#directory.path)
+    await Promise.all([this.#gateway.close(), this.#transport.close(), discovery])
     await this.#directory.lock.release()
     clearTimeout(deadline)
     this.#ended()
@@ -430,10 +431,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   // --- starting -----------------------------------------------------------------------------------------------------
 
-  #urls(): string[] {
+  #urls(working = this.#transport.workingAddresses): string[] {
     const { listen, advertise, tlsCert } = this.#options
     const { host } = listen
-    return reachableUrls({ host, port: this.#port, advertise, tls: tlsCert !== null })
+    return reachableUrls({ host, port: this.#port, advertise, tls: tlsCert !== null, working })
   }
 
   #writeEndpoint(): void {
@@ -442,6 +443,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       ...(this.#certificate && { fingerprint: this.#certificate.fingerprint }),
       nodeKey: this.#identity.record.publicKey,
       adminToken: this.#tokens().tokens.admin,
+      writeToken: this.#tokens().tokens.write,
       discoveryKey: toHex(this.#derived.discoveryKey),
       log: this.#log,
     })

@@ -34,6 +34,12 @@ export class PeerBook {
     const peer = peerIdOf(link.hello)
     this.#links.set(peer, [...(this.#links.get(peer) ?? []), link])
     this.#peers.set(link.linkId, peer)
+    return this.noteUrls(link)
+  }
+
+  /** Of the link's newest hello. Returns whether they are news. */
+  noteUrls(link: Link): boolean {
+    const peer = peerIdOf(link.hello)
     const before = this.#urls.get(peer)
     const { urls } = link.hello
     // Put the peer last: the oldest ones are forgotten first.

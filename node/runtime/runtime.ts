@@ -231,8 +231,13 @@ export class Runtime implements Service, TransportEvents {
     this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: 'direct' })
     this.#alarms.refusals.linked(nodeKey)
     const news = this.#peers.linkUp(link)
-    this.#leaderNews.addressesChanged()
     this.#founding.linkUp(nodeKey, hello)
+    this.#greeted(link, news)
+  }
+
+  /** `news`: the hello names other addresses than the one before. */
+  #greeted(link: Link, news: boolean): void {
+    this.#leaderNews.addressesChanged()
     this.#admission.consider(link)
     if (news && this.#replica?.memberOf(peerIdOf(link.hello)) != null) {
       this.#members.remember(this.#replica.committed)
@@ -276,8 +281,7 @@ export class Runtime implements Service, TransportEvents {
   helloChanged(link: Link): void {
     const { nodeKey, clusterId } = link.hello
     if (clusterId !== null) this.#founding.belongs(nodeKey, clusterId)
-    this.#admission.consider(link)
-    this.#wake()
+    this.#greeted(link, this.#peers.noteUrls(link))
   }
 
   refused(info: Parameters<TransportEvents['refused']>[0]): void {

@@ -3,6 +3,7 @@
  * answer. The network (WebSockets, or queues in memory for tests) brings channels and a clock.
  */
 
+import type { WorkingAddresses } from '../../discovery/addresses.ts'
 import { isOnlyHere, namesHere } from '../../discovery/hint-rules.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
@@ -11,6 +12,7 @@ import type { Clock } from './clock.ts'
 import { Dialer, type DialTarget } from './dialer.ts'
 import { ExchangeTurns } from './exchange-turns.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
+import { LinkAddresses, type Route } from './link-addresses.ts'
 import { LinkTable } from './link-table.ts'
 import { type AcceptClient, type DialResult, type LinkOptions, PeerLink } from './peer-link.ts'
 import type {
@@ -32,7 +34,7 @@ export interface TransportOptions
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
   /** The topic's link capability, 32 bytes. */
   readonly capability: Uint8Array
-  readonly urls: () => readonly string[]
+  readonly urls: (working?: WorkingAddresses) => readonly string[]
   /** The highest that this node supports. Default: that of this build. */
   readonly featureLevel?: number
   /** Clients that know the topic come the same way as nodes. Default: they are turned away. */
@@ -47,6 +49,8 @@ export interface Network {
   readonly clock: Clock
   /** Calls back exactly once, later than the call, with a channel or null. Returns a function that gives up: null comes then. */
   connect(target: DialTarget, connected: (channel: Channel | null) => void): () => void
+  /** A network in memory has no addresses. */
+  routeOf?(channel: Channel): Route | undefined
   /** Idempotent; resolves when nothing of it is open any more. */
   close(): Promise<void>
 }
@@ -62,7 +66,8 @@ export class PeerTransport implements Transport {
   readonly #nodeKey: string
   readonly #dialer: Dialer
   readonly #table: LinkTable
-  readonly #linkOptions: LinkOptions
+  readonly #linkOptions: Omit<LinkOptions, 'hello'>
+  readonly #addresses = new LinkAddresses(() => this.links)
   readonly #aborts = new Set<() => void>()
   /** Keys of the members, as `keep` was last told. */
   #members: ReadonlySet<string> = new Set()
@@ -84,7 +89,6 @@ export class PeerTransport implements Transport {
     const clusterId = (): string | null => this.#clusterId
     this.#linkOptions = {
       capability: options.capability,
-      hello: () => this.#ownHello(),
       clusterId,
       clock,
       acceptClient: options.acceptClient ?? ((channel) => channel.close()),
@@ -117,6 +121,10 @@ export class PeerTransport implements Transport {
 
   get links(): readonly Link[] {
     return this.#table.shown
+  }
+
+  get workingAddresses(): WorkingAddresses {
+    return this.#addresses.working()
   }
 
   /** Started, and not closing. */
@@ -240,17 +248,19 @@ export class PeerTransport implements Transport {
     >,
     proved?: () => void,
   ): void {
+    const route = this.#network.routeOf?.(channel) ?? {}
     const link = new PeerLink({
       ...how,
       linkId: this.#nextLinkId++,
       channel,
-      options: this.#linkOptions,
+      options: { ...this.#linkOptions, hello: () => this.#ownHello(route) },
       events: this.#table,
     })
+    this.#addresses.add(link, route)
     this.#table.add(link, proved)
   }
 
-  #ownHello(): Hello {
+  #ownHello(route: Route): Hello {
     const { storageId, bootId, bootCounter, name, urls } = this.#options
     const { featureLevel = FEATURE_LEVEL } = this.#options
     return {
@@ -261,13 +271,15 @@ export class PeerTransport implements Transport {
       clusterId: this.#clusterId,
       name,
       featureLevel,
-      urls: urls(),
+      urls: urls(this.#addresses.working(route)),
     }
   }
 
   #scheduleBeat(): void {
     this.#cancelBeat = this.#network.clock.later(this.#limits.pingMs, () => {
       this.#beat()
+      // A peer on this machine may have been told an address before any was known to work.
+      if (this.#addresses.haveChanged()) for (const link of this.#table.all) link.sendHello()
       this.#scheduleBeat()
     })
   }

@@ -4,9 +4,10 @@
  */
 import { type LookupAddress, lookup } from 'node:dns'
 import type { IncomingMessage } from 'node:http'
-import type { LookupFunction } from 'node:net'
+import { isIPv4, type LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
+import { sourceAddressTowards, type WorkingAddresses } from '../../discovery/addresses.ts'
 import { isAddressHere } from '../../discovery/hint-rules.ts'
 import { PEER_PATH } from '../../protocol/protocol.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
@@ -20,6 +21,7 @@ import { parsePeerUrl } from '../options/config.ts'
 import { systemClock } from './clock.ts'
 import type { DialTarget } from './dialer.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
+import type { Route } from './link-addresses.ts'
 import { dropOldest } from './link-table.ts'
 import { type Network, PeerTransport, type TransportOptions } from './peer-transport.ts'
 import type { Transport } from './transport.ts'
@@ -40,6 +42,7 @@ export interface WebSocketTransport extends Transport {
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
   /** How the last dial of this address failed. Null: it did not, or earlier, or in another way. */
   dialFailure(url: string, withinMs: number): DialFailure | null
+  readonly workingAddresses: WorkingAddresses
 }
 
 export function createTransport(options: TransportOptions): WebSocketTransport {
@@ -75,6 +78,7 @@ class WebSocketNetwork implements Network {
   })
   readonly #open = new Set<WebSocket>()
   readonly #failures = new Map<string, { readonly failure: DialFailure; readonly atMs: number }>()
+  readonly #routes = new WeakMap<Channel, Route>()
   #allClosed: (() => void) | null = null
 
   constructor(keyPair: KeyPair, handshakeMs: number) {
@@ -90,7 +94,7 @@ class WebSocketNetwork implements Network {
   ): void {
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       this.#track(webSocket)
-      accepted(this.#channel(webSocket, false))
+      accepted(this.#channel(webSocket, false, routeAt(request.socket)))
     })
   }
 
@@ -103,6 +107,7 @@ class WebSocketNetwork implements Network {
     let failure: DialFailure | null = null
     /** What it means if the time runs out now. Bun does not show its sockets: it stays null. */
     let ifLate: DialFailure | null = null
+    let route: Route | null = null
     const end = (channel: Channel | null): void => {
       if (ended) return
       ended = true
@@ -131,6 +136,7 @@ class WebSocketNetwork implements Network {
             ifLate = 'unreachable'
             tcp.once('connect', () => {
               ifLate = 'silent'
+              route = routeAt(tcp)
             })
           })
           request.end()
@@ -144,13 +150,17 @@ class WebSocketNetwork implements Network {
     const dialled = socket
     this.#track(dialled)
     dialled.on('open', () => {
-      if (!ended) end(this.#channel(dialled, true))
+      if (!ended) end(this.#channel(dialled, true, route ?? routeTowards(url)))
     })
     dialled.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
       failure = FAILURE_OF_CODE[code] ?? null
     })
     dialled.on('close', () => end(null))
     return () => end(null)
+  }
+
+  routeOf(channel: Channel): Route | undefined {
+    return this.#routes.get(channel)
   }
 
   close(): Promise<void> {
@@ -176,11 +186,13 @@ class WebSocketNetwork implements Network {
     dropOldest(this.#failures, FAILURES_REMEMBERED_MAX)
   }
 
-  #channel(socket: WebSocket, isInitiator: boolean): Channel {
-    return new NoiseChannel(new WebSocketByteStream(socket), {
+  #channel(socket: WebSocket, isInitiator: boolean, route: Route): Channel {
+    const channel = new NoiseChannel(new WebSocketByteStream(socket), {
       isInitiator,
       keyPair: this.#keyPair,
     })
+    this.#routes.set(channel, route)
+    return channel
   }
 
   #track(socket: WebSocket): void {
@@ -190,6 +202,22 @@ class WebSocketNetwork implements Network {
       if (this.#open.size === 0) this.#allClosed?.()
     })
   }
+}
+
+function routeAt({ localAddress, remoteAddress }: Route): Route {
+  return { localAddress, remoteAddress }
+}
+
+/** For a runtime that does not show its sockets. The kernel's routing table fills it in a moment later. */
+function routeTowards(url: string): Route {
+  const { hostname, port } = new URL(url)
+  const route: Route = { remoteAddress: hostname }
+  if (isIPv4(hostname)) {
+    void sourceAddressTowards({ host: hostname, port: Number(port || 80) }).then((address) => {
+      route.localAddress = address ?? undefined
+    })
+  }
+  return route
 }
 
 /** Resolves a name that a stranger gave. Refuses one that leads to this machine, which its text does not show. */

@@ -2,6 +2,7 @@
  * A command that failed, on the command line or in the shell: its code, its exit code, its sentence, and what to try next. The command
  * line, the shell and the options of a node share it.
  */
+import { shareClass } from './shared-class.ts'
 
 export const EXIT = {
   ok: 0,
@@ -37,6 +38,8 @@ export class UsageError extends CommandError {
     super('usage', message, hint)
   }
 }
+
+shareClass(UsageError, 'UsageError')
 
 /** Codes of the client library, of storage and of the commands that are not plain errors (1). */
 const EXIT_OF_CODE: Readonly<Record<string, number>> = {

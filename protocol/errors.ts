@@ -7,6 +7,7 @@ import {
   errorBodyIn,
   type WatchRefusal,
 } from './protocol.ts'
+import { shareClass } from './shared-class.ts'
 
 /** Of a code that this client does not know. */
 const CODE_SHOWN_CHARS = 64
@@ -79,6 +80,9 @@ export class PutManyError extends RaftError {
     this.results = results
   }
 }
+
+shareClass(RaftError, 'RaftError')
+shareClass(PutManyError, 'PutManyError')
 
 /** Reads the JSON of an error answer. What a node sends is not trusted: anything odd becomes `internal`. */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {

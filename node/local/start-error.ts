@@ -1,4 +1,5 @@
 /** Why a node could not start. */
+import { shareClass } from '../../protocol/shared-class.ts'
 
 export type StartErrorCode =
   | 'locked'
@@ -23,3 +24,5 @@ export class StartError extends Error {
     this.code = code
   }
 }
+
+shareClass(StartError, 'StartError')

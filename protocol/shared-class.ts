@@ -1,0 +1,16 @@
+/**
+ * A process may hold two copies of this library: an ES module and CommonJS, two bundles of one server, or two versions. Then
+ * `instanceof` would silently be false for an error from the other copy.
+ */
+
+/** Makes `instanceof type` true for the instances of every copy's class of this `name`. Subclasses keep the usual check. */
+export function shareClass(type: { readonly prototype: object }, name: string): void {
+  const brand = Symbol.for(`raft-p2p.${name}`)
+  Object.defineProperty(type.prototype, brand, { value: true })
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value)
+      return typeof value === 'object' && value !== null && brand in value
+    },
+  })
+}

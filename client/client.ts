@@ -159,6 +159,12 @@ export async function connect(
   urls: string | readonly string[],
   options: ConnectOptions = {},
 ): Promise<Client> {
+  // Types cannot tell: they are the same for every bundler, and most bundles are for servers.
+  if ('topic' in options && options.topic !== undefined && options.token === undefined) {
+    const message =
+      'this is the build for browsers and edge runtimes, which cannot use a topic: pass a token, or bundle for Node'
+    throw new RaftError({ code: 'unauthorised', message, retriable: false, maybeApplied: false })
+  }
   if (options.signal?.aborted === true) {
     const message = 'connecting was aborted'
     const cause: unknown = options.signal.reason

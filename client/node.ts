@@ -4,8 +4,10 @@
  */
 import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
+import { explainNativeCode } from '../protocol/native-code.ts'
 import type { ClientRole } from '../protocol/secure/client-hello.ts'
-import { openTls, type TlsTrust } from '../protocol/secure/node-tls.ts'
+import { openTls } from '../protocol/secure/node-tls.ts'
+import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import {
   type Client,
   type ConnectOptions as CommonOptions,
@@ -14,7 +16,7 @@ import {
 } from './client.ts'
 
 export { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
-export type { TlsTrust } from '../protocol/secure/node-tls.ts'
+export type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 export * from './client.ts'
 
 /** Also has all options of the browser entry, such as `token` and `followLeader`. */
@@ -44,7 +46,9 @@ export async function connect(
   }
   // With native code, which clients without a topic do not load.
   const { linkCapabilityOf, parseTopic, rootKeyOf } = await import('../protocol/secure/topic.ts')
-  const { topicWebSocket } = await import('./connection/topic-web-socket.ts')
+  const { topicWebSocket } = await import('./connection/topic-web-socket.ts').catch(
+    explainNativeCode,
+  )
   const capability =
     typeof topic === 'string' ? linkCapabilityOf(await rootKeyOf(parseTopic(topic), null)) : topic
   const { token: _, ...others } = options

@@ -16,6 +16,7 @@ import {
   check,
   checkFsync,
   checkMulticast,
+  checkNativeCode,
   checkRoom,
   checkRuntime,
   checkUdp,
@@ -48,6 +49,7 @@ export const doctor: Run = async (invocation) => {
   const nodes = await localNodes(invocation)
   const checks = [
     checkRuntime(runtimeName(), process.platform),
+    ...(await checkNativeCode()),
     await checkUdp(),
     await checkMulticast(runtimeName()),
   ]

@@ -18,6 +18,7 @@ import {
   sizeText,
   step,
 } from '../../protocol/diagnosis/diagnosis.ts'
+import { explainNativeCode } from '../../protocol/native-code.ts'
 
 export interface Check {
   readonly name: string
@@ -36,8 +37,6 @@ export function check(
   return { name, result, detail, steps }
 }
 
-/** As `engines` in package.json has it. */
-const NODE_MIN = { major: 20, minor: 20 }
 const MDNS_GROUP = '224.0.0.251'
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
@@ -53,9 +52,24 @@ export function checkRuntime(runtime: string, platform: string): Check {
     return check('runtime', 'failed', detail, step('Use Linux, macOS, or WSL on Windows'))
   }
   const [name, major, minor] = runtime.split(/[ .]/)
-  const aboveMin = Number(major) - NODE_MIN.major || Number(minor) - NODE_MIN.minor
-  if (name !== 'node' || aboveMin >= 0) return check('runtime', 'ok', detail)
+  if (name !== 'node' || isSupportedNode(Number(major), Number(minor)))
+    return check('runtime', 'ok', detail)
   return check('runtime', 'warning', `${detail} is not tested`, step('Install the newest Node 24'))
+}
+
+/** As `engines` in package.json. Node 21, 22.0 and 22.1 lack the CRC-32 of the log. */
+function isSupportedNode(major: number, minor: number): boolean {
+  return major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 20)
+}
+
+/** No check where it loads. */
+export async function checkNativeCode(): Promise<Check[]> {
+  try {
+    await import('../../protocol/secure/noise-channel.ts').catch(explainNativeCode)
+    return []
+  } catch (error) {
+    return [check('native', 'failed', (error as Error).message)]
+  }
 }
 
 export async function checkUdp(): Promise<Check> {

@@ -5,16 +5,7 @@
 import { createHash } from 'node:crypto'
 import { isIP } from 'node:net'
 import { type ConnectionOptions, checkServerIdentity, connect, type TLSSocket } from 'node:tls'
-
-export interface TlsTrust {
-  /**
-   * PEM. Authorities that are trusted in place of the runtime's list. A node's own certificate among them is accepted as it is, under any
-   * name and address.
-   */
-  readonly ca?: string | undefined
-  /** SHA-256, in hex, of certificates that are accepted as they are, besides what the authorities vouch for. */
-  readonly fingerprints?: readonly string[] | undefined
-}
+import type { TlsTrust } from './tls-trust.ts'
 
 /** As `createConnection` of node:http and ws take it: `done` gets the socket once it is safe to write to. */
 export type OpenTls = (

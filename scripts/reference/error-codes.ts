@@ -24,6 +24,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'lock-lost': 'The lease ended before the work did: another process may have held the lock since.',
   locked: 'A running process holds the data directory.',
   machine: 'Your state machine crashed or hung. The message names the command.',
+  'native-code':
+    'The native code of encrypted links cannot be loaded: the system is [not supported](../guide/install.md#requirements), or it was [bundled](../guide/install.md#bundlers). `connect` with a topic also rejects with this.',
   'no-answer': 'A simulated request got no answer within its virtual time.',
   'no-data': 'The node, data directory or file that the command needs does not exist.',
   'no-leader': 'The cluster has no leader, or this node is cut off from it or has not caught up.',

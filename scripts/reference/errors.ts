@@ -40,7 +40,13 @@ export function errorsPage(source: Source): Page {
   const isOwn = (one: string): boolean => !ERROR_CODES.some((known) => known === one)
   const library = ofClasses('RaftError').filter(isOwn)
   const simulated = ofClasses('SimulatedRequestError').filter(isOwn)
-  const start = ofClasses('StartError', 'StorageError', 'CertificateError', 'TopicError')
+  const start = ofClasses(
+    'StartError',
+    'StorageError',
+    'CertificateError',
+    'TopicError',
+    'NativeCodeError',
+  )
   const fatal = fatalCodes(source)
   const commands = source.callsOf(/^CommandError$/).flatMap(([first]) => source.stringsOf(first))
   const all = [...ERROR_CODES, ...library, ...simulated, ...start, ...fatal, ...commands]

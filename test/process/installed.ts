@@ -2,29 +2,51 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { ROOT, Running } from './harness.ts'
+import { CLI, Running } from './harness.ts'
 
-const INSTALL_MS_MAX = 120_000
+const INSTALL_MS_MAX = 240_000
 /** What npm may need to trust its registry. The runner hides it from all other programs. */
 export const REGISTRY_TRUST = {
   NODE_EXTRA_CA_CERTS: process.env.TEST_REGISTRY_CA_CERTS ?? process.env.NODE_EXTRA_CA_CERTS,
 }
+/** The folder of the package under test. */
+export const PACKAGE = join(CLI, '../../..')
+export const NPM_QUIETLY = ['--prefer-offline', '--no-audit', '--no-fund']
+
+/** Runs a program in `cwd` to its end, demands exit code 0, and returns what it printed. */
+export async function succeed(
+  cwd: string,
+  command: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+): Promise<string> {
+  const running = new Running({ command, cwd, env: { RAFT_P2P_DHT: 'off', ...env } })
+  const { code } = await running.ended(INSTALL_MS_MAX)
+  assert.is(code, 0, `${command.join(' ')}\n${running.tail()}`)
+  return running.stdout.trim()
+}
+
+export function npm(folder: string, ...args: readonly string[]): Promise<string> {
+  return succeed(folder, ['npm', ...args, '--ignore-scripts'], REGISTRY_TRUST)
+}
+
+/** Returns the path of the packed file. It does not build: dist/ is built, and other tests use it. */
+export async function pack(folder: string): Promise<string> {
+  return join(folder, await npm(folder, 'pack', PACKAGE))
+}
 
 /** Into an empty folder, with `others` beside it. */
 export async function install(folder: string, others: readonly string[] = []): Promise<void> {
-  const npm = async (...args: readonly string[]): Promise<string> => {
-    const command = ['npm', ...args, '--ignore-scripts']
-    const running = new Running({
-      command,
-      cwd: folder,
-      env: { RAFT_P2P_DHT: 'off', ...REGISTRY_TRUST },
-    })
-    const { code } = await running.ended(INSTALL_MS_MAX)
-    assert.is(code, 0, running.tail())
-    return running.stdout.trim()
-  }
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-  // dist/ is built, and other tests use it.
-  const file = await npm('pack', ROOT)
-  await npm('install', `./${file}`, ...others, '--prefer-offline', '--no-audit', '--no-fund')
+  await npm(folder, 'install', await pack(folder), ...others, ...NPM_QUIETLY)
+}
+
+/** Where it does not, this prints the reason to skip. */
+export async function registryAnswers(folder: string): Promise<boolean> {
+  try {
+    await npm(folder, 'view', 'ws', 'version', '--fetch-retries=0', '--fetch-timeout=20000')
+    return true
+  } catch {
+    console.log('SKIP the registry does not answer here')
+    return false
+  }
 }

@@ -190,7 +190,8 @@ diagnosis('doctor puts each finding in the place of its check', () => {
     runtimes.map((one) => checkRuntime(one, 'linux').result),
     ['ok', 'warning', 'warning', 'ok'],
   )
-  for (const version of ['22.0.0', '24.1.0', '26.3.0', '100.0.0']) {
+  assert.is(checkRuntime('node 22.1.0', 'linux').result, 'warning')
+  for (const version of ['22.2.0', '24.1.0', '26.3.0', '100.0.0']) {
     assert.is(checkRuntime(`node ${version}`, 'linux').result, 'ok', version)
   }
 })

@@ -1,0 +1,40 @@
+/** Encrypted links need native code. Its loader says only that it failed; this says why, and what to do. */
+
+const NEEDS =
+  'It needs macOS, or Linux with glibc 2.33 or later (Debian 12, Ubuntu 22.04, RHEL 9; not Alpine), on x64 or arm64.'
+const UNBUNDLE =
+  "It cannot be bundled. Keep raft-p2p external: --external:raft-p2p for esbuild, serverExternalPackages: ['raft-p2p'] for Next.js."
+const TOKEN = 'A client that connects with a token instead of the topic needs no native code.'
+
+/** What the package require-addon throws. */
+interface AddonError {
+  readonly code?: unknown
+  readonly message?: unknown
+  readonly cause?: { readonly message?: unknown }
+  /** The places where it looked. */
+  readonly candidates?: readonly unknown[]
+}
+
+class NativeCodeError extends Error {
+  override readonly name = 'NativeCodeError'
+  readonly code = 'native-code'
+}
+
+/** For the `catch` of an `import()` that reaches sodium-native. Other errors pass unchanged. */
+export function explainNativeCode(error: unknown): never {
+  const reason = reasonOf(error ?? {})
+  if (reason === null) throw error
+  const message = `Cannot load sodium-native, the native code of encrypted links: ${reason} ${TOKEN}`
+  throw new NativeCodeError(message, { cause: error })
+}
+
+function reasonOf({ code, message, cause, candidates = [] }: AddonError): string | null {
+  if (code === 'CANNOT_LOAD') return `${cause?.message ?? message}. ${NEEDS}`
+  // In a bundle that is an ES module, its loader fails before it looks.
+  if (/^(__filename is not defined|Dynamic require of)/.test(`${message}`)) {
+    return `${message}. ${UNBUNDLE}`
+  }
+  if (code !== 'ADDON_NOT_FOUND') return null
+  if (candidates.some((url) => `${url}`.includes('-musl/'))) return `this system has musl. ${NEEDS}`
+  return `its binary was not found. ${UNBUNDLE} ${NEEDS}`
+}

@@ -66,6 +66,7 @@ import { Addresses } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
+import { type ConsistentList, consistentList } from './consistent-list.ts'
 import {
   type Elected,
   elect,
@@ -519,6 +520,12 @@ export class Client implements OperationMethods {
   /** As `list`, with keys and values as bytes. */
   listBytes(prefix: BytesLike = '', options: ListOptions = {}): Listing<KvItem> {
     return listing((range) => this.#page(prefix, range, options), options, copyOf)
+  }
+
+  /** @internal For `raft-p2p export`. */
+  async consistentList(prefix: Uint8Array): Promise<ConsistentList> {
+    this.#needKeys()
+    return consistentList(this.#dispatcher, prefix)
   }
 
   /**

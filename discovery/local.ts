@@ -3,9 +3,11 @@
  * `<directory>/live`, and reads the others'. A file may be left over from a killed process: it is a hint like any other.
  */
 import { constants } from 'node:fs'
-import { lstat, mkdir, open, readdir, rename, unlink, utimes, writeFile } from 'node:fs/promises'
+import { lstat, open, readdir, unlink, utimes } from 'node:fs/promises'
 import { join } from 'node:path'
 import b4a from 'b4a'
+import { writeWhole } from '../protocol/files/draft.ts'
+import { makeOwnedDirectory } from '../protocol/files/owner.ts'
 import { decodeJsonObject } from '../protocol/json.ts'
 import {
   type Endpoint,
@@ -104,11 +106,8 @@ export class LocalDiscovery implements Discovery {
       const now = new Date()
       await utimes(path, now, now)
     } else {
-      await mkdir(this.#folder, { recursive: true, mode: 0o700 })
-      // Renamed into place: a reader sees the whole file or none. The pid tells two clones of one key apart.
-      const temporary = join(this.#folder, `.${this.#nodeKey}.${process.pid}.tmp`)
-      await writeFile(temporary, text, { mode: 0o600 })
-      await rename(temporary, path)
+      makeOwnedDirectory(this.#folder)
+      writeWhole(path, text)
       this.#written = text
     }
     this.#writtenMs = performance.now()

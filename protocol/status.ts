@@ -41,6 +41,10 @@ export interface NodeStatus {
   readonly snapshot: SnapshotStatus | null
   /** What keys, values and sessions take, and the most that `max-state` leaves for them. */
   readonly state: { readonly bytes: number; readonly bytesMax: number } | null
+  /** Keys in the store. Absent on a blank node, with a state machine of your own, and on older nodes. */
+  readonly keys?: number | undefined
+  /** Log time as this node estimates it: the clock by which leases and keys expire. Absent on blank and older nodes. */
+  readonly logTimeMs?: number
   /** Of the state that this node has applied. */
   readonly stateHash: StateHash | null
   /** Recent hashes, taken at the same log indexes on every member, so that they can be compared. */

@@ -5,14 +5,14 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { randomTopic } from '../../node/options/topic.ts'
 import { dataRoot } from '../../node/storage/directory.ts'
+import { writeWhole } from '../../protocol/files/draft.ts'
 import { CommandError } from '../command.ts'
 import { ownCommand } from '../own-command.ts'
 import { demoPathPrefix } from './demo-folders.ts'
@@ -127,7 +127,7 @@ export class DemoCluster {
 
   async #start(): Promise<void> {
     const topicFile = join(this.folder, 'topic')
-    await writeFile(topicFile, `${randomTopic()}\n`, { mode: 0o600 })
+    writeWhole(topicFile, `${randomTopic()}\n`)
     const dhtPorts = await freeUdpPorts(NODES)
     const bootstrap = dhtPorts.map((port) => `127.0.0.1:${port}`).join(',')
     for (const [i, dhtPort] of dhtPorts.entries()) {
@@ -206,7 +206,7 @@ export class DemoCluster {
   /** If this process is killed, the other nodes read here which ones to resume. */
   #notePaused(): void {
     const pids = this.#nodes.filter((one) => one.state === 'paused').map((one) => one.child.pid)
-    writeFileSync(join(this.folder, PAUSED_FILE), pids.join('\n'), { mode: 0o600 })
+    writeWhole(join(this.folder, PAUSED_FILE), pids.join('\n'))
   }
 
   #find(name: string): DemoNode {

@@ -24,6 +24,8 @@ const started = new Promise<ToFunction & { type: 'start' }>((resolve) => {
   start = resolve
 })
 
+// A logout signals the whole process group. The parent decides whether that ends it.
+process.on('SIGHUP', () => {})
 process.on('disconnect', () => process.exit(0))
 process.on('message', (message: ToFunction) => {
   if (message.type === 'start') start(message)

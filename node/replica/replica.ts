@@ -219,6 +219,10 @@ export class Replica {
     return this.#applied
   }
 
+  get estimatedLogTimeMs(): number {
+    return this.#clock.estimateMs
+  }
+
   get stateHashes(): readonly StateHash[] {
     return this.#applied.hashes
   }

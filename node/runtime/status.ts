@@ -28,7 +28,7 @@ const BLANK = {
   applicants: [],
 } as const
 
-type OfReplica = Pick<NodeStatus, keyof typeof BLANK>
+type OfReplica = Pick<NodeStatus, keyof typeof BLANK | 'keys' | 'logTimeMs'>
 
 /** What the runtime knows, as it is shown, and what the rest is made of. */
 export interface StatusParts extends Omit<NodeStatus, keyof OfReplica> {
@@ -73,6 +73,8 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
     snapshotIndex: raft.log.snapshotIndex,
     featureLevel: featureLevelOf(replica.committed),
     state: replica.quota.size,
+    keys: replica.counts?.keys,
+    logTimeMs: replica.estimatedLogTimeMs,
     stateHash: replica.stateHash,
     stateHashes: replica.stateHashes,
     quorum: {

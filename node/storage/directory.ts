@@ -4,6 +4,7 @@
  */
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { isDraftName } from '../../protocol/files/draft.ts'
 import { decodeJson } from '../../protocol/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../raft/shapes.ts'
 import type { HostDisk } from './disk.ts'
@@ -232,7 +233,9 @@ const HARMLESS = /^(lock|topic|endpoint\.json|archive-\d+|lost\+found)$/
 /** The names that a new node could mistake for its own, or destroy. `own`: files of the caller. */
 export function foreignNames(disk: HostDisk, directory: string, own: readonly string[]): string[] {
   if (disk.stat(directory) === null) return []
-  return disk.list(directory).filter((name) => !HARMLESS.test(name) && !own.includes(name))
+  return disk
+    .list(directory)
+    .filter((name) => !HARMLESS.test(name) && !isDraftName(name) && !own.includes(name))
 }
 
 /**

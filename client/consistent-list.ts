@@ -1,0 +1,88 @@
+/**
+ * All keys of a prefix as of one revision, in bounded memory. Nodes keep no old versions, but the watch history has what each change
+ * replaced. So a page gives the keys that have not changed since that revision, and the history gives the others.
+ */
+import { compareBytes } from '../protocol/bytes.ts'
+import { toList } from '../protocol/kv/transaction.ts'
+import {
+  type Changes,
+  cursorAt,
+  decodeChanges,
+  decodeKvList,
+  encodeKvQuery,
+  type KvItem,
+  type KvList,
+  type WatchCursor,
+  type WatchPlace,
+} from '../protocol/protocol.ts'
+import type { Dispatcher } from './connection/dispatcher.ts'
+
+export interface ConsistentList {
+  readonly revision: number
+  /**
+   * Each key once, in order except for those that change meanwhile. Fails with `compacted` when more changes between two pages than the
+   * history holds.
+   */
+  readonly pages: AsyncIterable<readonly KvItem[]>
+}
+
+/** A watch from here answers at once with the revision after the present one, which a linearizable read finds. */
+const PRESENT: WatchPlace = { from: 0, skip: 0 }
+
+export async function consistentList(
+  dispatcher: Pick<Dispatcher, 'call'>,
+  prefix: Uint8Array,
+): Promise<ConsistentList> {
+  const watch: WatchCursor = {
+    ...PRESENT,
+    target: prefix,
+    isKey: false,
+    hasPrevious: true,
+    isBrief: true,
+  }
+  function changesAt(place: WatchPlace): Promise<Changes> {
+    const cursor = cursorAt(watch, place)
+    return dispatcher.call({ type: 'watch', cursor }, {}, ({ body }) => decodeChanges(body))
+  }
+  function pageAfter(after: Uint8Array | undefined): Promise<KvList> {
+    const query = encodeKvQuery(toList(prefix, { after }))
+    const request = { type: 'query', query, consistency: 'linearizable' } as const
+    return dispatcher.call(request, {}, ({ body }) => decodeKvList(body))
+  }
+  let place: WatchPlace = await changesAt(PRESENT)
+  const revision = place.from - 1
+
+  async function* pages(): AsyncGenerator<readonly KvItem[]> {
+    for (let after: Uint8Array | undefined; ; ) {
+      const { items, more } = await pageAfter(after)
+      const unchanged = items.filter((item) => item.revision <= revision)
+      // Keys up to `after` are done, and a change after the page was read replaces an item that the page has.
+      const isMissing = ({ key, revision: written }: KvItem): boolean =>
+        written <= revision &&
+        (after === undefined || compareBytes(key, after) > 0) &&
+        !hasKey(unchanged, key)
+      const end = (await changesAt(PRESENT)).from
+      while (place.from < end) {
+        const { from, skip, events } = await changesAt(place)
+        place = { from, skip }
+        const replaced = events.flatMap(({ previous }) => previous ?? []).filter(isMissing)
+        if (replaced.length > 0) yield replaced
+      }
+      yield unchanged
+      if (!more) return
+      after = items.at(-1)?.key
+    }
+  }
+  return { revision, pages: pages() }
+}
+
+function hasKey(sorted: readonly KvItem[], key: Uint8Array): boolean {
+  for (let [low, high] = [0, sorted.length]; low < high; ) {
+    const middle = (low + high) >> 1
+    const order = compareBytes((sorted[middle] as KvItem).key, key)
+    if (order === 0) return true
+    if (order < 0) low = middle + 1
+    else high = middle
+  }
+  return false
+}

@@ -1,4 +1,6 @@
 /** Reads the arguments and flags of the commands for keys, on the command line. */
+import { parseDurationMs } from '../../protocol/duration.ts'
+import { KEY_TTL_MS_MAX } from '../../protocol/protocol.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { wholeNumber } from '../output/words.ts'
 import type { Exchange } from './keys.ts'
@@ -27,6 +29,18 @@ export function comparisonOf(invocation: Invocation): Exchange {
   if (isByValue) return { key, expected: words[0] ?? '', value }
   const expected = revision === null ? null : { revision: wholeNumber(revision, '--revision') }
   return { key, expected, value }
+}
+
+/** What follows `--ttl`, in ms. */
+export function ttlFrom(text: string | undefined): number {
+  const ttlMs = parseDurationMs(text ?? '') ?? 0
+  if (ttlMs >= 1 && ttlMs <= KEY_TTL_MS_MAX) return ttlMs
+  throw new UsageError('--ttl takes a duration such as 30s, 12h or 365d, of 100 years at most')
+}
+
+export function ttlOf(invocation: Invocation): number | undefined {
+  const text = textFlag(invocation, 'ttl')
+  return text === null ? undefined : ttlFrom(text)
 }
 
 export function numberOf(invocation: Invocation, flag: string): number | null {

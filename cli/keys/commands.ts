@@ -11,18 +11,31 @@ import { wholeNumber } from '../output/words.ts'
 import {
   comparisonFrom,
   endAfterKey,
-  keyFrom,
+  flagsAndKeyFrom,
   onlyKeyFrom,
   rangeFrom,
   takeSwitch,
 } from '../shell/arguments.ts'
-import { comparisonOf, consistencyOf, numberOf, transactionText } from './arguments.ts'
+import {
+  comparisonOf,
+  consistencyOf,
+  numberOf,
+  transactionText,
+  ttlFrom,
+  ttlOf,
+} from './arguments.ts'
 import type { CallArguments } from './calls.ts'
 import { givenValue } from './given-value.ts'
 import type { Exchange, GetArguments, WatchArguments, WriteArguments } from './keys.ts'
 import type { ListArguments } from './list.ts'
 
 const STALE: Flags = { stale: 'read the state of the connected node, which may be behind' }
+
+const TTL: FlagSpec = {
+  flag: 'ttl',
+  takes: 'DURATION',
+  help: 'the key is deleted after this time, such as 30s or 365d',
+}
 
 /** The same as the body of `POST /v1/txn`. */
 const TRANSACTION_FORM = [
@@ -45,7 +58,10 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     name: 'put',
     argument: '<value...>',
     help: 'write a value',
-    flag: { flag: 'lease', takes: 'LEASE', help: 'the key is deleted when this lease ends' },
+    flags: [
+      { flag: 'lease', takes: 'LEASE', help: 'the key is deleted when this lease ends' },
+      TTL,
+    ],
     shellAliases: ['SET'],
     operations: ['put'],
     run: async (...given) => (await import('./keys.ts')).put(...given),
@@ -53,7 +69,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
   writeCommand({
     name: 'del',
     help: 'delete a key, if it exists',
-    flag: { flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' },
+    flags: [{ flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' }],
     shellAliases: ['DELETE'],
     operations: ['delete', 'deleteRange'],
     run: async (...given) => (await import('./keys.ts')).del(...given),
@@ -218,17 +234,19 @@ interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'ope
   readonly name: string
   /** What follows the key. */
   readonly argument?: '<value...>' | '[by]'
-  /** In the shell it stands before the key. */
-  readonly flag?: FlagSpec
+  /** In the shell they stand before the key. */
+  readonly flags?: readonly FlagSpec[]
   readonly shellAliases?: readonly string[]
 }
 
+const SHELL_TAKES: Readonly<Record<string, string>> = { LEASE: ' n', DURATION: ' duration' }
+
 /** A write to a single key: `put <key> <value...>`. */
 function writeCommand(command: WriteCommand): CommandSpec {
-  const { name, argument, flag, shellAliases = [], ...shared } = command
+  const { name, argument, flags: specs = [], shellAliases = [], ...shared } = command
   const takesBytes = argument === '<value...>'
   const shellName = name.toUpperCase()
-  const flags = flagsOf(flag === undefined ? [] : [flag])
+  const flags = flagsOf(specs)
   const forms = {
     [`${name} <key> <value...>`]: 'several words are joined by a space',
     [`${name} <key> -`]: 'the bytes of stdin, a last newline included',
@@ -243,8 +261,9 @@ function writeCommand(command: WriteCommand): CommandSpec {
     async read(invocation) {
       const [key = '', ...words] = invocation.args
       const lease = numberOf(invocation, 'lease') ?? undefined
+      const ttlMs = ttlOf(invocation)
       const value = takesBytes ? await givenValue(invocation) : words.join(' ')
-      return { key, value, lease, isPrefix: switchFlag(invocation, 'prefix') }
+      return { key, value, lease, ttlMs, isPrefix: switchFlag(invocation, 'prefix') }
     },
     shell: {
       usage: `${shellName} key ${takesBytes ? 'value...' : (argument ?? '')}`.trim(),
@@ -252,20 +271,20 @@ function writeCommand(command: WriteCommand): CommandSpec {
       help: [
         shared.help,
         takesBytes && 'the value is the rest of the line',
-        flag && `with --${flag.flag}${flag.takes === null ? '' : ' n'}: ${flag.help}`,
+        ...specs.map(
+          ({ flag, takes, help }) => `with --${flag}${SHELL_TAKES[takes ?? ''] ?? ''}: ${help}`,
+        ),
       ]
         .filter(Boolean)
         .join('; '),
       takesKey: true,
       read(line) {
-        const first = keyFrom(line)
-        const isFlag = !first.quoted && flag !== undefined && first.text === `--${flag.flag}`
-        const lease =
-          isFlag && flag.flag === 'lease' ? wholeNumber(line.word()?.text, '--lease') : undefined
-        const key = (isFlag ? keyFrom(line) : first).bytes
+        const { key, given } = flagsAndKeyFrom(line, specs)
+        const lease = given.has('lease') ? wholeNumber(given.get('lease'), '--lease') : undefined
+        const ttlMs = given.has('ttl') ? ttlFrom(given.get('ttl')) : undefined
         if (takesBytes && line.atEnd) throw new UsageError(`${shellName} needs a key and a value`)
         if (argument === undefined) endAfterKey(line)
-        return { key, value: line.rest(), lease, isPrefix: isFlag && flag.flag === 'prefix' }
+        return { key, value: line.rest(), lease, ttlMs, isPrefix: given.has('prefix') }
       },
     },
   })

@@ -23,12 +23,16 @@ export interface WriteArguments {
   /** Empty when the operation has none. */
   readonly value: BytesLike
   readonly lease?: number | undefined
+  readonly ttlMs?: number | undefined
   /** Delete all keys that begin with `key`. */
   readonly isPrefix?: boolean
 }
 
-export const put: Action<WriteArguments> = async (client, { key, value, lease }, view) => {
-  const { revision } = await client.put(key, value, { lease, signal: view.signal })
+export const put: Action<WriteArguments> = async (client, { key, value, lease, ttlMs }, view) => {
+  if (lease !== undefined && ttlMs !== undefined) {
+    throw new UsageError('--lease and --ttl exclude each other')
+  }
+  const { revision } = await client.put(key, value, { lease, ttlMs, signal: view.signal })
   return written(view, { key: bytesOf(key), value: bytesOf(value), revision })
 }
 

@@ -2,14 +2,16 @@
 import Table from 'cli-table3'
 import type { View } from './types.ts'
 
+/** cli-table3 takes seconds for many thousand rows. */
+const DRAWN_ROWS_MAX = 1000
+
 /** Columns of text without colour or borders: the same on a terminal and in a pipe. */
 export function alignedLines(
   head: readonly string[],
   rows: readonly (readonly string[])[],
 ): string[] {
-  const all = [head, ...rows]
-  const widths = head.map((_, column) => Math.max(...all.map((row) => row[column]?.length ?? 0)))
-  return all.map((row) =>
+  const widths = widthsOf(head, rows)
+  return [head, ...rows].map((row) =>
     row
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join('  ')
@@ -23,7 +25,8 @@ export function tableText(
   head: readonly string[],
   rows: readonly (readonly string[])[],
 ): string {
-  if (!view.isShell || !view.isTerminal) return `${alignedLines(head, rows).join('\n')}\n`
+  const isDrawn = view.isShell && view.isTerminal && rows.length <= DRAWN_ROWS_MAX
+  if (!isDrawn) return `${alignedLines(head, rows).join('\n')}\n`
   const table = new Table({
     head: [...head],
     // No line between rows: more of them fit on a screen.
@@ -43,11 +46,14 @@ function spareRoom(
   rows: readonly (readonly string[])[],
   room: number,
 ): number {
-  const widths = head.map((name, column) =>
-    Math.max(name.length, ...rows.map((row) => row[column]?.length ?? 0)),
-  )
-  const narrow = widths.reduce((sum, width) => sum + Math.min(width, room), 0)
+  const narrow = widthsOf(head, rows).reduce((sum, width) => sum + Math.min(width, room), 0)
   return Math.max(0, view.width() - 3 * head.length - 1 - narrow)
+}
+
+function widthsOf(head: readonly string[], rows: readonly (readonly string[])[]): number[] {
+  return head.map((name, column) =>
+    rows.reduce((most, row) => Math.max(most, row[column]?.length ?? 0), name.length),
+  )
 }
 
 function cut(text: string, lengthMax: number): string {

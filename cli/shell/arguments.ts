@@ -1,5 +1,6 @@
 /** Reads the arguments in a line of the shell. What is wrong with them is a UsageError. */
 import type { Expected } from '../../client/client.ts'
+import type { FlagSpec } from '../../node/options/config.ts'
 import { UsageError } from '../../protocol/command-error.ts'
 import type { Work } from '../output/types.ts'
 import { type LineReader, type Word, wholeNumber } from '../output/words.ts'
@@ -16,6 +17,20 @@ export function keyFrom(line: LineReader): Word {
   const key = line.word()
   if (key === null || key.bytes.length === 0) throw new UsageError('a key is missing')
   return key
+}
+
+/** The flags in front of the key, each with the word behind it if it takes one, and the key. */
+export function flagsAndKeyFrom(
+  line: LineReader,
+  specs: readonly FlagSpec[],
+): { key: Uint8Array; given: Map<string, string | undefined> } {
+  const given = new Map<string, string | undefined>()
+  for (;;) {
+    const { quoted, text, bytes } = keyFrom(line)
+    const spec = specs.find(({ flag }) => !quoted && text === `--${flag}` && !given.has(flag))
+    if (spec === undefined) return { key: bytes, given }
+    given.set(spec.flag, spec.takes === null ? undefined : line.word()?.text)
+  }
 }
 
 export function onlyKeyFrom(line: LineReader): Uint8Array {

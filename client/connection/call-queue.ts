@@ -21,7 +21,7 @@ export class CallQueue {
 
   putBack(calls: readonly Call[]): void {
     if (calls.length === 0) return
-    this.#returned.push(...calls)
+    for (const call of calls) this.#returned.push(call)
     this.#sorted = false
   }
 

@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { MalformedError } from '../bytes.ts'
 import { RELATIONS } from './comparisons.ts'
+import { ttlMistake } from './expiry.ts'
 import type { KvItem } from './items.ts'
 import {
   type BytesLike,
@@ -61,7 +62,11 @@ const TARGETS = ['value', 'exists', 'revision', 'createRevision', 'version', 'le
 const STEPS: { readonly [Name in Step[0]]: (fields: Fields) => Step } = {
   put: (fields) => {
     const [lease, mediaType] = [fields.number('lease', 0), fields.text('mediaType', '')]
-    return ['put', fields.bytes('key'), fields.bytes('value'), { lease, mediaType }]
+    const ttlMs = fields.has('ttlMs') ? fields.number('ttlMs', undefined, [1, ANY[1]]) : undefined
+    const mistake = ttlMs === undefined ? null : ttlMistake(ttlMs, lease)
+    if (mistake !== null) throw new MalformedError(mistake)
+    const attributes = { lease, mediaType, ...(ttlMs !== undefined && { ttlMs }) }
+    return ['put', fields.bytes('key'), fields.bytes('value'), attributes]
   },
   append: (fields) => ['append', fields.bytes('key'), fields.bytes('value')],
   increment: (fields) => ['increment', fields.bytes('key'), fields.number('by', 1, ANY)],

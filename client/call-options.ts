@@ -18,4 +18,6 @@ export interface ReadOptions extends CallOptions {
 
 export interface ListOptions extends ReadOptions, ListRange {}
 
+export interface TtlOptions extends CallOptions, Pick<PutAttributes, 'ttlMs'> {}
+
 export interface PutOptions extends CallOptions, PutAttributes {}

@@ -28,6 +28,7 @@ import {
   textOf,
   toList,
   toOperation,
+  toPut,
   toRange,
   toTransaction,
   writtenBy,
@@ -37,6 +38,7 @@ import {
   decodeKvGot,
   decodeKvList,
   decodeKvResult,
+  decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
   decodeRangeDeleteResult,
@@ -61,7 +63,13 @@ import {
   writeKvQuery,
 } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
-import type { GrantOptions, ListOptions, PutOptions, ReadOptions } from './call-options.ts'
+import type {
+  GrantOptions,
+  ListOptions,
+  PutOptions,
+  ReadOptions,
+  TtlOptions,
+} from './call-options.ts'
 import { Addresses } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
@@ -104,7 +112,13 @@ export type {
   StateHash,
 } from '../protocol/status.ts'
 export * from './admin.ts'
-export type { GrantOptions, ListOptions, PutOptions, ReadOptions } from './call-options.ts'
+export type {
+  GrantOptions,
+  ListOptions,
+  PutOptions,
+  ReadOptions,
+  TtlOptions,
+} from './call-options.ts'
 export type { CallOptions, CallResult } from './connection/call.ts'
 export type { WebSocketConstructor } from './connection/connection.ts'
 export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts'
@@ -149,6 +163,8 @@ export interface PutItem {
   readonly key: BytesLike
   /** As for `put`. */
   readonly value: BytesLike
+  /** As for `put`. Default: the one in the options. */
+  readonly ttlMs?: number | undefined
 }
 
 /**
@@ -266,13 +282,15 @@ export class Client implements OperationMethods {
    */
   async putMany<const Items extends readonly PutItem[]>(
     items: Items,
-    options: CallOptions = {},
+    options: TtlOptions = {},
   ): Promise<{ -readonly [Position in keyof Items]: { revision: number } }> {
     // Before the first one is sent: a key that is none fails them all.
-    const encoded = items.map(({ key, value }) => [bytesOf(key), bytesOf(value)] as const)
-    const ends = await Promise.allSettled(
-      encoded.map(([key, value]) => this.put(key, value, options)),
+    const attributes: PutOptions = options
+    const puts = items.map(({ key, value, ttlMs }) =>
+      toPut(key, value, ttlMs === undefined ? attributes : { ...attributes, ttlMs }),
     )
+    const read = readerOf('put')
+    const ends = await Promise.allSettled(puts.map((put) => this.#write(() => put, options, read)))
     const results = ends.map((end) => (end.status === 'fulfilled' ? end.value : end.reason))
     if (ends.some(({ status }) => status === 'rejected')) throw new PutManyError(results)
     return results as { -readonly [Position in keyof Items]: { revision: number } }
@@ -315,13 +333,13 @@ export class Client implements OperationMethods {
     key: BytesLike,
     expected: Expected,
     value: BytesLike | null,
-    options: CallOptions = {},
+    options: TtlOptions = {},
   ): Promise<{ succeeded: boolean; revision: number }> {
     return this.#write(
       () => {
         const condition = conditionOf(expected)
         if (value === null) return { type: 'delete', key: bytesOf(key), condition }
-        return { type: 'put', key: bytesOf(key), value: bytesOf(value), condition }
+        return { ...toPut(key, value, { ttlMs: options.ttlMs }), condition }
       },
       options,
       ({ body }) => {
@@ -503,6 +521,16 @@ export class Client implements OperationMethods {
   /** The key with its value and revision, or null when it is absent. */
   getItem(key: BytesLike, options: ReadOptions = {}): Promise<KvItem | null> {
     return this.#get(key, options, copyOf)
+  }
+
+  /**
+   * The milliseconds until the key expires, by its `ttlMs` or its lease. Infinity when it does not expire, and null when it is absent. Fails
+   * with `unsupported` at a node of 0.1.0.
+   */
+  async ttl(key: BytesLike, options: ReadOptions = {}): Promise<number | null> {
+    this.#needKeys()
+    const query = encodeBriefly(writeKvQuery, { type: 'ttl', key: bytesOf(key) })
+    return this.#query(query, options, ({ body }) => decodeKvTtl(body))
   }
 
   /**

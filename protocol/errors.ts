@@ -11,6 +11,8 @@ import { shareClass } from './shared-class.ts'
 
 /** Of a code that this client does not know. */
 const CODE_SHOWN_CHARS = 64
+/** How a node of 0.1.0, which has no code `unsupported`, refuses a put with `ttlMs` and the query `ttl`. */
+const UNKNOWN_TTL: readonly unknown[] = ['unknown attributes', 'unknown query 8']
 
 /**
  * A node's codes, and some of the client's own. `aborted`: the caller gave up (its signal, or `close`). `unreachable`: no
@@ -87,9 +89,8 @@ shareClass(PutManyError, 'PutManyError')
 /** Reads the JSON of an error answer. What a node sends is not trusted: anything odd becomes `internal`. */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
-  // How a node of 0.1.0, which has no such code, refuses a put with `ttlMs`.
-  if (body?.code === 'bad-request' && body.message === 'unknown attributes') {
-    return errorBody('unsupported', 'ttlMs needs raft-p2p 0.2.0 or later on every member')
+  if (body?.code === 'bad-request' && UNKNOWN_TTL.includes(body.message)) {
+    return errorBody('unsupported', 'keys that expire need raft-p2p 0.2.0 or later on every member')
   }
   const shown = typeof body?.code === 'string' ? body.code.slice(0, CODE_SHOWN_CHARS) : 'no code'
   const message = `the node answered an error this client does not know: ${shown}`

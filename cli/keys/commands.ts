@@ -103,6 +103,21 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     },
     run: async (...given) => (await import('./keys.ts')).get(...given),
   }),
+  clientCommand<GetArguments>({
+    usage: 'ttl <key>',
+    help: 'print the milliseconds until a key expires, or "never"',
+    flags: STALE,
+    operations: ['ttl'],
+    role: 'read',
+    read: (invocation) => ({ key: invocation.args[0] ?? '', ...consistencyOf(invocation) }),
+    shell: {
+      usage: 'TTL key',
+      help: 'print the milliseconds until a key expires',
+      takesKey: true,
+      read: (line) => ({ key: onlyKeyFrom(line) }),
+    },
+    run: async (...given) => (await import('./keys.ts')).ttl(...given),
+  }),
   clientCommand<ListArguments>({
     usage: 'list [prefix]',
     help: 'print keys and values, in the order of the keys',
@@ -239,8 +254,6 @@ interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'ope
   readonly shellAliases?: readonly string[]
 }
 
-const SHELL_TAKES: Readonly<Record<string, string>> = { LEASE: ' n', DURATION: ' duration' }
-
 /** A write to a single key: `put <key> <value...>`. */
 function writeCommand(command: WriteCommand): CommandSpec {
   const { name, argument, flags: specs = [], shellAliases = [], ...shared } = command
@@ -272,7 +285,8 @@ function writeCommand(command: WriteCommand): CommandSpec {
         shared.help,
         takesBytes && 'the value is the rest of the line',
         ...specs.map(
-          ({ flag, takes, help }) => `with --${flag}${SHELL_TAKES[takes ?? ''] ?? ''}: ${help}`,
+          ({ flag, takes, help }) =>
+            `with --${flag}${takes === null ? '' : ` ${takes.toLowerCase()}`}: ${help}`,
         ),
       ]
         .filter(Boolean)

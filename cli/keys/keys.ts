@@ -65,6 +65,16 @@ export const get: Action<GetArguments> = async (client, { key, consistency }, vi
   return EXIT.ok
 }
 
+export const ttl: Action<GetArguments> = async (client, { key, consistency }, view) => {
+  const leftMs = await client.ttl(key, { signal: view.signal, consistency })
+  if (leftMs === null)
+    throw new CommandError('not-found', `there is no key ${wordFor(bytesOf(key))}`)
+  const remainingMs = Number.isFinite(leftMs) ? leftMs : null
+  if (view.json) await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), remainingMs }))
+  else await view.print(`${remainingMs ?? 'never'}\n`)
+  return EXIT.ok
+}
+
 export const del: Action<WriteArguments> = async (client, { key, isPrefix }, view) => {
   if (isPrefix) return deletePrefix(client, key, view)
   const { deleted, revision } = await client.delete(key, { signal: view.signal })

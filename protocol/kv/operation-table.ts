@@ -66,6 +66,7 @@ export const QUERIES = {
   get: { code: 1, stepLevel: 1 },
   list: { code: 2, stepLevel: 1 },
   leases: { code: 3, stepLevel: null },
+  ttl: { code: 8, stepLevel: null },
 } as const satisfies Record<string, Row>
 
 /** The names of the rows that have these values. */

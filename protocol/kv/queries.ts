@@ -7,7 +7,7 @@ import { only } from './results.ts'
 
 export type KvQuery = Readonly<ReturnType<typeof decodeKvQuery>>
 
-export type ItemQuery = Exclude<KvQuery, { readonly type: 'leases' }>
+export type ItemQuery = Extract<KvQuery, { readonly type: 'get' | 'list' }>
 
 export interface KvList {
   /** In the order of the keys. */
@@ -36,6 +36,7 @@ export function isQuery(request: { readonly type: string }): request is KvQuery 
 export function partsOfQuery(query: KvQuery): Part[] {
   switch (query.type) {
     case 'get':
+    case 'ttl':
       return [{ kind: 'key', bytes: query.key }]
     case 'list': {
       const { prefix, after } = query
@@ -58,7 +59,8 @@ export function encodeKvQuery(query: KvQuery): Uint8Array {
 export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
   switch (query.type) {
     case 'get':
-      return writer.u8(QUERIES.get.code).raw(query.key)
+    case 'ttl':
+      return writer.u8(QUERIES[query.type].code).raw(query.key)
     case 'list':
       writer.u8(QUERIES.list.code).bytes(query.prefix)
       writer.u8(query.after === null ? 0 : 1)
@@ -75,6 +77,7 @@ export function decodeKvQuery(bytes: Uint8Array) {
   const code = reader.u8()
   const type = QUERY_BY_CODE.get(code)
   if (type === 'get') return { type: 'get', key: reader.rest() } as const
+  if (type === 'ttl') return { type: 'ttl', key: reader.rest() } as const
   if (type === 'leases') {
     // Those with a higher id than `after`.
     return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
@@ -105,6 +108,19 @@ export function encodeKvGot(item: KvItem | null): Uint8Array {
 export function decodeKvGot(bytes: Uint8Array): KvItem | null {
   const reader = new ByteReader(bytes)
   return only(reader, reader.flag() ? itemFrom(reader) : null)
+}
+
+/** The answer to `ttl`: the milliseconds that are left. Infinity: the key does not expire. Null: it is absent. */
+export function encodeKvTtl(remainingMs: number | null): Uint8Array {
+  if (remainingMs === null) return Uint8Array.of(0)
+  if (remainingMs === Number.POSITIVE_INFINITY) return Uint8Array.of(1, 0)
+  return new ByteWriter(10).u8(1).u8(1).u64(remainingMs).finish()
+}
+
+export function decodeKvTtl(bytes: Uint8Array): number | null {
+  const reader = new ByteReader(bytes)
+  if (!reader.flag()) return only(reader, null)
+  return only(reader, reader.flag() ? reader.u64() : Number.POSITIVE_INFINITY)
 }
 
 export function encodeKvList(list: KvList): Uint8Array {

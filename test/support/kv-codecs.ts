@@ -17,6 +17,7 @@ import {
   decodeKvOperation,
   decodeKvQuery,
   decodeKvResult,
+  decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
   decodeOperation,
@@ -29,6 +30,7 @@ import {
   encodeKvOperation,
   encodeKvQuery,
   encodeKvResult,
+  encodeKvTtl,
   encodeLeaseList,
   encodeLeaseResult,
   encodeRangeDeleteResult,
@@ -102,6 +104,7 @@ function queriesByType(key: fc.Arbitrary<Uint8Array>): Arbitraries<QueryType> {
       limit,
       keysOnly: fc.boolean(),
     }),
+    ttl: fc.record({ type: fc.constant('ttl' as const), key }),
     leases: fc.record({ type: fc.constant('leases' as const), after: u64, limit }),
   }
 }
@@ -291,6 +294,7 @@ export const KV_CODECS: readonly Codec<never>[] = [
       more: fc.boolean(),
     }),
   ),
+  codec(decodeKvTtl, encodeKvTtl, fc.oneof(u64, fc.constantFrom(null, Number.POSITIVE_INFINITY))),
   codec(decodeKvEvent, encodeKvEvent, kvEvent),
 ]
 

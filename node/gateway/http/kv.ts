@@ -25,6 +25,9 @@ export async function writeKey(
   type: KvOperation['type'],
 ): Promise<void> {
   const key = keyOf(store, exchange)
+  if (type !== 'put' && exchange.target.query.has('ttlMs')) {
+    throw refuse('bad-request', 'only PUT takes ttlMs; POST and PATCH keep the time of the key')
+  }
   const guard = writeCondition(exchange.request.headers)
   const condition = 'revisions' in guard ? { type: 'none' } : guard
   const value = OPERATIONS[type].hasValue
@@ -74,7 +77,16 @@ function contentTypeOf(mediaType: string): string {
 
 function attributesOf({ request, target }: Exchange): Attributes {
   const mediaType = request.headers['content-type'] ?? ''
-  return { mediaType, lease: numberOf(target, 'lease') ?? 0 }
+  const ttlMs = numberOf(target, 'ttlMs')
+  return { mediaType, lease: numberOf(target, 'lease') ?? 0, ...(ttlMs !== null && { ttlMs }) }
+}
+
+export async function getTtl(store: Store, exchange: Exchange): Promise<void> {
+  const key = exchange.target.query.get('key') ?? new Uint8Array(0)
+  const read = await store.ttl(exchange.call, key, consistencyOf(exchange))
+  tellLag(exchange, read)
+  if (read.value === null) throw refuse('not-found', 'no such key')
+  exchange.json({ remainingMs: Number.isFinite(read.value) ? read.value : null })
 }
 
 export async function listKeys(store: Store, exchange: Exchange): Promise<void> {
@@ -109,8 +121,8 @@ function pageOf(exchange: Exchange): PageRequest {
 function numberOf(target: Target, name: string): number | null {
   const word = wordOf(target, name)
   if (word === null) return null
-  const number = /^\d{1,15}$/.test(word) ? Number(word) : 0
-  if (number > 0) return number
+  const number = /^\d+$/.test(word) ? Number(word) : 0
+  if (number > 0 && Number.isSafeInteger(number)) return number
   throw refuse('bad-request', `${name} is a number of at least 1`)
 }
 

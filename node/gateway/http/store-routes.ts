@@ -5,6 +5,7 @@
 import type { OperationType, QueryType, StepType } from '../../../protocol/kv/operation-table.ts'
 import {
   type ErrorCode,
+  KEY_TTL_MS_MAX,
   type KvOperation,
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
@@ -13,7 +14,7 @@ import {
 import type { GatewayLimits } from '../limits.ts'
 import type { Store } from '../requests/store.ts'
 import type { Exchange, Method } from './exchange.ts'
-import { getKey, KEY_ROUTE, listKeys, listLeases, writeKey } from './kv.ts'
+import { getKey, getTtl, KEY_ROUTE, listKeys, listLeases, writeKey } from './kv.ts'
 import {
   ANY_WHOLE,
   bytes,
@@ -73,10 +74,13 @@ const BYTES = { '*/*': {} }
 const REVISION = { revision: WHOLE }
 const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
 const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
+const KEY_TIME = { ...COUNT, maximum: KEY_TTL_MS_MAX }
 const GRANTED_TIME = { ...WHOLE, description: 'as in the answer of the grant: it cannot change' }
 const WRITE_ERRORS: readonly ErrorCode[] = [
   ...(['session-expired', 'too-large', 'disk-full', 'quota'] as const),
 ]
+
+const KEY_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, 'compare-failed', 'not-found']
 
 export const STORE_ROUTES: StoreRoutes = {
   list: {
@@ -131,7 +135,29 @@ export const STORE_ROUTES: StoreRoutes = {
           },
         }),
       ),
-      errors: [...WRITE_ERRORS, 'not-found'],
+      errors: [...WRITE_ERRORS, 'not-found', 'unsupported'],
+    }),
+  },
+  ttl: {
+    method: 'GET',
+    hasHead: true,
+    path: '/v1/ttl',
+    role: 'read',
+    run: getTtl,
+    describe: () => ({
+      summary: 'the time until a key expires, by its ttlMs or its lease',
+      parameters: [{ ...inQuery('key', TEXT, 'the key'), required: true }, CONSISTENCY],
+      answer: json(
+        object({
+          remainingMs: {
+            ...WHOLE,
+            type: ['integer', 'null'],
+            description: 'null: it does not expire',
+          },
+        }),
+      ),
+      headers: ['Raft-Lag-Ms'],
+      errors: ['not-found', 'too-large'],
     }),
   },
   leases: {
@@ -141,7 +167,7 @@ export const STORE_ROUTES: StoreRoutes = {
     role: 'read',
     run: listLeases,
     describe: (limits) => ({
-      summary: 'all leases',
+      summary: 'all granted leases',
       parameters: [inQuery('after', COUNT, 'the last lease before'), limitOf(limits), CONSISTENCY],
       answer: json(
         object({
@@ -201,10 +227,14 @@ export const STORE_ROUTES: StoreRoutes = {
   put: {
     ...keyRoute('put', 'PUT', {
       summary: 'write a value',
-      parameters: [inQuery('lease', COUNT, 'the key is deleted when this lease ends')],
+      parameters: [
+        inQuery('lease', COUNT, 'the key is deleted when this lease ends'),
+        inQuery('ttlMs', KEY_TIME, 'the key is deleted after this time; not together with lease'),
+      ],
       body: BYTES,
+      errors: [...KEY_ERRORS, 'unsupported'],
     }),
-    step: { ...bytes('key'), ...bytes('value'), lease: WHOLE, mediaType: TEXT },
+    step: { ...bytes('key'), ...bytes('value'), lease: WHOLE, ttlMs: KEY_TIME, mediaType: TEXT },
   },
   delete: {
     ...keyRoute('delete', 'DELETE', {
@@ -245,7 +275,7 @@ function keyRoute(
     describe: () => ({
       answer: json(object(REVISION)),
       headers: ['ETag'],
-      errors: [...WRITE_ERRORS, 'compare-failed', 'not-found'],
+      errors: KEY_ERRORS,
       ...own,
       parameters: [MATCH, NONE_MATCH, KEPT, ...(own.parameters ?? [])],
     }),

@@ -10,6 +10,7 @@ import {
   decodeKvGot,
   decodeKvList,
   decodeKvResult,
+  decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
   decodeRangeDeleteResult,
@@ -154,6 +155,13 @@ export class Store {
     const read = await this.#prepareRead(call, { type: 'get', key }, consistency)
     const given = await call.whenRoom('read', read, ({ value }) => value.length)
     return { ...given, value: decodeKvGot(given.value) }
+  }
+
+  /** The value is the time that a key has left: Infinity when it does not expire, null when it is absent. */
+  async ttl(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<number | null>> {
+    const read = await this.#prepareRead(call, { type: 'ttl', key }, consistency)
+    const given = read()
+    return { ...given, value: decodeKvTtl(given.value) }
   }
 
   async list(

@@ -13,6 +13,7 @@ import {
   decodeOperation,
   decodeWideOperation,
   encodeKvResult,
+  encodeKvTtl,
   encodeLeaseList,
   hasWideCode,
   levelOfKvOperation,
@@ -146,6 +147,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   query(query: Uint8Array, logTimeMs = 0): Uint8Array {
     const decoded = decodeKvQuery(query)
+    if (decoded.type === 'ttl') {
+      const { item } = this.#keyspace.items.find(decoded.key)
+      return encodeKvTtl(item && this.#keyspace.leases.remainingMs(item.lease, logTimeMs))
+    }
     if (decoded.type !== 'leases') return answer(this.#keyspace, decoded)
     return encodeLeaseList(this.#keyspace.leases.list(decoded.after, decoded.limit, logTimeMs))
   }

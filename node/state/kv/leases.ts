@@ -202,24 +202,32 @@ export class Leases {
   list(after: number, limit: number, nowMs: number): LeaseList {
     if (isSharedLease(after + 1)) return this.#listShared(after + 1, limit, nowMs)
     const leases: LeaseInfo[] = []
-    for (const [lease, { ttlMs, endsMs, keys }] of this.#leases) {
+    for (const [lease, { ttlMs, keys }] of this.#leases) {
       if (lease <= after) continue
       if (leases.length >= limit) return { leases, more: true }
-      const remainingMs = Math.min(ttlMs, Math.max(0, endsMs - STAMP_AGE_MS_MAX - nowMs))
-      leases.push({ lease, ttlMs, remainingMs, keys: keys.size })
+      leases.push({ lease, ttlMs, remainingMs: this.remainingMs(lease, nowMs), keys: keys.size })
     }
     return { leases, more: false }
+  }
+
+  /** Without what the machine has added to the time that was asked for. Infinity: there is no such lease. */
+  remainingMs(id: number, nowMs: number): number {
+    const leftOf = (endsMs: number) =>
+      Math.max(0, endsMs - STAMP_AGE_MS_MAX - Math.max(nowMs, this.#nowMs))
+    if (isSharedLease(id)) return leftOf(deadlineOf(id) - DEADLINE_STEP_MS + 1)
+    const lease = this.#leases.get(id)
+    return lease === undefined
+      ? Number.POSITIVE_INFINITY
+      : Math.min(lease.ttlMs, leftOf(lease.endsMs))
   }
 
   #listShared(first: number, limit: number, nowMs: number): LeaseList {
     const leases: LeaseInfo[] = []
     for (const [deadlineMs, keys] of this.#deadlines.from(deadlineOf(first))) {
       if (leases.length >= limit) return { leases, more: true }
-      const remainingMs = Math.min(
-        LISTED_MS_MAX,
-        Math.max(0, deadlineMs - STAMP_AGE_MS_MAX - nowMs),
-      )
-      leases.push({ lease: sharedLeaseOf(deadlineMs), ttlMs: remainingMs, remainingMs, keys })
+      const lease = sharedLeaseOf(deadlineMs)
+      const remainingMs = Math.min(LISTED_MS_MAX, this.remainingMs(lease, nowMs))
+      leases.push({ lease, ttlMs: remainingMs, remainingMs, keys })
     }
     return { leases, more: false }
   }

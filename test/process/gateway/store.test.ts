@@ -146,6 +146,15 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
     keys: UNCHANGED,
     leases: [60_000, 90_000],
   },
+  ttl: {
+    library: async () => ({
+      remainingMs: (await client.ttl('x/1')) === Number.POSITIVE_INFINITY ? null : 0,
+    }),
+    route: () => node.call('GET /v1/ttl', 200, { query: { key: 'x/1' } }),
+    command: () => command(['ttl', 'x/1']),
+    answer: { remainingMs: null },
+    keys: UNCHANGED,
+  },
   keepLease: {
     library: (lease) => client.keepLease(lease),
     route: (lease) => node.call('POST /v1/leases/keepalive', 200, { body: { lease } }),

@@ -146,6 +146,29 @@ shell('a lease takes its keys along, and a prefix all that begin with it', async
   assert.is((await batch(lab, 'lease revoke 1\n')).code, 3)
 })
 
+shell('put --ttl lets a key expire, and ttl prints the time that is left', async () => {
+  const lab = await openShellLab()
+  const lines = 'put --ttl 365d a two  words\nttl a\nput "--ttl" x\nttl --ttl\nttl b\n'
+  const { code, out } = await batch(lab, lines)
+  assert.match(out, /^Success! Set "a" to: "two {2}words"\n315359\d{5}\n.*"--ttl".*\nnever\n$/)
+  assert.is(code, 3)
+})
+
+shell('lease list prints a full table of leases', async () => {
+  const lab = await openShellLab()
+  const leases = async ({ after = 0 } = {}) => {
+    const one = { ttlMs: 1000, remainingMs: 1, keys: 0 }
+    const page = Array.from({ length: 1024 }, (_, at) => ({ lease: after + at + 1, ...one }))
+    return { leases: page, more: after + 1024 < 131_072 }
+  }
+  lab.client.leases = leases
+  const { code, out } = await batch(lab, 'lease list\n')
+  assert.equal(
+    [code, out.slice(out.lastIndexOf('\n', out.length - 2))],
+    [0, '\n131072  1000    1        0\n'],
+  )
+})
+
 shell('watch prints each change, from a revision on', async () => {
   const lab = await openShellLab()
   const lines = 'put a 1\nput b 2\ndel a\nwatch from 1 limit 3\nWATCH a FROM 2 LIMIT 1\n'
@@ -216,6 +239,9 @@ shell('what cannot be meant is a usage error with the usage', async () => {
     'lease grant 1ms',
     'lease revoke 1 2',
     'put --lease x a 1',
+    'put --ttl 0 a 1',
+    'put --ttl 40000d a 1',
+    'put --ttl 1s --lease 1 a 1',
     'del --prefix',
     'elect',
     'elect --watch',

@@ -9,6 +9,7 @@ import {
   decodeKvGot,
   decodeKvOperation,
   decodeKvResult,
+  decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
   encodeKvOperation,
@@ -90,6 +91,24 @@ test('the list of leases has a shared one only for who asks for it, with times t
   assert.equal(after(0), { leases: [], more: false })
   const longest = 2 ** 32 - 1
   assert.equal(after(lease - 1).leases, [{ lease, ttlMs: longest, remainingMs: longest, keys: 1 }])
+})
+
+test('what remains of a key is never more than it was given, and at most half a second less', () => {
+  const machine = new KvMachine()
+  const left = (key: string, nowMs: number) =>
+    decodeKvTtl(machine.query(encodeKvQuery({ type: 'ttl', key: bytesOf(key) }), nowMs))
+  for (const ttlMs of [900, 901, 1400, YEAR_MS]) {
+    put(machine, 'a', { ttlMs })
+    const lostMs = ttlMs - 300 - (left('a', 300) as number)
+    assert.ok(lostMs >= 0 && lostMs < 500, `${lostMs} of ${ttlMs}`)
+  }
+  machine.apply(encodeWideOperation({ type: 'grantLease', ttlMs: 5000 }))
+  put(machine, 'leased', { lease: 1 })
+  put(machine, 'a', {})
+  assert.equal(
+    ['leased', 'a', 'absent'].map((key) => left(key, 300)),
+    [4700, Number.POSITIVE_INFINITY, null],
+  )
 })
 
 test('a time that is none, or one beside a lease, is refused by the caller and by the decoder', () => {

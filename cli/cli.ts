@@ -5,12 +5,14 @@
  *
  * The first line takes no arguments: BusyBox and the shims of pnpm do not understand `env -S`.
  */
-// These two come first: signals must be handled, and secrets hidden, before anything else is loaded.
+// These come first: signals must be handled, and secrets hidden, before anything else is loaded.
 import './signals.ts'
+import './exact-arguments.ts'
 import './hide-arguments.ts'
 import { Command, CommanderError, Option } from 'commander'
 import { VERSION } from '../node/options/version.ts'
-import { EXIT, type Invocation, type Io, reportFailure, UsageError } from './command.ts'
+import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
+import { collectValues, invocationOf } from './command-line.ts'
 import { unknownCommand } from './help/unknown.ts'
 import { COMMANDS, type CommandSpec, GROUPS, helpBelow } from './table.ts'
 
@@ -77,33 +79,18 @@ function termOf(command: Command): string {
   return `${names} ${command.usage().replace(/^\[options\] ?|\[command\]$/g, '')}`.trim()
 }
 
-/** A list may be one flag with commas, or the flag several times. */
 function addFlag(command: Command, flag: string, help: string): void {
   const [name, takes] = flag.split(' ')
   const names = name === 'follow' ? '-f, --follow' : `--${name}`
   const value = takes?.startsWith('[') ? takes : `<${takes}>`
   const option = new Option(takes === undefined ? names : `${names} ${value}`, help)
-  if (takes?.endsWith(',...')) {
-    option.argParser((text: string, before: string[] = []) => [...before, text])
-  }
-  command.addOption(option)
+  command.addOption(takes === undefined ? option : collectValues(option))
 }
 
 async function perform(spec: CommandSpec, command: Command): Promise<number> {
-  const options = command.opts<Record<string, unknown>>()
-  const flags: Record<string, unknown> = {}
-  for (const option of command.options) {
-    const flag = (option.long ?? '').slice(2)
-    const value = options[option.attributeName()]
-    // commander reads --no-lan as `lan: false`. Here it is the switch `no-lan`.
-    if (option.negate) flags[flag] = value === false ? true : undefined
-    else flags[flag] = Array.isArray(value) ? value.join(',') : value
-  }
-  const invocation: Invocation = { args: command.args, flags, json: flags.json === true, io }
+  const invocation = await invocationOf(spec, command, io)
   const run = await spec.load()
   if (!('context NAME' in spec.flags)) return run(invocation)
-  // The argument of `repl <topic>` names a cluster as --topic does.
-  if (spec.usage.endsWith('[topic]')) flags.topic ??= command.args[0]
   const { withContext } = await import('./connect/saved-contexts.ts')
   return run(withContext(invocation))
 }
@@ -111,8 +98,8 @@ async function perform(spec: CommandSpec, command: Command): Promise<number> {
 /** commander prints what is wrong with a command line. The exit code and the JSON are made here. */
 async function main(argv: readonly string[]): Promise<number> {
   const json = argv.includes('--json')
-  const level = argv.indexOf('--log-level')
-  const debug = argv[level + 1] === 'debug' ? level !== -1 : argv.includes('--log-level=debug')
+  const level = /\0--log-level[=\0](\w+)/.exec(`\0${argv.join('\0')}`)?.[1]
+  const debug = (level ?? io.env.RAFT_P2P_LOG_LEVEL) === 'debug'
   process.on('uncaughtException', (error) => {
     process.exit(reportFailure(error, { io, json, debug }))
   })

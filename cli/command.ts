@@ -3,6 +3,7 @@
  * topic, a token or a stack trace by itself.
  */
 
+import type { ConfigFile } from '../node/options/config.ts'
 import { EXIT, failureOf, failureText } from '../protocol/command-error.ts'
 import { harmless } from './output/words.ts'
 
@@ -18,6 +19,7 @@ export interface Invocation {
   readonly flags: Readonly<Record<string, unknown>>
   readonly json: boolean
   readonly io: Io
+  readonly config?: ConfigFile
 }
 
 export interface Io {
@@ -53,6 +55,11 @@ export function report(
   if (json) printJson(io, value)
   else for (const line of lines) io.stdout.write(`${line}\n`)
   return EXIT.ok
+}
+
+/** The command goes on. */
+export function warn({ stderr }: Partial<Pick<Io, 'stderr'>>, text: string): void {
+  stderr?.write(`raft-p2p: warning: ${harmless(text)}\n`)
 }
 
 export function printJson(io: Io, value: unknown): void {

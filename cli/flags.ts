@@ -10,7 +10,8 @@ export const COMMON: Flags = {
 }
 export const TOPIC: Flags = {
   'topic T': 'topic of the cluster (or RAFT_P2P_TOPIC)',
-  'topic-file FILE': 'read the topic from this file',
+  'topic-file FILE': 'read the topic from this file (or RAFT_P2P_TOPIC_FILE)',
+  'config FILE': "use the cluster that join's config file names (or RAFT_P2P_CONFIG)",
 }
 export const DATA: Flags = {
   'data DIR': 'data directory of a node on this machine (or RAFT_P2P_DATA)',

@@ -4,6 +4,8 @@
  */
 
 import { UsageError } from '../protocol/command-error.ts'
+import { withLocalPaths } from './local/given-options.ts'
+import { logReading, settleTopic, topicInText } from './local/settle-topic.ts'
 import { type LocalNode, startNode } from './local-node.ts'
 import { machineOf } from './machines/define-machine.ts'
 import {
@@ -15,7 +17,7 @@ import {
 import { createLog, type Log, type LogFunction, logInto } from './options/log.ts'
 import { parseTopic } from './options/topic.ts'
 import type { StateMachine } from './state/machine.ts'
-import { isProgramFolder } from './storage/directory.ts'
+import { dataRoot, isProgramFolder } from './storage/directory.ts'
 
 export type { Endpoint } from '../discovery/addresses.ts'
 export { hideArguments } from './local/process-title.ts'
@@ -67,14 +69,18 @@ export async function createNode(
       `"folders" takes a list of names such as "uploads" that the node does not use itself, not ${JSON.stringify(folders)}`,
     )
   }
-  const { isPhrase } = parseTopic(topic)
-  const given = gatherProgramOptions(options, process.env)
-  const resolved = resolveOptions(given, { topic, isPhrase, isTty: false })
+  const given = withLocalPaths(gatherProgramOptions(options, process.env))
+  const place = { data: given.get('data')?.text ?? null, dataRoot: dataRoot() }
+  const settled = await settleTopic(topicInText(topic), place)
+  const { isPhrase } = parseTopic(settled.topic)
+  const resolved = resolveOptions(given, { topic: settled.topic, isPhrase, isTty: false })
   const own = (machine ?? null) === null ? null : machineOf(machine)
   if (typeof own === 'string') {
     throw new UsageError(`"machine" has no ${own}(): make one with defineMachine`)
   }
-  return startNode(resolved, { log: logOf(log, resolved), machine: own, folders })
+  const nodeLog = logOf(log, resolved)
+  logReading(nodeLog, settled)
+  return startNode(resolved, { log: nodeLog, machine: own, folders })
 }
 
 function logOf(tell: NodeHooks['log'], { logFormat, logLevel }: NodeOptions): Log {

@@ -10,6 +10,7 @@ import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../node
 import { dataRoot, takeDirectory, writeTopic } from '../../node/storage/directory.ts'
 import { openIdentity } from '../../node/storage/identity.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
   type Invocation,
@@ -19,7 +20,17 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { derive, localNodes, wantedTopic } from '../connect/find-cluster.ts'
+import {
+  derive,
+  findCluster,
+  localNodes,
+  namesAddresses,
+  namesDirectory,
+  topicHere,
+  topicNamed,
+} from '../connect/find-cluster.ts'
+import { withNodeSettings } from '../connect/named-cluster.ts'
+import { refusesTopic } from '../connect/named-topic.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
 import { withHint } from './changes.ts'
@@ -32,7 +43,7 @@ export const topic: Run = async (invocation) => {
 
 /** The topic, the cluster's id and, when the cluster has renewed its secret, a key that expires. */
 export const invite: Run = async (invocation) => {
-  const named = await topicOf(invocation)
+  const named = await topicOfCluster(invocation)
   const options = {
     once: switchFlag(invocation, 'once'),
     validMs: durationOf(invocation, 'valid'),
@@ -45,8 +56,21 @@ export const invite: Run = async (invocation) => {
   if (clusterId === null) {
     throw new CommandError('not-founded', 'the cluster is not founded yet, so it has no id')
   }
-  const made = inviteOf(named, clusterId, key)
+  // A cluster that was discovered only now has told which reading of the topic is its own.
+  const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))
   return report(invocation, { invite: made, clusterId }, [made])
+}
+
+/** With addresses, it must be the topic of the nodes there: those of this machine may belong to another cluster. */
+async function topicOfCluster(invocation: Invocation): Promise<string> {
+  if (!namesAddresses(invocation) || namesDirectory(invocation)) return topicOf(invocation)
+  const { urls } = await findCluster(invocation)
+  const named = await topicNamed(invocation)
+  if (named !== null) return named.at(urls)
+  const local = await topicOf(invocation)
+  if (!(await refusesTopic(invocation, urls, local))) return local
+  const hint = 'Run this on a machine of that cluster, or give its topic with --topic-file FILE'
+  throw new CommandError('no-topic', `${urls[0]} is not the cluster of this machine`, hint)
 }
 
 /** The cluster of the stopped nodes on this machine. Null when there is none, or more than one. */
@@ -65,7 +89,7 @@ export const token: Run = async (invocation) => {
   if (action === 'rotate' && more.length === 0) return rotate(invocation)
   if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
   const role = roleOf(invocation)
-  const named = await topicOf(invocation)
+  const named = await topicOfCluster(invocation)
   // A running node knows whether the secret was renewed. Without one, the token is that of a cluster that never renewed it.
   const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
   const made =
@@ -105,7 +129,8 @@ interface NodeKey {
 }
 
 /** The public key of this machine's node, for `--founders`. It is made when there is none yet. */
-export const key: Run = async (invocation) => {
+export const key: Run = async (given) => {
+  const invocation = withNodeSettings(given)
   const { publicKey, path } = (await existingKey(invocation)) ?? (await newKey(invocation))
   return report(invocation, { nodeId: publicKey, data: path }, [publicKey])
 }
@@ -125,7 +150,7 @@ async function existingKey(invocation: Invocation): Promise<NodeKey | null> {
 async function newKey(invocation: Invocation): Promise<NodeKey> {
   const { env } = invocation.io
   const data = textFlag(invocation, 'data')
-  const named = wantedTopic(invocation)
+  const named = await topicHere(invocation)
   if (data === null && named === null) {
     throw new CommandError(
       'no-data',

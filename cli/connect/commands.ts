@@ -14,7 +14,9 @@ export const CONTEXT: CommandSpec = {
   // Only flags are saved, so the help names no variable of the environment.
   flags: {
     ...Object.fromEntries(
-      Object.entries(CLUSTER).map(([flag, help]) => [flag, help.replace(/ \(or .*/, '')]),
+      Object.entries(CLUSTER)
+        .filter(([flag]) => flag !== 'config FILE')
+        .map(([flag, help]) => [flag, help.replace(/ \(or .*/, '')]),
     ),
     ...COMMON,
   },

@@ -1,9 +1,11 @@
 /** `raft-p2p context`: adds, chooses, lists and removes contexts. It never prints a topic or a token. */
 import { resolve } from 'node:path'
 import { parseTopic } from '../../node/options/topic.ts'
+import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
 import { alignedLines } from '../output/tables.ts'
 import { connectUrls, wantedTopic } from './find-cluster.ts'
+import { namedTopic } from './named-topic.ts'
 import {
   CLUSTER_FLAGS,
   CONTEXTS_MAX,
@@ -40,33 +42,43 @@ function list(invocation: Invocation, { current, contexts }: SavedContexts): num
   return report(invocation, all, alignedLines(['', 'NAME', 'CLUSTER'], rows))
 }
 
-function add(invocation: Invocation, saved: SavedContexts, name: string): number {
+async function add(invocation: Invocation, saved: SavedContexts, name: string): Promise<number> {
   if (!NAME.test(name) || name === LOCAL) {
     throw new UsageError(`a context is named by letters, digits, . - and _, but not "${LOCAL}"`)
   }
   const others = saved.contexts.filter((one) => one.name !== name)
   if (others.length >= CONTEXTS_MAX) throw new UsageError(`there are ${CONTEXTS_MAX} contexts`)
-  const contexts = [...others, { name, flags: flagsOf(invocation) }]
+  const contexts = [...others, { name, flags: await flagsOf(invocation) }]
   saveContexts(invocation.io.env, { ...saved, contexts })
   const line = `Saved ${name}. Give --context ${name}, or choose it: raft-p2p context use ${name}`
   return report(invocation, { added: name }, [line])
 }
 
 /** Paths become absolute, because later commands run in other folders. */
-function flagsOf(invocation: Invocation): Context['flags'] {
+async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
   if (CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
     throw new UsageError('a context needs --connect, --topic, --topic-file or --data', HELP)
   }
   const names = ['connect', 'data', 'token', 'tls-ca']
   const [connect, data, token, ca] = names.map((flag) => textFlag(invocation, flag))
-  const topic = wantedTopic(invocation)
+  const topic = await topicToSave(invocation)
   return {
     ...(typeof connect === 'string' && { connect: connectUrls(connect).join(',') }),
-    ...(topic !== null && { topic: parseTopic(topic).text }),
+    ...(topic !== null && { topic }),
     ...(typeof data === 'string' && { data: resolve(data) }),
     ...(token && { token }),
     ...(ca && { 'tls-ca': resolve(ca) }),
   }
+}
+
+/** As it is written while it has two readings, because only the cluster knows which one is its own. */
+async function topicToSave(invocation: Invocation): Promise<string | null> {
+  const source = wantedTopic(invocation)
+  if (source === null) return null
+  const named = namedTopic(invocation, source)
+  const topic = await named.here()
+  const { text, former } = named.written
+  return former === null || former === topic ? spelledTopic(parseTopic(topic).text) : text
 }
 
 function use(invocation: Invocation, saved: SavedContexts, name: string): number {

@@ -4,6 +4,8 @@
  * which other nodes ignore.
  */
 import { discover } from '../../discovery/all.ts'
+import { discoveryOptions } from '../../node/local/from-options.ts'
+import { type GivenOptions, resolveOptions } from '../../node/options/config.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
 import type { DerivedTopic } from '../../node/options/topic.ts'
 
@@ -11,48 +13,48 @@ import type { DerivedTopic } from '../../node/options/topic.ts'
 const SEARCH_MS_MAX = 8000
 const MORE_MS = 500
 
+const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'peer']
+
+/** The addresses of the first of these topics that has any. `given`: the options of `join`, which mean the same here. */
 export async function discoverUrls(
-  derived: DerivedTopic,
-  env: Readonly<Record<string, string | undefined>>,
+  topics: readonly DerivedTopic[],
+  given: GivenOptions,
 ): Promise<string[]> {
-  const wanted = env.RAFT_P2P_DHT
-  const usual = derived.isPhrase || env.RAFT_P2P_BOOTSTRAP ? 'private' : 'public'
-  const discovery = discover({
-    dht: wanted === 'private' || wanted === 'public' || wanted === 'off' ? wanted : usual,
-    bootstrap: env.RAFT_P2P_BOOTSTRAP ? env.RAFT_P2P_BOOTSTRAP.split(',') : [],
-    dhtPort: null,
-    lan: !/^(true|1|yes|on)$/i.test(env.RAFT_P2P_NO_LAN ?? ''),
-    local: null,
-    seeds: [],
+  const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
+  const searches = topics.map((derived) => {
+    const options = resolveOptions(own, { topic: '', isPhrase: derived.isPhrase, isTty: false })
+    const discovery = discover(discoveryOptions({ ...options, local: false }, ''))
+    return { derived, discovery, found: new Set<string>() }
   })
-  const found = new Set<string>()
   await new Promise<void>((resolve) => {
     const limit = setTimeout(resolve, SEARCH_MS_MAX)
     const soon = (): void => {
       clearTimeout(limit)
       setTimeout(resolve, MORE_MS)
     }
-    discovery.announce(
-      {
-        discoveryKey: derived.discoveryKey,
-        keyPair: newKeyPair(),
-        port: 0,
-        host: '0.0.0.0',
-        urls: [],
-      },
-      {
-        hint({ url }) {
-          if (found.size === 0) soon()
-          found.add(url)
+    for (const { derived, discovery, found } of searches) {
+      discovery.announce(
+        {
+          discoveryKey: derived.discoveryKey,
+          keyPair: newKeyPair(),
+          port: 0,
+          host: '0.0.0.0',
+          urls: [],
         },
-        swept: () => {
-          if (found.size > 0) soon()
+        {
+          hint({ url }) {
+            if (found.size === 0) soon()
+            found.add(url)
+          },
+          swept: () => {
+            if (found.size > 0) soon()
+          },
+          warning: () => {},
         },
-        warning: () => {},
-      },
-    )
-    discovery.eager(true)
+      )
+      discovery.eager(true)
+    }
   })
-  await discovery.close()
-  return [...found]
+  await Promise.all(searches.map(({ discovery }) => discovery.close()))
+  return [...(searches.find(({ found }) => found.size > 0)?.found ?? [])]
 }

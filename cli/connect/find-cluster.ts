@@ -7,7 +7,6 @@ import { resolve } from 'node:path'
 import type { TlsTrust } from '../../client/node.ts'
 import { parseNodeUrl, UsageError } from '../../node/options/config.ts'
 import type { DerivedTopic } from '../../node/options/topic.ts'
-import { openStretchCache } from '../../node/options/topic-cache.ts'
 import { toHex } from '../../node/raft/hex.ts'
 import {
   dataRoot,
@@ -20,8 +19,17 @@ import {
 import { readIdentity } from '../../node/storage/identity.ts'
 import { listNodes } from '../../node/storage/local-nodes.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { CommandError, dataFlag, textFlag } from '../command.ts'
+import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../../protocol/text/read.ts'
+import { CommandError, dataFlag, textFlag, warn } from '../command.ts'
 import { demoNodes } from '../demo/demo-folders.ts'
+import {
+  clusterOfSettings,
+  existing,
+  givenOptions,
+  namedCluster,
+  type TopicSource,
+} from './named-cluster.ts'
+import type { NamedTopic } from './named-topic.ts'
 import { LOCAL, withContext } from './saved-contexts.ts'
 import type { Env, Wanted } from './wanted.ts'
 
@@ -43,7 +51,7 @@ export interface Target {
 export async function findCluster(wanted: Wanted): Promise<Target> {
   const { env } = wanted.io
   const token = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
-  const { data, connect, topic } = chosen(wanted)
+  const { data, connect, topic } = namedCluster(wanted)
   const ca = certificatesIn(wanted)
   if (data === null && connect !== null) {
     const urls = connectUrls(connect)
@@ -51,19 +59,27 @@ export async function findCluster(wanted: Wanted): Promise<Target> {
     const tls = { ca, fingerprints: fingerprintsOf(own) }
     // A client that knows the topic needs no token. It sends one only if the user gives it.
     const named = topic === null ? tokenFor(urls, own) : null
-    return { urls, tls, token: token ?? named, proof: proofOf(topic, env) }
+    return { urls, tls, token: token ?? named, proof: () => proofAt(urls, wanted) }
   }
-  const nodes = await localNodes(wanted)
+  if (data !== null && textFlag(wanted, 'connect') !== null) {
+    warn(wanted.io, '--connect is not used: --data names the node')
+  }
+  const named = await topicNamed(wanted)
+  const candidates = data === null && named !== null ? await named.candidates() : []
+  // A damaged topic has no nodes here, but version 0.1.0 may have formed a cluster under it elsewhere.
+  const nodes = candidates.length > 0 && named?.isRefused ? [] : await localNodes(wanted)
   const found = listening(nodes)
   if (found.length > 0) {
     const tls = { ca, fingerprints: fingerprintsOf(found) }
     return { ...targetOf(found, token, env), tls }
   }
-  if (data !== null || topic === null) throw noneRuns(nodes, data)
-  const derived = await derive(topic, env)
+  if (data !== null || named === null) throw noneRuns(nodes, data)
   const { discoverUrls } = await import('./discover-cluster.ts')
-  const urls = await discoverUrls(derived, env)
-  if (urls.length > 0) return { urls, token: null, proof: async () => derived.linkCapability }
+  const derived = await Promise.all(candidates.map((one) => derive(one, env)))
+  const urls = await discoverUrls(derived, givenOptions(wanted))
+  if (urls.length > 0) return { urls, token: null, proof: () => proofAt(urls, wanted) }
+  // Throws for a damaged topic.
+  await named.here()
   throw new CommandError(
     'unreachable',
     'no node of that topic was found on this machine, on the local network or in the DHT',
@@ -77,53 +93,52 @@ function credentialIn(wanted: Wanted, variable: string): string | null {
   return context === LOCAL ? wanted.io.env[variable] || null : null
 }
 
-/** The topic from the flag, the file or the environment; null when none names it. */
-export function wantedTopic(wanted: Wanted): string | null {
-  return chosen(wanted).topic
+/** Where the topic is: in a flag, a file or the environment; null when none names it. */
+export function wantedTopic(wanted: Wanted): TopicSource | null {
+  return namedCluster(wanted).topic
+}
+
+/** That topic, read. Throws CommandError. */
+export async function topicNamed(
+  wanted: Wanted,
+  source = wantedTopic(wanted),
+): Promise<NamedTopic | null> {
+  return source && (await import('./named-topic.ts')).namedTopic(wanted, source)
+}
+
+/** That topic in the grammar of `parseTopic`, as far as this machine knows. Throws TopicError. */
+export async function topicHere(wanted: Wanted): Promise<string | null> {
+  return (await topicNamed(wanted))?.here() ?? null
+}
+
+/** With `--connect` alone, the topic of the environment counts if the nodes there have it: it may be that of another cluster. */
+async function proofAt(urls: readonly string[], wanted: Wanted): Promise<Uint8Array | null> {
+  const own = await topicNamed(wanted)
+  if (own !== null) return proofOf(await own.at(urls), wanted.io.env)()
+  if (textFlag(wanted, 'context') !== null) return null
+  const spare = existing(clusterOfSettings(wanted).topic)
+  const named = await topicNamed({ ...wanted, flags: { ...wanted.flags } }, spare).catch(() => null)
+  return proofOf((await named?.ifKnownAt(urls)) ?? null, wanted.io.env)()
 }
 
 /** Whether the command is about one data directory, by flag or environment. */
 export function namesDirectory(wanted: Wanted): boolean {
-  return chosen(wanted).data !== null
+  return namedCluster(wanted).data !== null
 }
 
 /** Whether the user gave the addresses, by flag or environment. */
 export function namesAddresses(wanted: Wanted): boolean {
-  return chosen(wanted).connect !== null
+  return namedCluster(wanted).connect !== null
 }
 
-/** Any of these flags wins over the environment. A data directory wins over an address, and an address over a topic. */
-function chosen(wanted: Wanted): Readonly<Record<'data' | 'connect' | 'topic', string | null>> {
-  const { env } = wanted.io
-  const [data, connect] = [textFlag(wanted, 'data'), textFlag(wanted, 'connect')]
-  const [topic, topicFile] = [textFlag(wanted, 'topic'), textFlag(wanted, 'topic-file')]
-  if (topic !== null && topicFile !== null) {
-    throw new UsageError('--topic and --topic-file exclude each other')
-  }
-  const named = topic ?? (topicFile === null ? null : readTopicFile(topicFile))
-  if ((data ?? connect ?? named ?? textFlag(wanted, 'context')) !== null)
-    return { data, connect, topic: named }
-  return {
-    data: env.RAFT_P2P_DATA || null,
-    connect: env.RAFT_P2P_CONNECT || null,
-    topic: env.RAFT_P2P_TOPIC || null,
-  }
-}
-
-/** White space around the topic, such as an editor's last newline, is not part of it. Throws CommandError. */
+/** Throws CommandError. */
 export function readTopicFile(path: string): string {
   const bytes = nodeDisk.read(path)
-  if (bytes === null) {
-    throw new CommandError('topic-file', `there is no topic file ${path}`, TOPIC_FILE_HINT)
-  }
-  const topic = new TextDecoder().decode(bytes).trim()
-  if (topic === '') {
-    throw new CommandError('topic-file', `the topic file ${path} is empty`, TOPIC_FILE_HINT)
-  }
-  return topic
+  const topic = bytes === null ? '' : new TextDecoder().decode(bytes).trim()
+  if (topic !== '') return topic
+  const what = bytes === null ? `there is no topic file ${path}` : `the topic file ${path} is empty`
+  throw new CommandError('topic-file', what, 'Make one with: raft-p2p topic > FILE')
 }
-
-const TOPIC_FILE_HINT = 'Make one with: raft-p2p topic > FILE'
 
 export function connectUrls(text: string): string[] {
   return text.split(',').map((part) => {
@@ -137,8 +152,7 @@ export function connectUrls(text: string): string[] {
 
 export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
   // Loaded late: a command beside its node needs no topic.
-  const { deriveTopic, parseTopic } = await import('../../node/options/topic.ts')
-  return deriveTopic(parseTopic(topic).text, { cache: openStretchCache(nodeDisk, dataRoot(env)) })
+  return (await import('./named-topic.ts')).derive(topic, env)
 }
 
 // --- nodes on this machine ------------------------------------------------------------------------------------
@@ -148,8 +162,13 @@ export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
  * command uses this function, so that all find the same nodes.
  */
 export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
-  const { data, topic } = chosen(wanted)
-  if (data !== null) return [await namedDirectory(data)]
+  const { data } = namedCluster(wanted)
+  if (data !== null) {
+    const node = await namedDirectory(data)
+    await (await topicNamed(wanted))?.checkDirectory(node.path)
+    return [node]
+  }
+  const topic = await topicHere(wanted)
   const key = topic === null ? undefined : toHex((await derive(topic, wanted.io.env)).discoveryKey)
   return nodesOfUser(wanted.io.env, key)
 }
@@ -162,9 +181,9 @@ async function nodesOfUser(env: Env, discoveryKey?: string): Promise<NodeDirecto
 }
 
 /** What to add to a command in another terminal, so that it reaches the node of this directory. */
-export async function flagsToReach(directory: string, io: Wanted['io']): Promise<string> {
+export async function flagsToReach(directory: string, { env }: Wanted['io']): Promise<string> {
   try {
-    const plain = withContext({ flags: {}, io })
+    const plain = withContext({ flags: {}, io: { env } })
     const nodes = namesAddresses(plain) ? [] : listening(await localNodes(plain))
     const own = nodes.find(({ path }) => path === directory)
     if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
@@ -283,9 +302,12 @@ function fingerprintsOf(nodes: readonly Listening[]): string[] {
 function certificatesIn(wanted: Wanted): string | undefined {
   const path = textFlag(wanted, 'tls-ca') ?? credentialIn(wanted, 'RAFT_P2P_TLS_CA')
   if (path === null) return undefined
-  const bytes = nodeDisk.read(path)
-  const pem = bytes === null ? '' : new TextDecoder().decode(bytes)
-  if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem
-  const reason = bytes === null ? 'there is no such file' : 'there is no certificate in it'
-  throw new UsageError(`--tls-ca ${path}: ${reason}`)
+  try {
+    const pem = readTextFile(path, INPUT_BYTES_MAX.certificate)
+    if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem
+  } catch (error) {
+    if (isMissing(error)) throw new UsageError(`--tls-ca ${path}: there is no such file`)
+    if (!(error instanceof UsageError)) throw error
+  }
+  throw new UsageError(`--tls-ca ${path}: there is no certificate in it`, 'It takes PEM, not DER')
 }

@@ -8,6 +8,7 @@ import { APPLICATION_FOLDER, dataRoot } from '../../node/storage/directory.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { decodeJson } from '../../protocol/json.ts'
 import { CommandError, type Io, textFlag, UsageError } from '../command.ts'
+import { clusterOfSettings } from './named-cluster.ts'
 import type { Wanted } from './wanted.ts'
 
 /** Always there, and never saved: the nodes of this machine. */
@@ -15,7 +16,6 @@ export const LOCAL = 'local'
 export const CONTEXTS_MAX = 1000
 /** Each of these flags names a cluster. */
 export const CLUSTER_FLAGS = ['connect', 'topic', 'topic-file', 'data'] as const
-const CLUSTER_VARIABLES = ['RAFT_P2P_CONNECT', 'RAFT_P2P_TOPIC', 'RAFT_P2P_DATA']
 
 const isText = text(Number.MAX_SAFE_INTEGER)
 const isFlags = objectOf({
@@ -69,7 +69,7 @@ export function withContext<Given extends Wanted>(given: Given): Given {
   return { ...given, flags: { ...saved, ...Object.fromEntries(own), context: name } }
 }
 
-/** In this order: flags, the environment, the context in use. */
+/** In this order: flags, the environment and the config file, the context in use. */
 function nameFor(given: Wanted): string | null {
   const { env } = given.io
   const named = textFlag(given, 'context')
@@ -78,6 +78,7 @@ function nameFor(given: Wanted): string | null {
     throw new UsageError(`--context and --${other} exclude each other`)
   }
   if (named !== null || other !== undefined) return named
-  if (CLUSTER_VARIABLES.some((variable) => env[variable])) return null
+  const { data, connect, topic } = clusterOfSettings(given)
+  if ((data ?? connect) !== null || (topic !== null && topic.kind !== 'default-file')) return null
   return env.RAFT_P2P_CONTEXT || loadContexts(env).current
 }

@@ -2,11 +2,13 @@
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../node/storage/directory.ts'
-import { parseDurationMs } from '../../protocol/duration.ts'
-import { CommandError, type Invocation, textFlag, UsageError } from '../command.ts'
+import { CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import type { View } from '../output/types.ts'
 import { findCluster, localNodes, type Target } from './find-cluster.ts'
+import { timeoutOf } from './wanted.ts'
+
+export { durationOf, timeoutOf } from './wanted.ts'
 
 export interface ClientTarget extends Pick<Target, 'urls' | 'token' | 'tls'> {
   /** Default: the command does not know the topic. */
@@ -21,8 +23,6 @@ export interface ClientTarget extends Pick<Target, 'urls' | 'token' | 'tls'> {
 }
 
 export const OPERATOR = { operator: true } as const
-
-const TIMEOUT_MS_DEFAULT = 10_000
 
 /** Loads the client library only here: commands that need no connection start without it. */
 export async function openClient(target: ClientTarget): Promise<Client> {
@@ -139,19 +139,4 @@ export function viewOf(invocation: Invocation): View {
       return (what: readonly string[]) => confirmOnTerminal(invocation, what).then(() => true)
     },
   }
-}
-
-export function timeoutOf(invocation: Invocation): number {
-  const ms = durationOf(invocation, 'timeout') ?? TIMEOUT_MS_DEFAULT
-  if (ms < 1) throw new UsageError('--timeout takes more than 0 ms')
-  return ms
-}
-
-/** Undefined when the flag is not there. */
-export function durationOf(invocation: Invocation, flag: string): number | undefined {
-  const text = textFlag(invocation, flag)
-  if (text === null) return undefined
-  const ms = parseDurationMs(text)
-  if (ms !== null) return ms
-  throw new UsageError(`--${flag} takes a duration such as 500ms or 10s, not "${text}"`)
 }

@@ -14,7 +14,7 @@ import {
   namesAddresses,
   namesDirectory,
   pathsOf,
-  wantedTopic,
+  topicHere,
 } from '../connect/find-cluster.ts'
 
 /** The only directory that `fits`. `isNamed`: the user gave it by `--data`. Throws CommandError when there is none, or more than one. */
@@ -110,7 +110,7 @@ export function identityOf(path: string): IdentityRecord | null {
 
 /** The topic the user named, else the only one that has data here. */
 export async function topicOf(invocation: Invocation): Promise<string> {
-  const named = wantedTopic(invocation)
+  const named = await topicHere(invocation)
   if (named !== null) return named
   // The nodes of this machine may belong to another cluster than the addresses of a context.
   if (invocation.flags.context !== undefined && namesAddresses(invocation)) {

@@ -5,7 +5,6 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { LIMITS } from '../../node/options/config.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
-import { parseTopic } from '../../node/options/topic.ts'
 import { importBackup } from '../../node/preview/import.ts'
 import { isPreviewSnapshot } from '../../node/preview/snapshot.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
@@ -26,7 +25,8 @@ import {
 import type { SnapshotOffer } from '../../node/storage/snapshots.ts'
 import { promised, StorageError } from '../../node/storage/storage.ts'
 import { CommandError, dataFlag, type Invocation, type Run, report, textFlag } from '../command.ts'
-import { derive, wantedTopic } from '../connect/find-cluster.ts'
+import { derive, topicHere } from '../connect/find-cluster.ts'
+import { withNodeSettings } from '../connect/named-cluster.ts'
 import { machineFor } from '../node/own-machine.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'
 
@@ -34,7 +34,8 @@ const CHUNK_BYTES = 1 << 20
 /** The copy of the file while it is read. */
 const COPY_FOLDER = 'restoring'
 
-export const restore: Run = async (invocation) => {
+export const restore: Run = async (given) => {
+  const invocation = withNodeSettings(given)
   const [file = ''] = invocation.args
   const offer = offerOf(file)
   const wanted = await wantedDirectory(invocation)
@@ -105,9 +106,8 @@ async function wantedDirectory(
   invocation: Invocation,
 ): Promise<{ data: string } | { dataRoot: string; discoveryKey: string }> {
   const data = textFlag(invocation, 'data')
-  const topic = wantedTopic(invocation)
   // A mistyped topic is an error even when `--data` names the directory.
-  if (topic !== null) parseTopic(topic)
+  const topic = await topicHere(invocation)
   if (data !== null) return { data }
   if (topic === null) {
     throw new CommandError(

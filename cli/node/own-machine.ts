@@ -5,12 +5,13 @@ import { machineOf } from '../../node/machines/define-machine.ts'
 import { Program, type ProgramParts } from '../../node/machines/program.ts'
 import { ProgramMachine } from '../../node/machines/program-machine.ts'
 import { watchMachine } from '../../node/machines/watchdog.ts'
-import { gatherOptions, type NodeOptions, resolveOptions } from '../../node/options/config.ts'
+import { type NodeOptions, resolveOptions } from '../../node/options/config.ts'
 import { type Log, logInto } from '../../node/options/log.ts'
 import type { ConfigurationRecord } from '../../node/raft/types.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
 import { type Invocation, UsageError } from '../command.ts'
+import { givenOptions } from '../connect/named-cluster.ts'
 
 /** Null: the key-value store. */
 export async function ownMachine(options: NodeOptions, log: Log): Promise<StateMachine | null> {
@@ -30,11 +31,11 @@ export async function ownMachine(options: NodeOptions, log: Log): Promise<StateM
  * it would make another state from the same log. A snapshot may go to another version.
  */
 export async function machineFor(
-  { flags, io }: Invocation,
+  invocation: Invocation,
   record: ConfigurationRecord | null,
   version: 'same-version' | 'any-version',
 ): Promise<StateMachine> {
-  const given = gatherOptions({ flags, env: io.env })
+  const given = givenOptions(invocation, invocation.flags)
   const ofMachine = new Map([...given].filter(([flag]) => flag.startsWith('machine')))
   const options = resolveOptions(ofMachine, { topic: '', isPhrase: false, isTty: true })
   const machine = await ownMachine(

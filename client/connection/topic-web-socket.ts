@@ -13,7 +13,7 @@ import {
 } from '../../protocol/secure/client-hello.ts'
 import { CLIENT_KEY_BYTES, clientProof } from '../../protocol/secure/client-key.ts'
 import { NoiseChannel } from '../../protocol/secure/noise-channel.ts'
-import { type ProofStep, TopicProof } from '../../protocol/secure/topic-proof.ts'
+import { type ProofStep, TopicProof, WRONG_TOPIC } from '../../protocol/secure/topic-proof.ts'
 import {
   MESSAGE_BYTES_MAX,
   WebSocketByteStream,
@@ -130,7 +130,7 @@ class TopicWebSocket {
       return true
     }
     if (outcome === 'wrong-topic') {
-      this.#end(CLOSE_UNAUTHORISED, 'the node there does not know this topic')
+      this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
     } else this.#end(CLOSE_ABNORMAL, 'the node there speaks another protocol')
     return false
   }

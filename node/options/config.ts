@@ -7,10 +7,12 @@
 import type { Endpoint } from '../../discovery/addresses.ts'
 import { UsageError } from '../../protocol/command-error.ts'
 import { parseDurationMs } from '../../protocol/duration.ts'
+import { parseBytes, parseWholeNumber } from '../../protocol/text/numbers.ts'
 import { URL_CHARS_MAX } from '../raft/configuration.ts'
 import { LIMITS } from './limits.ts'
 
 export { UsageError } from '../../protocol/command-error.ts'
+export { parseBytes } from '../../protocol/text/numbers.ts'
 export { LIMITS } from './limits.ts'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
@@ -51,7 +53,7 @@ function within(value: number | null, [min, max]: readonly [number, number]): nu
 }
 
 function wholeNumber(min: number, max: number): Kind<number> {
-  const read = (text: string) => within(/^\d+$/.test(text) ? Number(text) : null, [min, max])
+  const read = (text: string) => within(parseWholeNumber(text), [min, max])
   return { takes: 'N', wanted: `a whole number from ${min} to ${max}`, read, absent: min }
 }
 
@@ -69,7 +71,7 @@ function size(min: number, max: number): Kind<number> {
 
 function choice<T extends string>(first: T, ...others: readonly T[]): Kind<T> {
   const choices = [first, ...others]
-  const read = (text: string) => choices.find((one) => one === text) ?? null
+  const read = (text: string) => choices.find((one) => one === text.trim().toLowerCase()) ?? null
   return { takes: choices.join('|'), wanted: choices.join(', '), read, absent: first }
 }
 
@@ -91,8 +93,8 @@ function list<T>(
 }
 
 function readSwitch(given: string): boolean | null {
-  if (/^(true|1|yes|on)$/i.test(given)) return true
-  return /^(false|0|no|off)$/i.test(given) ? false : null
+  if (/^(true|1|yes|on)$/i.test(given.trim())) return true
+  return /^(false|0|no|off)$/i.test(given.trim()) ? false : null
 }
 const SWITCH: Kind<boolean> = {
   takes: null,
@@ -352,10 +354,10 @@ export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>]
 export const JOIN_FLAGS: readonly FlagSpec[] = Object.values(OPTIONS)
 const FLAG_NAMES = JOIN_FLAGS.map(({ flag }) => [flag])
 
-/** Other files count UTF-16 units, the pattern counts code points. */
+/** Other files count UTF-16 units, the pattern counts code points. Many scripts need marks and joiners within a word. */
 function isNodeName(name: string): boolean {
   const isPrintable =
-    /^[\p{L}\p{N}\p{P}\p{S}](?:[\p{L}\p{N}\p{P}\p{S} ]{0,62}[\p{L}\p{N}\p{P}\p{S}])?$/u
+    /^[\p{L}\p{N}\p{P}\p{S}](?:(?:[\p{L}\p{M}\p{N}\p{P}\p{S} ]|\u200c|\u200d){0,62}[\p{L}\p{M}\p{N}\p{P}\p{S}])?$/u
   return name.length <= 64 && isPrintable.test(name)
 }
 
@@ -368,14 +370,20 @@ interface Given {
 }
 
 /** The options that were given, by flag name. */
-type GivenOptions = ReadonlyMap<string, Given>
+export type GivenOptions = ReadonlyMap<string, Given>
+
+/** The file of `--config FILE`, already parsed. */
+export interface ConfigFile {
+  readonly path: string
+  readonly json?: unknown
+  readonly text?: string
+}
 
 interface OptionSources {
   /** By flag name without dashes; a switch is `true`, a list may be an array. Undefined and null: not given. */
   readonly flags: Readonly<Record<string, unknown>>
   readonly env: Readonly<Record<string, string | undefined>>
-  /** The text of `--config FILE`, already read. */
-  readonly file?: { readonly path: string; readonly text: string } | null
+  readonly file?: ConfigFile | null
 }
 
 export function envNameOf(flag: string): string {
@@ -452,17 +460,17 @@ function put(given: Map<string, Given>, flag: string, value: unknown, origin: st
   const isText = (item: unknown): boolean => ['string', 'number', 'boolean'].includes(typeof item)
   const texts = Array.isArray(value) ? value : [value]
   if (!texts.every(isText)) throw new UsageError(`${origin} must be a text, a number or a list`)
+  const takes = JOIN_FLAGS.find((spec) => spec.flag === flag)?.takes ?? ''
+  // As a text, `false` or two paths would name a file of their own.
+  if (/^(FILE|DIR)$/.test(takes) && (texts.length > 1 || typeof value === 'boolean')) {
+    throw new UsageError(`${origin} takes one path`)
+  }
   given.set(flag, { text: texts.join(','), origin })
 }
 
-function fileEntries(file: { path: string; text: string } | null): Record<string, unknown> {
+function fileEntries(file: ConfigFile | null): Record<string, unknown> {
   if (file === null) return {}
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(file.text)
-  } catch (error) {
-    throw new UsageError(`--config ${file.path} is not JSON: ${(error as Error).message}`)
-  }
+  const parsed = file.text === undefined ? file.json : JSON.parse(file.text)
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new UsageError(`--config ${file.path} must hold one JSON object with flag names as keys`)
   }
@@ -477,15 +485,6 @@ function suggestion(word: string, known: readonly (readonly string[])[]): string
 }
 
 // --- reading one value ----------------------------------------------------------------------------------------
-
-/** `1073741824`, `512KiB`, `64MiB`, `1GiB`. Null when it is none of these. */
-export function parseBytes(text: string): number | null {
-  const match = /^(\d+(?:\.\d+)?)\s*(B|KiB|MiB|GiB|TiB)?$/i.exec(text.trim())
-  if (match === null) return null
-  const power = ['b', 'kib', 'mib', 'gib', 'tib'].indexOf((match[2] ?? 'b').toLowerCase())
-  const bytes = Number(match[1]) * 1024 ** power
-  return Number.isSafeInteger(bytes) ? bytes : null
-}
 
 /** `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`; the missing host is `anyHost`. Null when malformed. */
 export function parseHostPort(text: string, anyHost: string | null): Endpoint | null {

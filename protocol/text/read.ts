@@ -1,5 +1,5 @@
 /** Reads the files and streams that people name, up to a limit: the input may be a pipe or a device without an end. */
-import { closeSync, openSync, readSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { CommandError } from '../command-error.ts'
@@ -17,9 +17,12 @@ export const INPUT_BYTES_MAX = {
   certificate: 4 * KIB * KIB,
 } as const
 
-/** `~` and `~/x`, which no shell expands in a config file, a unit file or after `--flag=`. */
+/**
+ * `~` and `~/x`, which no shell expands in a config file, a unit file or after `--flag=`. A path that exists as it is written stays:
+ * version 0.1.0 made a folder called `~` and kept data in it.
+ */
 export function expandHome(path: string): string {
-  return /^~($|[/\\])/.test(path) ? join(homedir(), path.slice(1)) : path
+  return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path
 }
 
 /** The text of a file, with its line ends and white space. Throws CommandError: `io`, `too-large` or `usage`. */
@@ -77,6 +80,11 @@ export async function readStreamBytes(
   }
   if (sizeBytes > bytesMax) throw tooLarge(source, bytesMax)
   return Buffer.concat(parts)
+}
+
+/** Whether a reader failed because there is no such file. */
+export function isMissing(error: unknown): boolean {
+  return ((error as Error).cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
 }
 
 export function tooLarge(source: string, bytesMax: number): CommandError {

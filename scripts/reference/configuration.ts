@@ -14,6 +14,7 @@ import type { Source } from './source.ts'
 /** The variables that are no flag of `join`. Null: one process of the product passes it to another. */
 const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_TOPIC: 'The topic, for `join` and for commands.',
+  RAFT_P2P_CONFIG: 'For `join` and for commands: `--config`.',
   RAFT_P2P_CONNECT: 'For commands: `--connect`.',
   RAFT_P2P_TOKEN: 'For commands: `--token`.',
   RAFT_P2P_TLS_CA: 'For commands: `--tls-ca`.',
@@ -70,7 +71,8 @@ export function configurationPage(source: Source): Page {
       '## Node options',
       'A flag of `raft-p2p join` wins over its environment variable, and the variable over the JSON file of `--config FILE`. ' +
         'An empty variable counts as unset. `--print-config` prints the result and exits.',
-      'A duration `D` is `250ms`, `2s`, `10m` or `1h`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`.',
+      'A duration `D` is `250ms`, `2s`, `10m`, `1h30m` or `7d`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`; ' +
+        '`64M` and `64Mi` are `64MiB`, and `64MB` is 64,000,000.',
       table(['flag', 'meaning', 'default', 'range'], meaningRows()),
       '## Variables, config keys and createNode names',
       'A switch is `true` or `false` in a variable or a file. A list is separated by commas, or is an array in a file or a program. ' +
@@ -94,8 +96,30 @@ export function configurationPage(source: Source): Page {
         ['variable', 'meaning'],
         Object.entries(VARIABLES).flatMap(([name, what]) => (what ? [[code(name), what]] : [])),
       ),
-      'Commands also read `RAFT_P2P_DATA`. When they search for a cluster by its topic, they read `RAFT_P2P_DHT`, ' +
-        '`RAFT_P2P_BOOTSTRAP` and `RAFT_P2P_NO_LAN`. While `RAFT_P2P_DHT` is `private` or `off`, no flag enables the public DHT.',
+      '## What other commands read',
+      'A variable or config key means the same for every command. Each command that names a cluster takes `--config FILE`.',
+      table(
+        ['option', 'read by'],
+        [
+          [
+            '`data`, `topic-file`',
+            'every command that names a cluster or a node. They win over the context in use; a flag that names a cluster wins over them',
+          ],
+          [
+            '`default-topic-file`',
+            'the same commands, if the file exists and no context is in use. Only `join` creates it',
+          ],
+          [
+            '`dht`, `bootstrap`, `no-lan`, `peer`',
+            'commands that search for a cluster by its topic',
+          ],
+          ['`machine`, `machine-exec`, `machine-timeout`', '`recover`, `snapshot restore`'],
+          ['`name`', '`snapshot restore`'],
+          ['`log-level`', 'every command'],
+        ],
+      ),
+      'With `--connect` alone, the topic of the environment is used if the nodes there have it. A data directory of another topic than the given one is refused. ' +
+        'While `RAFT_P2P_DHT` is `private` or `off`, no flag enables the public DHT.',
     ],
     problems: mismatches(others, VARIABLES, 'VARIABLES of scripts/reference/configuration.ts'),
   }

@@ -70,8 +70,12 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
     'A snapshot file cannot be read. As an error, it raises `snapshot-unreadable`.',
   'state.diverged': 'State hashes differ between members. Raises `divergence`.',
   'system.exhausted': 'The process ran out of a system resource, such as file descriptors.',
+  'topic.misread':
+    'Version 0.1.0 formed this cluster with quotes, a comment or damage as part of the topic. The node keeps that reading.',
   'topic.phrase':
     'The topic is a phrase that can be guessed, and the node is open to the local network.',
+  'topic.unwrapped':
+    'The topic was found inside quotes, an assignment or other text, which is left out.',
   'traces.off': 'OpenTelemetry could not be loaded. The node records no traces.',
   'vote.granted': 'This node voted for a `candidate`.',
   'vote.refused': 'This node refused its vote to a `candidate`, for `reason`.',

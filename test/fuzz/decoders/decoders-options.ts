@@ -1,10 +1,7 @@
 /** The decoders of what an operator writes: durations, sizes, addresses, whole sets of options, and topics. */
 
-import { writeFileSync } from 'node:fs'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { CommandError } from '../../../cli/command.ts'
-import { readTopicFile } from '../../../cli/connect/find-cluster.ts'
 import type { Endpoint } from '../../../discovery/addresses.ts'
 import {
   gatherOptions,
@@ -24,8 +21,9 @@ import {
   randomTopic,
   TopicError,
 } from '../../../protocol/secure/topic.ts'
-import { codePoint } from '../../support/code-point.ts'
-import { temporaryDirectory } from '../../support/storage/storage.ts'
+import { meantTopic, writtenTopic } from '../../../protocol/secure/written-topic.ts'
+import { parseJsonText } from '../../../protocol/text/json-text.ts'
+import { parseWholeNumber } from '../../../protocol/text/numbers.ts'
 import { clusterId, nodeKey, url } from '../arbitraries.ts'
 import { anyText } from './mutations.ts'
 import { type AnyRow, orNull, row, throwing } from './rows.ts'
@@ -57,12 +55,22 @@ const VALUES: readonly AnyRow[] = [
   }),
   row<string, number>({
     name: 'size in bytes',
-    covers: [`${CONFIG}#parseBytes`],
+    covers: ['protocol/text/numbers.ts#parseBytes'],
     kind: 'text',
     values: fc.maxSafeNat(),
     encode: String,
     decode: orNull(parseBytes),
     sound: (size) => assert.ok(Number.isSafeInteger(size) && size >= 0),
+    noise: quantity,
+  }),
+  row<string, number>({
+    name: 'whole number',
+    covers: ['protocol/text/numbers.ts#parseWholeNumber'],
+    kind: 'text',
+    values: fc.maxSafeNat(),
+    encode: String,
+    decode: orNull(parseWholeNumber),
+    sound: (count) => assert.ok(Number.isSafeInteger(count) && count >= 0),
     noise: quantity,
   }),
   row<string, Endpoint>({
@@ -160,7 +168,14 @@ function fileOf(options: NodeOptions): string {
 }
 
 const options = (text: string): NodeOptions =>
-  resolveOptions(gatherOptions({ flags: {}, env: {}, file: { path: 'file', text } }), AROUND)
+  resolveOptions(
+    gatherOptions({
+      flags: {},
+      env: {},
+      file: { path: 'file', json: parseJsonText(text, 'file') },
+    }),
+    AROUND,
+  )
 
 /** Any valid set, as somebody could have written it. */
 const optionSet: fc.Arbitrary<NodeOptions> = fc
@@ -297,20 +312,16 @@ const TOPICS: readonly AnyRow[] = [
   }),
 ]
 
-const TOPIC_FILE = `${temporaryDirectory()}/topic`
-
 const TOPIC_FILES: readonly AnyRow[] = [
   row<Uint8Array, string>({
     name: 'topic in a file',
-    covers: ['cli/connect/find-cluster.ts#readTopicFile'],
+    covers: ['protocol/secure/written-topic.ts#writtenTopic'],
     kind: 'bytes',
-    values: fc.string({ unit: codePoint }).filter((text) => text.trim() === text && text !== ''),
-    encode: (text) => new TextEncoder().encode(`${text}\n`),
-    decode: throwing((input) => {
-      writeFileSync(TOPIC_FILE, input)
-      return readTopicFile(TOPIC_FILE)
-    }, CommandError),
-    sound: (text) => assert.ok(text !== '' && text.trim() === text),
+    values: fc.constantFrom('caf\u00e9 prod', ...Array.from({ length: 8 }, randomTopic)),
+    encode: (topic) => new TextEncoder().encode(`# production\n"${topic}"\n`),
+    decode: throwing((input) => meantTopic(writtenTopic(input)), TopicError),
+    sound: (topic) => void parseTopic(topic),
+    again: 'no',
   }),
 ]
 

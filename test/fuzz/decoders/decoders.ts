@@ -57,6 +57,12 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'cli/stdio.ts#isHarmless': 'looks at the code of an error',
   'cli/output/output-file.ts#isStdout': 'compares one text with three names',
   'cli/data/backup-file.ts#readBackup': 'reads through decodeSnapshotHeader, which has a row',
+  'protocol/secure/written-topic.ts#isWrongTopic': 'compares the message of an error with a text',
+  'cli/connect/default-topic.ts#readOrMakeTopic': 'reads through readTopicFile',
+  'cli/connect/find-cluster.ts#readTopicFile': 'trims the text of a file',
+  'cli/connect/find-cluster.ts': 'trims the text of a file',
+  'cli/node/join.ts': 'the text of a file, which gatherOptions reads',
+  'protocol/text/read.ts#isMissing': 'compares the code of an error with another',
   'protocol/text/read.ts#readFileBytes': 'collects bytes up to a limit',
   'protocol/text/read.ts#readStreamBytes': 'collects bytes up to a limit',
   'protocol/text/read.ts#readTextFile': 'reads through decodeText, which has a row',
@@ -100,7 +106,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/requests/read-turns.ts#Reader': 'a client whose reads wait, and no reader of bytes',
   'cli/data/recover.ts#recover': 'a command: what it reads from disk has rows',
   'cli/output/confirm.ts#isAsked': 'one flag that commander has read, and the kind of stdin',
-  'cli/connect/default-topic.ts#readOrMakeTopic': 'reads through readTopicFile, which has a row',
   'cli/keys/calls.ts': 'an argument that is no JSON is a text',
   // They read what this very program wrote, or write text for people.
   'protocol/secure/web-socket-over-channel.ts':
@@ -114,7 +119,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/options/local-endpoint.ts': "reads the port out of this node's own address",
   'node/storage/snapshot-read.ts#readSnapshot':
     'files: contract tests; their bytes have the row of SnapshotReading',
-  'cli/node/join.ts': 'the text of a file, which gatherOptions reads',
   'cli/demo/lifeline.ts': 'process ids that the demo wrote itself; anything else is left out',
   'cli/demo/demo-cluster.ts': 'log lines of processes that the demo started itself',
 }

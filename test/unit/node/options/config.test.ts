@@ -20,6 +20,7 @@ import {
   UsageError,
 } from '../../../../node/options/config.ts'
 import { parseDurationMs } from '../../../../protocol/duration.ts'
+import { parseJsonText } from '../../../../protocol/text/json-text.ts'
 import { projectFiles, read } from '../../../tidy/source.ts'
 
 interface Case {
@@ -33,7 +34,10 @@ const KEYS = ['c', 'a', 'b'].map((digit) => digit.repeat(64))
 
 function options({ flags = {}, env = {}, file, isPhrase = false }: Case = {}): NodeOptions {
   const text = typeof file === 'string' ? file : JSON.stringify(file)
-  const source = file === undefined ? null : { path: 'node.json', text }
+  const source =
+    file === undefined
+      ? null
+      : { path: 'node.json', json: parseJsonText(text, '--config node.json') }
   const given = gatherOptions({ flags, env, file: source })
   return resolveOptions(given, { topic: 'secret-topic', isPhrase, isTty: true })
 }
@@ -250,7 +254,7 @@ test('durations, sizes and addresses', () => {
     1024,
     1_572_864,
     2 ** 31,
-    null,
+    1000,
     null,
     null,
   ])

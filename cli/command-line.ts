@@ -1,0 +1,79 @@
+/** Makes an Invocation of what commander has parsed, and looks for what commander accepts silently. */
+import type { Command, Option } from 'commander'
+import { loadConfigFile } from '../node/local/given-options.ts'
+import { expandHome } from '../protocol/text/read.ts'
+import { type Invocation, type Io, textFlag, UsageError, warn } from './command.ts'
+import type { CommandSpec } from './declaration.ts'
+import { hasExactArguments } from './exact-arguments.ts'
+
+/** Version 0.1.0 made clusters and directories of these with U+FFFD in them, and they must still open. */
+const MAY_BE_GARBLED = ['topic', 'data']
+
+/** A list may be one flag with commas, or the flag several times. Of any other flag the last value counts, with a warning. */
+export function collectValues(option: Option): Option {
+  return option.argParser((text: string, before: unknown) =>
+    Array.isArray(before) ? [...before, text] : [text],
+  )
+}
+
+/** Throws UsageError. */
+export async function invocationOf(
+  spec: CommandSpec,
+  command: Command,
+  io: Io,
+): Promise<Invocation> {
+  const options = command.opts<Record<string, unknown>>()
+  const flags: Record<string, unknown> = {}
+  for (const option of command.options) {
+    const flag = (option.long ?? '').slice(2)
+    const value = options[option.attributeName()]
+    // commander reads --no-lan as `lan: false`. Here it is the switch `no-lan`.
+    if (option.negate) flags[flag] = value === false ? true : undefined
+    else flags[flag] = Array.isArray(value) ? flagValue(option, value, { command, io }) : value
+  }
+  const args = command.args.map((text, at) => {
+    const name = command.registeredArguments[at]?.name() ?? ''
+    checkEncoding(text, name, `argument ${at + 1}`)
+    return name === 'file' || name === 'dir' ? expandHome(text) : text
+  })
+  // The argument of `join <topic>` and `repl <topic>` names a cluster as --topic does.
+  if (spec.usage.endsWith('[topic]') && args[0] !== undefined) {
+    const other = ['topic', 'topic-file'].find((flag) => (flags[flag] ?? args[0]) !== args[0])
+    if (other) throw new UsageError(`the topic is given twice: as an argument and by --${other}`)
+    flags.topic = args[0]
+  }
+  const invocation = { args, flags, json: flags.json === true, io }
+  const path = textFlag(invocation, 'config') ?? io.env.RAFT_P2P_CONFIG
+  return path && 'config' in flags
+    ? { ...invocation, config: await loadConfigFile(path) }
+    : invocation
+}
+
+function flagValue(
+  { long = '', flags: declared }: Option,
+  values: readonly string[],
+  { command, io }: { readonly command: Command; readonly io: Io },
+): string {
+  for (const text of values) {
+    checkEncoding(text, long.slice(2), long)
+    // An unset shell variable leaves the flag without its value, and the next flag would be taken for it.
+    const isFlag = command.options.some((other) => other.long === text)
+    if (isFlag && !process.argv.includes(`${long}=${text}`)) {
+      throw new UsageError(`${long} needs a value, and ${text} is a flag`)
+    }
+  }
+  if (declared.endsWith(',...>')) return values.join(',')
+  if (new Set(values).size > 1) warn(io, `${long} is given more than once: the last one counts`)
+  const text = values.at(-1) ?? ''
+  if (!/<(FILE|DIR)>$/.test(declared)) return text
+  if (text === '') throw new UsageError(`${long} takes a path, not ""`)
+  return expandHome(text)
+}
+
+function checkEncoding(text: string, name: string, called: string): void {
+  if (!text.includes('\ufffd') || MAY_BE_GARBLED.includes(name) || hasExactArguments) return
+  throw new UsageError(
+    `${called} is not valid UTF-8`,
+    'Give a value that is bytes on stdin or with --file, and such a key in the shell: "\\xe9"',
+  )
+}

@@ -24,7 +24,7 @@ export interface ConnectOptions extends CommonOptions {
   /** Which certificates count for wss:// addresses; by default those of the runtime's own list of authorities. */
   readonly tls?: TlsTrust | undefined
   /**
-   * The cluster's topic, or its link capability (32 bytes). Node and client prove it to each other and speak encrypted, without a token
+   * The cluster's topic, as text or as the bytes of a topic file, or its link capability (32 bytes). Node and client prove it to each other and speak encrypted, without a token
    * or a certificate. Takes the place of `token`, `tls` and `WebSocket`.
    */
   readonly topic?: string | Uint8Array | undefined
@@ -45,15 +45,10 @@ export async function connect(
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? webSocketWith(tls) })
   }
   // With native code, which clients without a topic do not load.
-  const { linkCapabilityOf, parseTopic, rootKeyOf } = await import('../protocol/secure/topic.ts')
-  const { topicWebSocket } = await import('./connection/topic-web-socket.ts').catch(
-    explainNativeCode,
-  )
-  const capability =
-    typeof topic === 'string' ? linkCapabilityOf(await rootKeyOf(parseTopic(topic), null)) : topic
+  const { connectByTopic } = await import('./connection/topic-client.ts').catch(explainNativeCode)
   const { token: _, ...others } = options
-  const access = { capability, role, operator: options.operator }
-  return connectWith(urls, { ...others, WebSocket: topicWebSocket(access) })
+  const access = { role, operator: options.operator }
+  return connectByTopic(topic, access, (WebSocket) => connectWith(urls, { ...others, WebSocket }))
 }
 
 function callerName(): string {

@@ -7,10 +7,9 @@ import { randomTopic } from '../../node/options/topic.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { writeWhole } from '../../protocol/files/draft.ts'
 import { CommandError } from '../command.ts'
-import { readTopicFile } from './find-cluster.ts'
 
 /** Throws CommandError. */
-export function readOrMakeTopic(path: string): string {
+export function ensureTopicFile(path: string): void {
   try {
     if (nodeDisk.stat(path) === null) makeTopic(path)
     // Also when another node has just made the file: the cluster must not exist on disk before its topic does.
@@ -19,7 +18,6 @@ export function readOrMakeTopic(path: string): string {
     const reason = (error as Error).message
     throw new CommandError('topic-file', `cannot make the topic file ${path}: ${reason}`)
   }
-  return readTopicFile(path)
 }
 
 /** The file appears whole or not at all. If another node was faster, its file stays. */

@@ -131,15 +131,6 @@ export function namesAddresses(wanted: Wanted): boolean {
   return namedCluster(wanted).connect !== null
 }
 
-/** Throws CommandError. */
-export function readTopicFile(path: string): string {
-  const bytes = nodeDisk.read(path)
-  const topic = bytes === null ? '' : new TextDecoder().decode(bytes).trim()
-  if (topic !== '') return topic
-  const what = bytes === null ? `there is no topic file ${path}` : `the topic file ${path} is empty`
-  throw new CommandError('topic-file', what, 'Make one with: raft-p2p topic > FILE')
-}
-
 export function connectUrls(text: string): string[] {
   return text.split(',').map((part) => {
     const url = parseNodeUrl(part)

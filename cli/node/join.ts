@@ -4,8 +4,8 @@
  */
 
 import { NOT_ON_BUN } from '../../node/functions/record.ts'
+import { logReading, type SettledTopic, settleTopic } from '../../node/local/settle-topic.ts'
 import {
-  gatherOptions,
   LIMITS,
   type NodeOptions,
   printableConfig,
@@ -14,8 +14,9 @@ import {
 } from '../../node/options/config.ts'
 import { createLog, type Log } from '../../node/options/log.ts'
 import { type ParsedTopic, parseTopic } from '../../node/options/topic.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { dataRoot } from '../../node/storage/directory.ts'
 import { explainNativeCode } from '../../protocol/native-code.ts'
+import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
   EXIT,
@@ -24,10 +25,12 @@ import {
   printJson,
   type Run,
   switchFlag,
-  textFlag,
+  warn,
 } from '../command.ts'
-import { readOrMakeTopic } from '../connect/default-topic.ts'
-import { findCluster, flagsToReach, readTopicFile } from '../connect/find-cluster.ts'
+import { ensureTopicFile } from '../connect/default-topic.ts'
+import { findCluster, flagsToReach } from '../connect/find-cluster.ts'
+import { clusterOfSettings, givenOptions, topicOfFlags } from '../connect/named-cluster.ts'
+import { topicFrom } from '../connect/named-topic.ts'
 import { openClient } from '../connect/with-client.ts'
 import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -41,8 +44,9 @@ const SHELL_CALL_MS = 10_000
 
 export const join: Run = async (invocation) => {
   const { io, json } = invocation
-  const { options, parsed } = optionsOf(invocation)
+  const { options, parsed, settled } = await optionsOf(invocation)
   if (switchFlag(invocation, 'print-config')) {
+    if (settled.reading === 'former') warn(io, FORMER_WARNING)
     const masked = parsed.isPhrase ? 'a phrase' : `${parsed.text.slice(0, 7)}...`
     printJson(io, printableConfig(options, masked))
     return EXIT.ok
@@ -64,6 +68,7 @@ export const join: Run = async (invocation) => {
   const log = createLog({ format: options.logFormat, level: options.logLevel, ...output })
   const wantsLog = options.explicit.has('log') || options.explicit.has('log-level')
   const story = io.stderr.isTTY === true && !wantsLog ? new JoinStory({ ...output, log }) : null
+  logReading(story?.log ?? log, settled)
   try {
     return await runNode(invocation, { options, parsed, log: story?.log ?? log, story })
   } catch (error) {
@@ -81,54 +86,30 @@ function writeAbovePrompt({ stdout, stderr }: Invocation['io'], line: string): v
   if (isShared) stdout.emit('resize')
 }
 
-function optionsOf(invocation: Invocation): { options: NodeOptions; parsed: ParsedTopic } {
+async function optionsOf(
+  invocation: Invocation,
+): Promise<{ options: NodeOptions; parsed: ParsedTopic; settled: SettledTopic }> {
   const { io, json } = invocation
-  const config = textFlag(invocation, 'config')
-  const given = gatherOptions({
-    flags: { ...(json ? { log: 'json' } : {}), ...definedFlags(invocation) },
-    env: io.env,
-    file: config === null ? null : { path: config, text: readConfig(config) },
-  })
-  const topic = topicOf(invocation, {
-    topicFile: given.get('topic-file')?.text ?? null,
-    defaultTopicFile: given.get('default-topic-file')?.text ?? null,
-  })
+  const flags = { ...(json ? { log: 'json' } : {}), ...definedFlags(invocation) }
+  const given = givenOptions(invocation, flags)
+  const source = topicOfFlags(invocation) ?? clusterOfSettings(invocation, given).topic
+  if (source === null) {
+    throw new UsageError(
+      'join needs a topic: raft-p2p join <topic>, RAFT_P2P_TOPIC or --topic-file. Make a random one with: raft-p2p topic',
+    )
+  }
+  if (source.kind === 'default-file') ensureTopicFile(source.value)
+  const place = { data: given.get('data')?.text ?? null, dataRoot: dataRoot(io.env) }
+  const settled = await settleTopic(topicFrom(source), place)
+  const { topic } = settled
   const parsed = parseTopic(topic)
   const isTty = io.stderr.isTTY === true
-  return { options: resolveOptions(given, { topic, isPhrase: parsed.isPhrase, isTty }), parsed }
+  const options = resolveOptions(given, { topic, isPhrase: parsed.isPhrase, isTty })
+  return { options, parsed, settled }
 }
 
 function definedFlags({ flags }: Invocation): Record<string, unknown> {
   return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== undefined))
-}
-
-/** In this order: the argument, --topic-file, RAFT_P2P_TOPIC, the topic file of the environment or --config, the default file. */
-function topicOf(
-  invocation: Invocation,
-  {
-    topicFile,
-    defaultTopicFile,
-  }: Readonly<Record<'topicFile' | 'defaultTopicFile', string | null>>,
-): string {
-  const [argument] = invocation.args
-  const fileFlag = textFlag(invocation, 'topic-file')
-  if (argument !== undefined && fileFlag !== null) {
-    throw new UsageError('the topic is given twice: as an argument and by --topic-file')
-  }
-  if (argument !== undefined) return argument
-  if (fileFlag !== null) return readTopicFile(fileFlag)
-  if (invocation.io.env.RAFT_P2P_TOPIC) return invocation.io.env.RAFT_P2P_TOPIC
-  if (topicFile !== null) return readTopicFile(topicFile)
-  if (defaultTopicFile !== null) return readOrMakeTopic(defaultTopicFile)
-  throw new UsageError(
-    'join needs a topic: raft-p2p join <topic>, RAFT_P2P_TOPIC or --topic-file. Make a random one with: raft-p2p topic',
-  )
-}
-
-function readConfig(path: string): string {
-  const bytes = nodeDisk.read(path)
-  if (bytes === null) throw new UsageError(`--config ${path}: there is no such file`)
-  return new TextDecoder().decode(bytes)
 }
 
 interface Prepared {

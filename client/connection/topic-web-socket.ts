@@ -13,7 +13,8 @@ import {
 } from '../../protocol/secure/client-hello.ts'
 import { CLIENT_KEY_BYTES, clientProof } from '../../protocol/secure/client-key.ts'
 import { NoiseChannel } from '../../protocol/secure/noise-channel.ts'
-import { type ProofStep, TopicProof, WRONG_TOPIC } from '../../protocol/secure/topic-proof.ts'
+import { WRONG_TOPIC } from '../../protocol/secure/topic.ts'
+import { type ProofStep, TopicProof } from '../../protocol/secure/topic-proof.ts'
 import {
   MESSAGE_BYTES_MAX,
   WebSocketByteStream,

@@ -375,8 +375,7 @@ export type GivenOptions = ReadonlyMap<string, Given>
 /** The file of `--config FILE`, already parsed. */
 export interface ConfigFile {
   readonly path: string
-  readonly json?: unknown
-  readonly text?: string
+  readonly json: unknown
 }
 
 interface OptionSources {
@@ -470,7 +469,7 @@ function put(given: Map<string, Given>, flag: string, value: unknown, origin: st
 
 function fileEntries(file: ConfigFile | null): Record<string, unknown> {
   if (file === null) return {}
-  const parsed = file.text === undefined ? file.json : JSON.parse(file.text)
+  const parsed = file.json
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new UsageError(`--config ${file.path} must hold one JSON object with flag names as keys`)
   }

@@ -20,9 +20,6 @@ const BODY_BYTES = { share: SHARE_BYTES, proof: TAG_BYTES, refused: 0 } as const
 const CHANNEL = new TextEncoder().encode('raft-p2p link')
 const NAMES = { initiator: 'dialler', responder: 'responder' }
 
-/** What a client reports after the outcome `wrong-topic`. */
-export const WRONG_TOPIC = 'the node there does not know this topic'
-
 export type ProofMessage = {
   readonly type: keyof typeof TYPES
   readonly body: Uint8Array

@@ -23,6 +23,9 @@ const INVITE = /^(.+)\.([0-9a-f]{32})(?:\.i([0-9a-f]{32}))?$/is
 const SCRYPT = { N: 2 ** 17, r: 8, p: 1, maxmem: 256 * 1024 * 1024 } as const
 const SCRYPT_SALT = 'raft-p2p/v1/phrase'
 
+/** What a client reports when a node has another topic. */
+export const WRONG_TOPIC = 'the node there does not know this topic'
+
 /** What was typed is no topic: exit code 2. */
 export class TopicError extends Error {
   override readonly name = 'TopicError'

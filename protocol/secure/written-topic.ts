@@ -5,8 +5,7 @@
 import { failureOf } from '../command-error.ts'
 import { decodeText } from '../text/decode.ts'
 import { INPUT_BYTES_MAX } from '../text/read.ts'
-import { type ParsedTopic, parseTopic, TOPIC_PREFIX, TopicError } from './topic.ts'
-import { WRONG_TOPIC } from './topic-proof.ts'
+import { type ParsedTopic, parseTopic, TOPIC_PREFIX, TopicError, WRONG_TOPIC } from './topic.ts'
 
 export interface WrittenTopic {
   /** As written, decoded. A secret, like the others. */

@@ -388,6 +388,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       nowMs: () => performance.now(),
       wallClock: () => new Date(),
       freeBytes: () => this.#freeBytes(),
+      clientsShare: () => this.#gateway.clientsShare,
       certificateProblem: () => this.#certificate?.problemAt(Date.now()) ?? null,
       log: (level, event, fields) => {
         this.#meter.logged(event, { ...fields })

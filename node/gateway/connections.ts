@@ -115,6 +115,11 @@ export class Connections {
     this.#move(connection, 'asked')
   }
 
+  /** Of `clientsMax`. */
+  get clientsShare(): number {
+    return this.#clients / this.#limits.clientsMax
+  }
+
   /** The caller may do what it asks for. False: there are too many clients. */
   admit(socket: Duplex, priority: Priority): boolean {
     const connection = this.#bySocket.get(socket)

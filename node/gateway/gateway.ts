@@ -185,6 +185,10 @@ export class Gateway {
     return this.#connections.count + this.#linked.size
   }
 
+  get clientsShare(): number {
+    return this.#connections.clientsShare
+  }
+
   /** Rejects with the error of the system, such as EADDRINUSE; another address may be tried then. */
   async listen(wanted: { host: string; port: number }): Promise<{ host: string; port: number }> {
     const server = this.#server

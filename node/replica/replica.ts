@@ -210,6 +210,10 @@ export class Replica {
     return this.#applied.counts
   }
 
+  get usedShares(): AppliedState['usedShares'] {
+    return this.#applied.usedShares
+  }
+
   /** The hash of the whole applied state: the machine's and the sessions'. */
   get stateHash(): StateHash {
     return { index: this.#raft.log.appliedIndex, hash: this.#applied.hash() }

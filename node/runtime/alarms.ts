@@ -2,6 +2,7 @@
 
 import type { Replica } from '../replica/replica.ts'
 import type { Alarm } from '../service.ts'
+import { limitAlarms } from './limit-alarms.ts'
 
 const DISK_SLOW =
   'The disk has not confirmed a write for longer than an election timeout. Until it does this node stores nothing, votes for no leader ' +
@@ -23,12 +24,20 @@ export class Alarms {
 
   /** Raises and clears the alarms that follow from the present state. `replica` is null while this node is in no cluster. */
   tick(
-    parts: { readonly nowMs: () => number; readonly certificateProblem?: () => string | null },
+    parts: {
+      readonly nowMs: () => number
+      readonly certificateProblem?: () => string | null
+      readonly clientsShare?: () => number
+    },
     replica: Replica | null,
   ): void {
     this.refusals.tick(parts.nowMs())
     this.show('certificate', parts.certificateProblem?.() ?? null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
+    const stands = (kind: string) => this.#raised.has(kind)
+    for (const [kind, detail] of limitAlarms(replica, parts.clientsShare?.() ?? 0, stands)) {
+      this.show(kind, detail)
+    }
     if (!this.#raised.has('restored-copy')) return
     const members = replica?.raft.tracker.configuration.members ?? []
     if (!members.some(({ memberId }) => memberId === this.#regressed)) this.clear('restored-copy')

@@ -46,6 +46,8 @@ export interface RuntimeParts {
   readonly wallClock: () => Date
   /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
   readonly certificateProblem?: () => string | null
+  /** How much of its limit of clients the node uses, from 0 to 1. */
+  readonly clientsShare?: () => number
   readonly log: (level: 'debug' | 'info' | 'warn' | 'error', event: string, fields?: object) => void
   /** Ends the process. */
   readonly fatal: (code: string, message: string) => void

@@ -17,11 +17,12 @@ import { type Checked, hex, integer, listOf, objectOf, optional } from '../raft/
 import type { Entry, Index } from '../raft/types.ts'
 import { readRun } from './command-run.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
+import { LEASES_MAX } from './kv/leases.ts'
 import { decodeLogTime } from './log-clock.ts'
 import type { ChangeHistory, Restorer, StateMachine } from './machine.ts'
 import { cutIntoPieces, PieceJoiner } from './pieces.ts'
 import { IdempotencyKeys, KEY_TTL_MS } from './sessions/idempotency-keys.ts'
-import { SESSION_BYTES, SESSION_TTL_MS, Sessions } from './sessions/sessions.ts'
+import { SESSION_BYTES, SESSION_TTL_MS, SESSIONS_MAX, Sessions } from './sessions/sessions.ts'
 import { MAX_STATE_BYTES, maxStateOf, stateLimits } from './state-limits.ts'
 
 export interface AppliedStateOptions {
@@ -149,6 +150,17 @@ export class AppliedState {
     const machineBytes = this.#machine.bytes ?? this.#machineBytes
     const bytes = machineBytes + this.#sessions.count * SESSION_BYTES
     return { bytes, bytesMax: stateLimits(this.#maxStateBytes).roomBytes }
+  }
+
+  /** How much of each limit is used, from 0 to 1. */
+  get usedShares(): Readonly<Record<'state' | 'leases' | 'sessions' | 'idempotencyKeys', number>> {
+    const { bytes, bytesMax } = this.size
+    return {
+      state: bytes / bytesMax,
+      leases: (this.#machine.counts?.leases ?? 0) / LEASES_MAX,
+      sessions: this.#sessions.count / SESSIONS_MAX,
+      idempotencyKeys: this.#keys.usedShare,
+    }
   }
 
   /** By how many bytes at most a command would grow the state machine now; 0 for a repeat. */

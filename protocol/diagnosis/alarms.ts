@@ -8,6 +8,7 @@ import { DISK_ALARMS } from './machines.ts'
 const OF_CLUSTER: readonly string[] = [
   ...['clone', 'second-cluster', 'version', 'not-invited', 'quota', 'restored-copy'],
   ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader'],
+  ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
 ]
 /** The findings about links say more. */
 const OF_LINKS: readonly string[] = ['voter-lost', 'voter-unreachable']

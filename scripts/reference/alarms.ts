@@ -15,6 +15,12 @@ export const ALARMS: Readonly<Record<string, string>> = {
   'founders-differ': 'Before the cluster forms: nodes were started with different `--founders`.',
   'frame-too-large':
     'The node had to send more than a link carries, and stepped down if it led. This is a bug: report it.',
+  'limit-clients': 'This node has 80% of the clients that it admits.',
+  'limit-idempotency-keys': '80% of the room for idempotency keys is used.',
+  'limit-leases': '80% of the 131,072 leases are granted.',
+  'limit-members': 'The cluster has 80% of the 64 members that it can have.',
+  'limit-sessions': '80% of the 16,384 client sessions are open.',
+  'limit-state': 'The state takes 80% of the room that `max-state` leaves for data.',
   'no-leader': 'A quorum of voters is reachable, but none has led for twenty election timeouts.',
   'no-quorum': 'This node reaches too few voters, and refuses writes and linearizable reads.',
   'not-admitted': 'The leader does not admit a node. The detail says why.',

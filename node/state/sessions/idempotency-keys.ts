@@ -71,6 +71,11 @@ export class IdempotencyKeys {
     return this.#parts.reduce((sum, part) => sum + part.keys.size, 0)
   }
 
+  /** Of the nearer limit. At 1 new keys are refused. */
+  get usedShare(): number {
+    return Math.max(this.count / KEYS_MAX, this.#bytes / this.#bytesMax)
+  }
+
   get #bytes(): number {
     return this.#parts.reduce((sum, part) => sum + part.bytes, 0)
   }

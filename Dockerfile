@@ -35,8 +35,7 @@ VOLUME /data
 EXPOSE 7700
 STOPSIGNAL SIGTERM
 # Healthy means: this node knows a leader and has caught up.
-HEALTHCHECK --interval=5s --timeout=4s --start-period=60s --retries=3 CMD ["node", "-e", \
-  "fetch('http://127.0.0.1:7700/readyz').then((a) => process.exit(a.ok ? 0 : 1), () => process.exit(1))"]
+HEALTHCHECK --interval=5s --timeout=4s --start-period=60s --retries=3 CMD ["raft-p2p", "ready", "--timeout", "3s"]
 ENTRYPOINT ["raft-p2p"]
 # Without a topic it ends and says how to give one: a topic in the image would be known to everybody.
 CMD ["join", "--listen", "0.0.0.0:7700", "--log", "json"]

@@ -11,6 +11,8 @@ services:
       RAFT_P2P_TOPIC_FILE: ${RAFT_P2P_TOPIC_FILE:-}
       # Without either, the first container makes a random topic here and the others read it.
       RAFT_P2P_DEFAULT_TOPIC_FILE: /data/topic
+      # After `raft-p2p leave` the container idles, so that `restart` does not bring it back as a new member.
+      RAFT_P2P_STAY_LEFT: "true"
     deploy:
       # `up` starts this many, and stops those beyond it: a larger cluster writes its number into `.env`.
       replicas: ${RAFT_P2P_NODES:-3}
@@ -21,8 +23,10 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     read_only: true
+    tmpfs: [/tmp]
     ulimits:
       nofile: 20000
+    # Not `on-failure`: that does not start the containers after a reboot.
     restart: unless-stopped
     stop_grace_period: 10s
 
@@ -42,6 +46,8 @@ services:
     deploy:
       replicas: 5
     ports: []
+    # `files join` exits after `leave`.
+    restart: on-failure
     volumes:
       - files:/data
 

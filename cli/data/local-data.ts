@@ -1,5 +1,6 @@
 /** Finds the data directory that a command is about: `--data DIR` or the name of its node, else the only one on this machine that fits. */
 
+import { runsInOtherContainer } from '../../node/options/pid-namespace.ts'
 import {
   holdsNode,
   type NodeDirectory,
@@ -31,7 +32,8 @@ export async function theDirectory(
   if (found.length === 0 && fitting.length > 0) {
     throw new CommandError('no-data', `no ${kind} is called ${name}`, choiceOf(fitting))
   }
-  const [only, ...others] = found
+  const here = found.filter(({ endpoint }) => endpoint === null || !runsInOtherContainer(endpoint))
+  const [only, ...others] = here.length === 1 ? here : found
   const [named] = all
   if (only === undefined && named !== undefined && isNamed) {
     throw unfit(named, kind)

@@ -39,4 +39,10 @@ export const ENDING_COMMANDS: readonly CommandSpec[] = [
     flags: { ...DATA, all: 'stop every node of this user, or of the topic', ...TOPIC, ...COMMON },
     load: async () => (await import('./own-node.ts')).stop,
   },
+  {
+    usage: 'ready',
+    help: 'exit with 0 if the node of this machine or container is ready, else with 1',
+    flags: { ...DATA, ...TIMEOUT, ...TOPIC, ...COMMON },
+    load: async () => (await import('./ready.ts')).checkReady,
+  },
 ]

@@ -38,6 +38,7 @@ import { surviveExhaustion } from './exhaustion.ts'
 import { JoinStory } from './join-story.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside } from './serve-beside.ts'
+import { idleIfLeft, markWhenLeft } from './stay-left.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
 const SHELL_CALL_MS = 10_000
@@ -123,6 +124,7 @@ interface Prepared {
 async function runNode(invocation: Invocation, prepared: Prepared): Promise<number> {
   const { options, parsed, log, story } = prepared
   surviveExhaustion(log)
+  if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
   const ending = new Ending(log)
   if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {
     const detail = 'a phrase can be guessed, and any machine that knows it can become a member'
@@ -141,6 +143,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
     node.beforeStop = serveBeside({ directory: node.directory, listen, log })
   }
+  if (options.stayLeft) markWhenLeft(node)
   if (story !== null) {
     node.once('ready', async () => {
       const flags = await flagsToReach(node.directory, invocation.io)
@@ -154,6 +157,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     void shellOn(invocation, node.directory).then(() => ending.end('the shell was left'))
   const { code, reason } = await Promise.race([node.stopped, ending.ended])
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
+  if (options.stayLeft) await idleIfLeft(node.directory, log)
   return code
 }
 

@@ -6,6 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { dataRoot } from '../storage/directory.ts'
 
 const NEWLINE = 0x0a
 const LINE_BYTES_MAX = 256 * 1024 * 1024
@@ -102,10 +103,26 @@ export class LineProcess {
 /** Descriptors for the input and the output of the process. */
 type Ends = Readonly<Record<'input' | 'output', number>>
 
+/** A container with a read-only root cannot write to /tmp. */
+function makePipeFolder(): string {
+  const places = [tmpdir(), '/dev/shm', dataRoot()]
+  for (const place of places) {
+    try {
+      return mkdtempSync(join(place, 'raft-p2p-'))
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException
+      if (!['EROFS', 'EACCES', 'ENOENT'].includes(code)) throw error
+    }
+  }
+  throw new Error(
+    `its pipes need a writable folder, but none of ${places.join(', ')} is: set TMPDIR`,
+  )
+}
+
 /** The ends of the process block, as programs expect. The own ends never do. */
 function openPipes(): { readonly own: Ends; readonly theirs: Ends } {
   const { O_RDONLY, O_WRONLY, O_NONBLOCK } = constants
-  const folder = mkdtempSync(join(tmpdir(), 'raft-p2p-'))
+  const folder = makePipeFolder()
   try {
     const [input, output] = [join(folder, 'input'), join(folder, 'output')]
     execFileSync('mkfifo', [input, output])

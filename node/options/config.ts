@@ -190,6 +190,11 @@ const OPTIONS = {
     ...SWITCH,
     help: "programs of the node's own user need a token too",
   },
+  stayLeft: {
+    flag: 'stay-left',
+    ...SWITCH,
+    help: 'after leave, idle and do not exit; later starts under this host name idle too',
+  },
   /** A phrase could be guessed by anyone who reads the public DHT. */
   dht: {
     flag: 'dht',
@@ -416,6 +421,7 @@ const COMMAND_LINE_ONLY = [
   'topicFile',
   'defaultTopicFile',
   'repl',
+  'stayLeft',
 ] as const
 
 export const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new Map(

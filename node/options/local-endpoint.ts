@@ -8,6 +8,7 @@ import type { IdentityRecord } from '../storage/identity.ts'
 import { recordDirectory } from '../storage/local-nodes.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
 import type { Log } from './log.ts'
+import { ownPidNamespace } from './pid-namespace.ts'
 
 export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
   readonly listener: { readonly host: string; readonly port: number }
@@ -21,7 +22,13 @@ export function leaveEndpoint({ path, slot }: DataDirectory, left: LocalEndpoint
   const host = isWildcard(listener.host) ? LOOPBACK : listener.host
   const scheme = endpoint.fingerprint === undefined ? 'ws' : 'wss'
   const url = urlOf({ host, port: listener.port }, scheme)
-  writeEndpoint(nodeDisk, path, { url, pid: process.pid, ...endpoint })
+  const pidNamespace = ownPidNamespace()
+  writeEndpoint(nodeDisk, path, {
+    url,
+    pid: process.pid,
+    ...(pidNamespace && { pidNamespace }),
+    ...endpoint,
+  })
   if (slot !== null) return
   try {
     recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })

@@ -21,6 +21,8 @@ import { StorageError } from './storage.ts'
 
 /** In a slot's directory: its node has left the cluster for good. */
 const LEFT_FILE = 'left'
+/** With a host name: its node has left, and stays away (`join --stay-left`). */
+export const RETIRED_PREFIX = 'retired-'
 const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
 /** Names the folders of the program around the node, one a line. */
@@ -111,6 +113,8 @@ export async function takeDirectory(
   for (let slot = 1; slot <= SLOTS_MAX; slot++) {
     const path = `${topicFolder}/${slot}`
     makePlace(disk, path)
+    // Example: n1 has left. After a reboot n2 and n3 must take slots 2 and 3, and not the blank slot 1.
+    if (disk.list(path).some((name) => name.startsWith(RETIRED_PREFIX))) continue
     await check?.(path)
     const lock = await acquireUnlessLocked(disk, path)
     if (lock === null) continue

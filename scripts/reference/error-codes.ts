@@ -36,6 +36,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'not-found': 'There is no such key, lease, member, function or path.',
   'not-founded': 'The cluster has not formed yet, or has not admitted this node.',
   'not-permitted': 'The data directory belongs to another user.',
+  'not-ready': '`ready`: the node does not listen, knows no leader, or has not caught up.',
   overloaded: 'Too many requests or clients, or another configuration change is in progress.',
   platform: 'A node does not run on this operating system.',
   'port-in-use': 'The port of `--listen` is taken.',

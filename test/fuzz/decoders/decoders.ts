@@ -110,6 +110,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'client/coordination/schedule.ts': 'reads the tick that another process has written, as text',
   'protocol/kv/transaction.ts':
     'shows values as text; bytes that are no text become replacement characters',
+  'node/transport/web-socket-transport.ts': 'takes an address apart that it has just dialled',
   'discovery/dht.ts': "takes this node's own addresses apart, after URL.canParse",
   'node/state/applied-state.ts': 'adds up two hashes of its own',
   'node/options/local-endpoint.ts': "reads the port out of this node's own address",

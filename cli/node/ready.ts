@@ -1,0 +1,45 @@
+/** `raft-p2p ready`: asks `/readyz` of the nodes of this machine or container, at whatever port and scheme they listen. For health checks. */
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { runsInOtherContainer } from '../../node/options/pid-namespace.ts'
+import { CommandError, type Run, report } from '../command.ts'
+import { localNodes } from '../connect/find-cluster.ts'
+import { timeoutOf } from '../connect/with-client.ts'
+
+/** A node with `--data` that cannot write to the user's data folder leaves no record there. */
+const UNRECORDED_URL = 'ws://127.0.0.1:7700'
+
+export const checkReady: Run = async (invocation) => {
+  const nodes = await localNodes(invocation)
+  const own = nodes.flatMap(({ endpoint }) =>
+    endpoint === null || runsInOtherContainer(endpoint) ? [] : [endpoint.url],
+  )
+  const urls = nodes.length === 0 ? [UNRECORDED_URL] : own
+  if (urls.length === 0) throw notReady('no node listens here')
+  await Promise.all(urls.map((url) => askReadiness(url, timeoutOf(invocation))))
+  return report(
+    invocation,
+    { ready: urls },
+    urls.map((url) => `ready ${url}`),
+  )
+}
+
+async function askReadiness(url: string, timeoutMs: number): Promise<void> {
+  const { get } = url.startsWith('wss:') ? await import('node:https') : await import('node:http')
+  // The request holds no secret, and a certificate seldom names the loopback address.
+  const options = {
+    rejectUnauthorized: false,
+    agent: false,
+    signal: AbortSignal.timeout(timeoutMs),
+  }
+  const request = get(`${url.replace(/^ws/, 'http')}/readyz`, options)
+  const [answer] = (await once(request, 'response').catch(({ message }: Error) => {
+    throw notReady(`${url} does not answer: ${message}`)
+  })) as [IncomingMessage]
+  answer.resume()
+  if (answer.statusCode !== 200) throw notReady(`${url} knows no leader, or has not caught up`)
+}
+
+function notReady(reason: string): CommandError {
+  return new CommandError('not-ready', `not ready: ${reason}`, 'See why with: raft-p2p status')
+}

@@ -1,0 +1,39 @@
+/**
+ * `join --stay-left`, for a supervisor that restarts a process however it ended, as Docker's `unless-stopped` does. After `leave` the
+ * process idles, and so does each later start under the same host name. Otherwise it would come back as a new member.
+ */
+import { hostname } from 'node:os'
+import { resolve } from 'node:path'
+import type { LocalNode } from '../../node/local-node.ts'
+import type { Log } from '../../node/options/log.ts'
+import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../node/storage/directory.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { onEndingSignal } from '../signals.ts'
+
+function markIn(directory: string): string {
+  return resolve(directory, RETIRED_PREFIX + encodeURIComponent(hostname()))
+}
+
+/** The mark is written while the node still holds its directory. */
+export function markWhenLeft(node: LocalNode): void {
+  const { beforeStop, directory } = node
+  node.beforeStop = () => {
+    if (hasLeft(nodeDisk, directory)) nodeDisk.replace(markIn(directory), new Uint8Array(0))
+    return beforeStop()
+  }
+}
+
+/** If the node of this host has left, waits for a signal and returns true. `data`: as `--data` names it. */
+export async function idleIfLeft(data: string | null, log: Log): Promise<boolean> {
+  const directories = data === null ? await listSlots(nodeDisk, dataRoot()) : [{ path: data }]
+  const mark = directories
+    .map(({ path }) => markIn(path))
+    .find((one) => nodeDisk.stat(one) !== null)
+  if (mark === undefined) return false
+  const advice = `to join again as a new member, remove ${mark} and restart`
+  log('warn', 'node.idle', { detail: 'this node has left its cluster', advice })
+  const keepAlive = setInterval(() => {}, 3_600_000)
+  await new Promise((signalled) => onEndingSignal(signalled))
+  clearInterval(keepAlive)
+  return true
+}

@@ -1,81 +1,187 @@
-/** The chunks on this machine's disk: one file each, named by its hash. */
-import { createHash } from 'node:crypto'
-import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { open, readFile, rename, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+/** The chunks on this machine's disk: one file each, named by its hash. Only a wrong hash or `remove` deletes one. */
+import { createHash, randomUUID } from 'node:crypto'
+import { readdirSync, rmSync, statSync } from 'node:fs'
+import { readFile, rm, statfs } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { warn } from './problem.js'
+import { replaceFile } from './replace-file.js'
+
+const ID = /^[0-9a-f]{64}$/
+
+/** Chunks leave this much of the disk to the node, which needs room in its log even to remove a file. */
+const RESERVE_SHARE = 0.05
+const RESERVE_BYTES_MAX = 256 * 1024 * 1024
 
 export class Chunks {
+  /** @type {(id: string) => void} Called when a chunk comes, goes or cannot be read. */
+  onChunk = () => {}
   #folder
+  /** The same folder in each archive of the node, from before a `rejoin`. They are only read. */
+  #archives
+  /** @type {Map<string, { bytes: number, usedMs: number, isReadable: boolean }>} */
   #all = new Map()
-  #temporary = 0
+  /** @type {Map<string, Promise<unknown>>} The last operation on each chunk that has one under way. */
+  #busy = new Map()
+  #writingBytes = 0
 
+  /** @param {string} folder In the node's data directory. */
   constructor(folder) {
     this.#folder = folder
-    mkdirSync(folder, { recursive: true })
+    this.#archives = readdirSync(dirname(folder))
+      .filter((name) => /^archive-\d+$/.test(name))
+      .map((name) => join(dirname(folder), name, basename(folder)))
     for (const name of readdirSync(folder)) {
-      if (/^[0-9a-f]{64}$/.test(name)) this.#note(name, statSync(join(folder, name)).size)
+      if (ID.test(name)) this.#note(name, statSync(join(folder, name)).size)
       else if (name.startsWith('part-')) rmSync(join(folder, name))
     }
   }
 
-  /** The hash and the size of each chunk. */
-  get list() {
-    return [...this.#all].map(([id, { bytes }]) => ({ id, bytes }))
+  /** The iterator also yields chunks that come later. */
+  get ids() {
+    return this.#all.keys()
+  }
+
+  get totals() {
+    let bytes = 0
+    for (const chunk of this.#all.values()) bytes += chunk.bytes
+    return { chunks: this.#all.size, bytes }
   }
 
   /** How long ago it was written or asked for; 0 when it is not here. */
   idleMs(id) {
-    return this.has(id) ? performance.now() - this.#all.get(id).usedMs : 0
+    return this.isOnDisk(id) ? performance.now() - this.#all.get(id).usedMs : 0
   }
 
-  has(id) {
+  isOnDisk(id) {
     return this.#all.has(id)
   }
 
-  /** A machine that asks for a chunk relies on it for a while. False: it is not here. */
+  /** A chunk whose last read failed does not count as a copy. */
+  has(id) {
+    return this.#all.get(id)?.isReadable === true
+  }
+
+  /** A machine that asks for a chunk relies on it for a while. Returns `has(id)`. */
   use(id) {
     const chunk = this.#all.get(id)
     if (chunk !== undefined) chunk.usedMs = performance.now()
-    return chunk !== undefined
+    return this.has(id)
   }
 
-  async write(bytes, id = hashOf(bytes)) {
-    if (this.use(id)) return id
-    const temporary = join(this.#folder, `part-${this.#temporary++}`)
-    const file = await open(temporary, 'w')
-    try {
-      await file.writeFile(bytes)
-      await file.sync()
-    } finally {
-      await file.close()
-    }
-    await rename(temporary, join(this.#folder, id))
-    // Without this, a power cut could take the name back.
-    const folder = await open(this.#folder, 'r')
-    await folder.sync().finally(() => folder.close())
-    this.#note(id, bytes.length)
-    return id
+  /** What chunks may still take of the disk; below 0 within the reserve. */
+  async roomBytes() {
+    const disk = await statfs(this.#folder).catch(() => null)
+    // Some file systems do not tell.
+    if (!(disk?.blocks > 0)) return Number.POSITIVE_INFINITY
+    const reserve = Math.min(RESERVE_BYTES_MAX, RESERVE_SHARE * disk.blocks * disk.bsize)
+    return disk.bavail * disk.bsize - reserve
   }
 
-  /** Throws when it is not here, or damaged. Then it is gone, and will be copied from another machine. */
+  /**
+   * Resolves with the id when a good copy is on the disk.
+   * @param {Buffer} bytes
+   */
+  write(bytes, id = hashOf(bytes)) {
+    return this.#inTurn(id, async () => {
+      // The copy that is here may have rotted since it was written.
+      if (this.use(id) && (await this.#read(id).catch(() => null)) !== null) return id
+      const roomBytes = (await this.roomBytes()) - this.#writingBytes
+      this.#writingBytes += bytes.length
+      try {
+        if (bytes.length > roomBytes) throw new Error('ENOSPC: the disk has no room for chunks')
+        const temporary = join(this.#folder, `part-${randomUUID()}`)
+        const path = join(this.#folder, id)
+        await replaceFile({ path, temporary }, (file) => file.writeFile(bytes))
+      } catch (error) {
+        warn('a chunk cannot be written', error.message)
+        throw error
+      } finally {
+        this.#writingBytes -= bytes.length
+      }
+      this.#note(id, bytes.length)
+      return id
+    })
+  }
+
+  /**
+   * Rejects when it is not here, unreadable or damaged. Repair then copies it from another machine.
+   * @param {string} id
+   * @returns {Promise<Buffer>}
+   */
   async read(id) {
-    if (!this.has(id)) throw new Error(`chunk ${id} is not here`)
-    const bytes = await readFile(join(this.#folder, id)).catch(() => null)
-    if (bytes !== null && hashOf(bytes) === id) return bytes
-    await this.remove(id)
-    throw new Error(`chunk ${id} is damaged`)
+    if (!ID.test(id)) throw new Error('that is no id of a chunk')
+    return this.#inTurn(id, () => this.#read(id))
   }
 
-  async remove(id) {
+  /** As `read`, but an archived copy will do. */
+  async readAnywhere(id) {
+    try {
+      return await this.read(id)
+    } catch (error) {
+      for (const folder of ID.test(id) ? this.#archives : []) {
+        const bytes = await readFile(join(folder, id)).catch(() => null)
+        if (bytes !== null && hashOf(bytes) === id) return bytes
+      }
+      throw error
+    }
+  }
+
+  /** Does nothing if the chunk was used within `keepMs`. */
+  remove(id, keepMs) {
+    return this.#inTurn(id, () => (this.idleMs(id) > keepMs ? this.#delete(id) : undefined))
+  }
+
+  /** It looks at the disk even for an unknown chunk, which an operator may have put back. */
+  async #read(id) {
+    const known = this.#all.get(id)
+    const bytes = await readFile(join(this.#folder, id)).catch((error) => {
+      if (known === undefined) throw new Error(`chunk ${id} is not here`)
+      warn('a chunk cannot be read', error.message)
+      if (error.code === 'ENOENT') this.#all.delete(id)
+      known.isReadable = false
+      this.onChunk(id)
+      throw error
+    })
+    if (hashOf(bytes) !== id) {
+      warn('a damaged chunk is deleted', id)
+      await this.#delete(id)
+      throw new Error(`chunk ${id} is damaged`)
+    }
+    if (!this.has(id)) this.#note(id, bytes.length)
+    return bytes
+  }
+
+  async #delete(id) {
+    const known = this.#all.get(id)
+    // First, so that no machine is told to rely on it meanwhile.
     this.#all.delete(id)
-    await rm(join(this.#folder, id), { force: true })
+    try {
+      await rm(join(this.#folder, id), { force: true })
+    } catch (error) {
+      warn('a chunk cannot be deleted', error.message)
+      if (known !== undefined) this.#all.set(id, { ...known, isReadable: false })
+    }
+    this.onChunk(id)
   }
 
   #note(id, bytes) {
-    this.#all.set(id, { bytes, usedMs: performance.now() })
+    this.#all.set(id, { bytes, usedMs: performance.now(), isReadable: true })
+    this.onChunk(id)
+  }
+
+  /** One operation on a chunk at a time, or a deletion could hit the copy that a write has just acknowledged. */
+  async #inTurn(id, operation) {
+    const turn = (this.#busy.get(id) ?? Promise.resolve()).then(operation, operation)
+    this.#busy.set(id, turn)
+    try {
+      return await turn
+    } finally {
+      if (this.#busy.get(id) === turn) this.#busy.delete(id)
+    }
   }
 }
 
+/** @param {Uint8Array} bytes */
 export function hashOf(bytes) {
   return createHash('sha256').update(bytes).digest('hex')
 }

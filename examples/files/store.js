@@ -3,285 +3,254 @@
  * streams. Every file has several copies, and a machine that is lost has its chunks copied again.
  */
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { createNode } from 'raft-p2p'
-import { catalog, ranking } from './catalog.js'
-import { Chunks, hashOf } from './chunks.js'
+import { stampOf } from './catalog.js'
+import { Chunks } from './chunks.js'
+import { Copies } from './copies.js'
+import { Mirror } from './mirror.js'
+import { Peers } from './peers.js'
+import { Placement } from './placement.js'
+import { problem, warn } from './problem.js'
+import { Repair } from './repair.js'
+
+/**
+ * @typedef {import('./catalog.js').File} File
+ * @typedef {(current: File | null) => void} Condition Throws to refuse a change. It is atomic with the change.
+ *
+ * @typedef {object} Parts
+ * @property {import('raft-p2p').LocalNode} node
+ * @property {import('raft-p2p/client').Client} db
+ * @property {Chunks} chunks
+ * @property {Mirror} mirror
+ * @property {Peers} peers
+ * @property {typeof DEFAULTS} settings
+ */
 
 const DEFAULTS = {
   copies: 3,
   chunkBytes: 4 * 1024 * 1024,
   /** A machine that was away for so long is replaced. */
   awayMsMax: 30_000,
-  /** A chunk that no file needs goes after this time without a question for it. An upload asks more often. */
+  /** A chunk that no file needs goes after this time without a question for it. Uploads and downloads ask more often. */
   keepMs: 60_000,
   repairMs: 2000,
 }
 
+/** From this feature level on no member runs 0.1.0, whose catalog has no `swap`. */
+const SWAP_LEVEL = 2
+/** A download tries again after each of these pauses: its chunk may just be moving, or a link may be coming back. */
+const RETRY_MS = [200, 1000]
+
 export class FileStore {
-  #node
-  #db
-  #chunks
-  #settings
-  /** The memberId of this machine. */
-  #self = null
-  #state = { version: -1, files: {}, stores: [] }
-  /** The chunks of all files, and those of them that belong on this machine. */
-  #needed = new Set()
-  #own = new Set()
-  /** When this machine, as the leader, last saw each member. */
-  #seenMs = new Map()
-  #scrubbed = 0
-  #repairing = Promise.resolve()
-  #isOpen = true
+  #parts
+  #copies
+  #closing = new AbortController()
+  #repairing
 
   /** `options` as for createNode. */
   static async open(options, settings = {}) {
-    const node = await createNode(options, { machine: catalog })
-    const chunks = new Chunks(join(node.directory, 'chunks'))
-    return new FileStore(node, await node.client(), chunks, settings)
+    const mirror = new Mirror()
+    const node = await createNode(options, { machine: mirror.machine, folders: ['chunks'] })
+    try {
+      const chunks = new Chunks(join(node.directory, 'chunks'))
+      const [db, peers] = [await node.client(), new Peers(node)]
+      return new FileStore({
+        node,
+        db,
+        chunks,
+        mirror,
+        peers,
+        settings: { ...DEFAULTS, ...settings },
+      })
+    } catch (error) {
+      await node.stop()
+      throw error
+    }
   }
 
-  constructor(node, db, chunks, settings) {
-    this.#node = node
-    this.#db = db
-    this.#chunks = chunks
-    this.#settings = { ...DEFAULTS, ...settings }
-    this.#handle('files/read', (id) => chunks.read(`${id}`))
-    this.#handle('files/write', (bytes) => chunks.write(bytes))
-    this.#handle('files/missing', (ids) =>
-      `${ids}`
-        .split('\n')
-        .filter((id) => !chunks.use(id))
-        .join('\n'),
-    )
+  /** @param {Parts} parts */
+  constructor(parts) {
+    this.#parts = parts
+    this.#copies = new Copies(parts)
+    void parts.node.stopped.then(() => this.#closing.abort())
     this.#repairing = this.#repairAlways()
   }
 
   /** Resolves when files can be stored. */
   async ready() {
-    await this.#node.ready()
-    while (this.#state.stores.length === 0) await pause(50)
+    const { signal } = this.#closing
+    await this.#parts.node.ready()
+    while (this.#parts.mirror.stores.length === 0) await pause(50, null, { signal })
   }
 
-  /** `source`: pieces of bytes, such as a stream. The file is there as a whole or not at all. */
-  async put(name, source) {
-    const { chunkBytes, keepMs } = this.#settings
+  /**
+   * The file is there as a whole or not at all.
+   * @param {string} name
+   * @param {AsyncIterable<Uint8Array>} source
+   * @param {Condition} [condition]
+   * @returns {Promise<File>}
+   */
+  async put(name, source, condition) {
+    const { db, settings } = this.#parts
+    const { chunkBytes } = settings
+    // Before the upload too, which may take hours.
+    if (condition) await this.#check(name, condition)
     const chunks = []
     let bytes = 0
     // Also while the source is silent, the machines must keep what it has sent.
-    const keeping = setInterval(() => this.#missing(chunks), keepMs / 4)
+    const unpin = this.#copies.pin(chunks)
     try {
       for await (const chunk of inChunks(source, chunkBytes)) {
-        chunks.push(await this.#spread(chunk))
+        chunks.push(await this.#copies.spread(chunk))
         bytes += chunk.length
       }
-      // One copy is enough for `repair`.
-      if ((await this.#missing(chunks)).size > 0)
-        throw new Error('machines were lost: upload again')
-      const at = new Date().toISOString()
-      await this.#db.call('add', [name, { bytes, chunkBytes, chunks, at }])
+      await this.#secure(chunks)
+      const next = (current) => ({ bytes, chunkBytes, chunks, ...dateAfter(current) })
+      const file = condition ? await this.#swap(name, condition, next) : next(await this.find(name))
+      if (!condition) await db.call('add', [name, file])
+      // If this process was frozen before the commit, its pins have run out.
+      await this.#secure(chunks).catch(({ message }) => {
+        throw problem(
+          503,
+          `the file is listed, but may be incomplete: upload it again (${message})`,
+        )
+      })
+      return file
     } finally {
-      clearInterval(keeping)
+      unpin()
     }
   }
 
-  /** Null: there is no such file. */
+  /** @returns {Promise<File | null>} */
   find(name) {
-    return this.#db.ask('find', [name])
+    return this.#parts.db.ask('find', [name])
   }
 
-  /** The bytes of a file that `find` returned, from `start` up to `end`. */
+  /**
+   * The bytes of a file that `find` has just returned, from `start` up to `end`. It may be replaced or removed meanwhile.
+   * @param {File} file
+   */
   async *read({ bytes, chunkBytes, chunks }, start = 0, end = bytes) {
-    for (let at = start; at < end; ) {
-      const chunk = await this.#fetch(chunks[Math.floor(at / chunkBytes)])
-      const from = at % chunkBytes
-      const piece = chunk.subarray(from, Math.min(chunk.length, from + end - at))
-      yield piece
-      at += piece.length
+    const unpin = this.#copies.pin(chunks.slice(start / chunkBytes, Math.ceil(end / chunkBytes)))
+    try {
+      for (let at = start; at < end; ) {
+        const chunk = await this.#fetch(chunks[Math.floor(at / chunkBytes)])
+        const from = at % chunkBytes
+        const piece = chunk.subarray(from, Math.min(chunk.length, from + end - at))
+        yield piece
+        at += piece.length
+      }
+    } finally {
+      unpin()
     }
   }
 
-  /** False: there was no such file. */
-  remove(name) {
-    return this.#db.call('remove', [name])
+  /**
+   * False: there was no such file.
+   * @param {string} name
+   * @param {Condition} [condition]
+   */
+  async remove(name, condition) {
+    if (!condition) return this.#parts.db.call('remove', [name])
+    let isThere = false
+    await this.#swap(name, condition, (current) => {
+      isThere = current !== null
+      return null
+    })
+    return isThere
   }
 
-  /** All files, and the names of the machines that hold them. */
+  /** All files, each with the names of the reachable machines that hold chunks of it, and whether they have all of them. */
   async list() {
-    const { files, stores } = await this.#db.ask('everything')
-    const names = new Map(this.#node.members.map(({ memberId, name }) => [memberId, name]))
-    return Object.entries(files).map(([key, { bytes, chunks, at }]) => {
-      const holders = new Set(chunks.flatMap((chunk) => this.#holders(chunk, stores)))
-      return { name: key.slice(1), bytes, at, on: [...holders].map((id) => names.get(id)).sort() }
+    const { node, db, mirror } = this.#parts
+    await mirror.refresh(db)
+    const files = [...mirror.files]
+    const names = new Map(node.members.map(({ memberId, name }) => [memberId, name]))
+    const found = await this.#copies.locate(mirror.chunks, 'peek')
+    return files.map(([name, { bytes, chunks, at }]) => {
+      const places = chunks.map((id) => found.get(id))
+      const on = [...new Set(places.flat())].map((id) => names.get(id)).sort()
+      const copies = places.reduce((least, { length }) => Math.min(least, length), names.size)
+      return { name, bytes, at, on, copies }
     })
   }
 
   /** Resolves when the node has stopped. */
   get stopped() {
-    return this.#node.stopped
+    return this.#parts.node.stopped
   }
 
   /** What lies on this machine. */
   holdings() {
-    const { list } = this.#chunks
-    return { chunks: list.length, bytes: list.reduce((sum, { bytes }) => sum + bytes, 0) }
+    return this.#parts.chunks.totals
   }
 
   async close() {
-    this.#isOpen = false
-    await this.#node.stop()
+    this.#closing.abort()
+    await this.#parts.node.stop()
     await this.#repairing
   }
 
-  // --- chunks on other machines -------------------------------------------------------------------------------------
-
-  /** Answers a question with bytes. An error reaches the machine that has asked. */
-  #handle(protocol, answer) {
-    this.#node.handle(protocol, async (stream) => {
-      try {
-        stream.end(await answer(await bytesOf(stream)))
-      } catch (error) {
-        stream.destroy(error)
-      }
-    })
-  }
-
-  async #ask(store, protocol, question) {
-    const stream = await this.#node.connect(store, protocol)
-    stream.end(question)
-    return bytesOf(stream)
-  }
-
-  #holders(chunk, stores = this.#state.stores) {
-    return ranking(chunk, stores).slice(0, this.#settings.copies)
-  }
-
-  /** The next machine in the ranking stands in for a holder that does not answer. */
-  async #spread(chunk) {
-    const id = hashOf(chunk)
-    const waiting = ranking(id, this.#state.stores)
-    const wanted = Math.min(this.#settings.copies, waiting.length)
-    let failure = new Error('no machine is ready')
-    let copies = 0
-    const copy = async () => {
-      while (waiting.length > 0) {
-        const store = waiting.shift()
-        try {
-          if (store === this.#self) await this.#chunks.write(chunk, id)
-          else await this.#ask(store, 'files/write', chunk)
-          return copies++
-        } catch (error) {
-          failure = error
-        }
-      }
+  /** Copies again what has lost copies since it was written. */
+  async #secure(ids) {
+    for (const [id, stores] of await this.#copies.locate(ids)) {
+      if (stores.length < this.#copies.least) await this.#copies.spread(await this.#fetch(id))
     }
-    await Promise.all(Array.from({ length: wanted }, copy))
-    // With one of three machines away, two copies must do.
-    if (copies > 0 && copies >= Math.min(2, wanted)) return id
-    throw failure
   }
 
   async #fetch(id) {
-    const own = await this.#chunks.read(id).catch(() => null)
-    if (own !== null) return own
-    // Behind the holders come the machines that held it before.
-    for (const store of ranking(id, this.#state.stores)) {
-      const bytes = await this.#ask(store, 'files/read', id).catch(() => null)
-      if (bytes !== null && hashOf(bytes) === id) return bytes
+    for (const pauseMs of RETRY_MS) {
+      const bytes = await this.#copies.fetch(id).catch(() => pause(pauseMs, null))
+      if (bytes !== null) return bytes
     }
-    throw new Error(`no machine that answers has chunk ${id}`)
+    return this.#copies.fetch(id)
   }
 
-  /** The chunks with fewer copies among `storesOf(id)`. Those machines keep theirs for `keepMs`. */
-  async #missing(ids, copiesMin = 1, storesOf = () => this.#state.stores) {
-    const copies = new Map(ids.map((id) => [id, 0]))
-    await Promise.all(
-      this.#state.stores.map(async (store) => {
-        const held = [...copies.keys()].filter((id) => storesOf(id).includes(store))
-        if (held.length === 0) return
-        const answer = await this.#ask(store, 'files/missing', held.join('\n')).catch(() => null)
-        if (answer === null) return
-        const missing = new Set(`${answer}`.split('\n'))
-        for (const id of held) if (!missing.has(id)) copies.set(id, copies.get(id) + 1)
-      }),
-    )
-    const wanted = Math.min(copiesMin, this.#settings.copies, this.#state.stores.length)
-    return new Set([...copies].flatMap(([id, count]) => (count < wanted ? [id] : [])))
+  /** Resolves with the current file, if it meets the condition. */
+  async #check(name, condition) {
+    const current = await this.find(name)
+    condition(current)
+    if (this.#parts.node.status().featureLevel >= SWAP_LEVEL) return current
+    throw problem(501, 'conditional writes need version 0.2.0 or later on all machines')
   }
 
-  // --- repair -------------------------------------------------------------------------------------------------------
+  async #swap(name, condition, next) {
+    for (;;) {
+      const current = await this.#check(name, condition)
+      const file = next(current)
+      if (await this.#parts.db.call('swap', [name, stampOf(current), file])) return file
+    }
+  }
 
   async #repairAlways() {
-    while (this.#isOpen) {
-      // Without a quorum, or while a machine is away, the next round does it.
-      await this.#repair().catch(() => {})
-      await pause(this.#state.stores.length === 0 ? 50 : this.#settings.repairMs)
-    }
-  }
-
-  async #repair() {
-    await this.#place()
-    await this.#plan()
-    for (const id of this.#own) {
-      if (!this.#isOpen) return
-      if (this.#chunks.has(id)) continue
-      const bytes = await this.#fetch(id).catch(() => null)
-      if (bytes !== null) await this.#chunks.write(bytes, id)
-    }
-    await this.#scrub()
-    await this.#removeIdle()
-  }
-
-  async #plan() {
-    if ((await this.#db.ask('version')) === this.#state.version) return
-    this.#state = await this.#db.ask('everything')
-    this.#self = this.#node.status().memberId
-    this.#needed = new Set(Object.values(this.#state.files).flatMap(({ chunks }) => chunks))
-    this.#own = new Set([...this.#needed].filter((id) => this.#holders(id).includes(this.#self)))
-  }
-
-  /** The leader decides which machines store files. */
-  async #place() {
-    const { members, memberId, leaderId } = this.#node.status()
-    if (memberId === null || leaderId !== memberId) return this.#seenMs.clear()
-    const nowMs = performance.now()
-    const present = members.filter(({ memberId: id, link }) => {
-      // A new leader gives each store its time anew, but does not take a lost one back.
-      const isUnseen = !this.#seenMs.has(id) && this.#state.stores.includes(id)
-      if (link !== 'down' || isUnseen) this.#seenMs.set(id, nowMs)
-      return this.#seenMs.has(id) && nowMs - this.#seenMs.get(id) < this.#settings.awayMsMax
-    })
-    const stores = present.map((member) => member.memberId).sort((a, b) => a - b)
-    if (`${stores}` !== `${this.#state.stores}`) await this.#db.call('place', [stores])
-  }
-
-  /** One chunk a round is compared with its hash. */
-  async #scrub() {
-    const { list } = this.#chunks
-    const chunk = list[this.#scrubbed++ % list.length]
-    if (chunk !== undefined) await this.#chunks.read(chunk.id).catch(() => {})
-  }
-
-  /** Chunks of no file, and those that other machines hold now. */
-  async #removeIdle() {
-    const isIdle = (id) => !this.#own.has(id) && this.#chunks.idleMs(id) > this.#settings.keepMs
-    const idle = this.#chunks.list.map(({ id }) => id).filter(isIdle)
-    if (idle.length === 0) return
-    // The plan of this round may be minutes old, and lack the files that were added since.
-    await this.#plan()
-    const moved = idle.filter((id) => this.#needed.has(id))
-    const missing = await this.#missing(moved, this.#settings.copies, (id) => this.#holders(id))
-    for (const id of idle) {
-      // A holder may have asked for it while this machine asked the holders.
-      if (isIdle(id) && !missing.has(id)) await this.#chunks.remove(id)
+    const { db, mirror, settings } = this.#parts
+    const { signal } = this.#closing
+    const [placement, repair] = [new Placement(this.#parts), new Repair(this.#parts, this.#copies)]
+    while (!signal.aborted) {
+      try {
+        await mirror.refresh(db)
+        // The leader's log may refuse it, and repair must go on.
+        await placement.update().catch(() => {})
+        await repair.round(signal)
+      } catch (error) {
+        // The node itself reports a lost quorum.
+        if (!error.retriable && !signal.aborted) warn('repair has failed', error.message)
+        await repair.roundWithoutCatalog()
+      }
+      const pauseMs = mirror.stores.length === 0 ? 50 : settings.repairMs
+      await pause(pauseMs, null, { signal }).catch(() => {})
     }
   }
 }
 
-async function bytesOf(stream) {
-  const pieces = []
-  for await (const piece of stream) pieces.push(piece)
-  return Buffer.concat(pieces)
+/** @param {File | null} previous */
+function dateAfter(previous) {
+  const at = new Date().toISOString()
+  const secondOf = (date) => Math.floor(Date.parse(date) / 1000)
+  return previous !== null && secondOf(previous.at) >= secondOf(at)
+    ? { at, sharesDate: true }
+    : { at }
 }
 
 async function* inChunks(source, chunkBytes) {
@@ -300,8 +269,4 @@ async function* inChunks(source, chunkBytes) {
     }
   }
   if (size > 0) yield Buffer.concat(parts)
-}
-
-function pause(ms) {
-  return new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -3,7 +3,16 @@
  * checkout, so only the first test pays for it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -52,4 +61,14 @@ function build(work: string): void {
 /** A module of the release, by its path below dist/. */
 export function importRelease<Module>(path: string): Promise<Module> {
   return import(pathToFileURL(join(FOLDER, 'dist', path)).href)
+}
+
+/** Unpacks a folder of the release's examples/ into `place`, where it imports the release, and returns its path. */
+export function releaseExample(name: string, place: string): string {
+  const source = execFileSync('git', ['archive', COMMIT, `examples/${name}`], { cwd: ROOT })
+  execFileSync('tar', ['-x', '-C', place], { input: source })
+  writeFileSync(join(place, 'package.json'), '{ "type": "module" }')
+  mkdirSync(join(place, 'node_modules'))
+  symlinkSync(FOLDER, join(place, 'node_modules/raft-p2p'))
+  return join(place, 'examples', name)
 }

@@ -1,17 +1,30 @@
 /**
  * Put and get of the file store (three machines, three copies), as a ratio to a plain HTTP server
- * that writes one copy and syncs it. `npx tsx bench/files.ts` after `npm run build`.
+ * that writes one copy and syncs it. Then the cost of a small put in a store of 100,000 files, as a
+ * ratio to one of 1,000; it exits with 1 above 2. `npx tsx bench/files.ts [throughput|growth]` after
+ * `npm run build`.
  */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { linkSync, readFileSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../test/process/harness.ts'
-import { StoreMachine } from '../test/process/machines/file-store.ts'
+import { hashOf, StoreMachine } from '../test/process/machines/file-store.ts'
 import { median } from './figures.ts'
 
 const FILE_MB = 48
 const ROUNDS = 5
 const MACHINES = ['n1', 'n2', 'n3']
+
+const FILE_COUNTS = [1000, 100_000]
+const SEED_BATCH = 1000
+const WARM_PUTS = 100
+const PUTS = 500
+const PUT_PAUSE_MS = 20
+/** Later puts replace these files, so the small store stays small. */
+const NEW_NAMES = 100
 
 const PLAIN_SERVER = `
   const { createReadStream, createWriteStream } = require('node:fs')
@@ -36,8 +49,7 @@ async function megabytesPerSecond(url: string, body?: Buffer): Promise<number> {
   return (1000 * FILE_MB) / (performance.now() - startedMs)
 }
 
-process.env.RAFT_P2P_DHT = 'private'
-try {
+async function throughput(): Promise<void> {
   const place = temporaryDirectory()
   const server = new Running({ command: [process.execPath, '-e', PLAIN_SERVER], cwd: place })
   const [storeUrl] = await Promise.all(
@@ -58,6 +70,85 @@ try {
         `ratio ${(store / plain).toFixed(2)} (median of ${ROUNDS} files of ${FILE_MB} MB)`,
     )
   }
-} finally {
-  await cleanUp()
 }
+
+/** A store with so many files of one chunk each. They are put there directly, because so many uploads take minutes. */
+async function storeOf(count: number): Promise<StoreMachine[]> {
+  const place = temporaryDirectory()
+  const start = async (): Promise<StoreMachine[]> => {
+    const machines = MACHINES.map(
+      (name) => new StoreMachine({ place, name, expect: MACHINES.length }),
+    )
+    await Promise.all(machines.map((machine) => machine.url()))
+    return machines
+  }
+  const machines = await start()
+  const [first, ...others] = machines as [StoreMachine, ...StoreMachine[]]
+  const db = await first.client()
+  for (let from = 0; from < count; from += SEED_BATCH) {
+    const names = Array.from({ length: SEED_BATCH }, (_, at) => `photos/${from + at}.jpg`)
+    const add = (name: string): Promise<unknown> => {
+      const id = hashOf(name)
+      writeFileSync(join(first.chunkFolder, id), name)
+      for (const { chunkFolder } of others)
+        linkSync(join(first.chunkFolder, id), join(chunkFolder, id))
+      const at = new Date().toISOString()
+      return db.call('add', [name, { bytes: name.length, chunkBytes: 1 << 22, chunks: [id], at }])
+    }
+    await Promise.all(names.map(add))
+  }
+  db.close()
+  // At a start, each machine lists its disk.
+  await Promise.all(machines.map(({ running }) => running.stop()))
+  const restarted = await start()
+  for (const machine of restarted) {
+    const listed = JSON.parse(`${await machine.get('')}`).length
+    if (listed !== count) throw new Error(`${listed} of ${count} files are listed`)
+  }
+  return restarted
+}
+
+/** Of all threads of these processes. Linux counts it in hundredths of a second. */
+function cpuMsOf(machines: readonly StoreMachine[]): number {
+  const ticks = machines.flatMap(({ running }) =>
+    readFileSync(`/proc/${running.pid}/stat`, 'utf8').split(') ')[1]?.split(' ').slice(11, 13),
+  )
+  return 10 * ticks.reduce((sum, count) => sum + Number(count), 0)
+}
+
+async function growth(): Promise<void> {
+  const stores = []
+  for (const count of FILE_COUNTS) {
+    const machines = await storeOf(count)
+    stores.push({ count, machines, wallMs: 0, cpuMs: 0 })
+  }
+  // The stores take turns put by put, so both meet the same noise. The pauses let their background work count.
+  for (let put = -WARM_PUTS; put < PUTS; put++) {
+    for (const store of stores) {
+      if (put === 0) Object.assign(store, { wallMs: 0, cpuMs: cpuMsOf(store.machines) })
+      const startedMs = performance.now()
+      await store.machines[0]?.put(`new/${put % NEW_NAMES}`, randomBytes(1000))
+      store.wallMs += performance.now() - startedMs
+    }
+    await pause(PUT_PAUSE_MS)
+  }
+  for (const store of stores) store.cpuMs = cpuMsOf(store.machines) - store.cpuMs
+  for (const [what, key] of [
+    ['mean latency', 'wallMs'],
+    ['CPU time', 'cpuMs'],
+  ] as const) {
+    const [small = 0, large = 0] = stores.map((store) => store[key] / PUTS)
+    console.log(
+      `${what} of a put: ${small.toFixed(1)} ms with ${FILE_COUNTS[0]} files, ` +
+        `${large.toFixed(1)} ms with ${FILE_COUNTS[1]}, ratio ${(large / small).toFixed(2)}`,
+    )
+    if (large > 2 * small) process.exitCode = 1
+  }
+}
+
+process.env.RAFT_P2P_DHT = 'private'
+const parts = Object.entries({ throughput, growth }).filter(
+  ([name]) => (process.argv[2] ?? name) === name,
+)
+if (parts.length === 0) throw new Error('the parts are "throughput" and "growth"')
+for (const [, part] of parts) await part().finally(cleanUp)

@@ -1,18 +1,19 @@
 /**
  * The trial of the file store: five machines take files of all sizes, two are killed for good under
- * that load, and one is added. `npm run soak:files` runs it with 1 GB; files.test.ts with less.
+ * that load, and one is added. files-soak.ts runs it with 1 GB; files.test.ts with less.
  */
 import { strict as assert } from 'node:assert'
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
-import { cleanUp, eventually, type RuntimeName, temporaryDirectory } from '../harness.ts'
-import { StoreMachine } from './file-store.ts'
+import { eventually, type RuntimeName } from '../harness.ts'
+import { hashOf, StoreMachine } from './file-store.ts'
 
 export interface Trial {
+  /** The machines' data directories are `n1` to `n6` in it. */
+  readonly place: string
   readonly bytes: number
   readonly chunkBytes: number
   /** More flags of `files.js join`. */
@@ -31,15 +32,14 @@ const RUNTIMES = ['node', 'bun', 'deno', 'node', 'node'] as const
 const SIZES = [0, 0.001, 0.03, 0.5, 1, 2.2, 7.5, 25]
 
 /** Throws when the store breaks a promise. Resolves with the machines that still run. */
-export async function runTrial(trial: Trial): Promise<StoreMachine[]> {
-  const place = temporaryDirectory()
+export async function runTrial(trial: Trial, files = new Files(trial)): Promise<StoreMachine[]> {
+  const { place } = trial
   const flags = ['--chunk', `${trial.chunkBytes}`, ...trial.flags]
   const start = (runtime: RuntimeName, at: number): StoreMachine =>
     new StoreMachine({ place, name: `n${at + 1}`, expect: RUNTIMES.length, runtime, flags })
   const machines = RUNTIMES.map(start)
   await Promise.all(machines.map((machine) => machine.url()))
   const lost = machines.splice(COPIES)
-  const files = new Files(trial)
 
   await interruptUpload(machines, trial)
   const killing = async (): Promise<void> => {
@@ -78,12 +78,13 @@ async function interruptUpload(machines: readonly StoreMachine[], trial: Trial):
 }
 
 /** What the store must hold. */
-class Files {
+export class Files {
   readonly hashes = new Map<string, string>()
   bytes = 0
   /** Uploads that failed and were sent again. */
   repeats = 0
-  readonly #chunkBytes = new Map<string, number>()
+  /** Of each file, the size of each chunk. */
+  readonly #chunks = new Map<string, Map<string, number>>()
   readonly #trial: Trial
 
   constructor(trial: Trial) {
@@ -91,25 +92,42 @@ class Files {
   }
 
   async upload(machine: StoreMachine): Promise<void> {
-    const { bytes, chunkBytes, deadlineMs } = this.#trial
-    const url = await machine.url()
+    const { bytes, chunkBytes } = this.#trial
     while (this.bytes < bytes) {
-      const name = `file/${this.hashes.size}`
       const size = Math.ceil((SIZES[this.hashes.size % SIZES.length] ?? 0) * chunkBytes)
       const body = randomBytes(Math.min(size, bytes - this.bytes))
-      this.hashes.set(name, hashOf(body))
       this.bytes += body.length
-      for (let at = 0; at < body.length; at += chunkBytes) {
-        const chunk = body.subarray(at, at + chunkBytes)
-        this.#chunkBytes.set(hashOf(chunk), chunk.length)
-      }
-      const put = async (): Promise<boolean> => {
-        const answer = await fetch(`${url}/${name}`, { method: 'PUT', body }).catch(() => null)
-        if (answer?.status !== 201) this.repeats++
-        return answer?.status === 201
-      }
-      await eventually(() => `the upload of ${name}\n${machine.running.tail()}`, put, deadlineMs)
+      await this.put(machine, `file/${this.hashes.size}`, body)
     }
+  }
+
+  /** Repeats until it is acknowledged. */
+  async put(machine: StoreMachine, name: string, body: Buffer<ArrayBuffer>): Promise<void> {
+    const { chunkBytes, deadlineMs } = this.#trial
+    const chunks = new Map<string, number>()
+    for (let at = 0; at < body.length; at += chunkBytes) {
+      const chunk = body.subarray(at, at + chunkBytes)
+      chunks.set(hashOf(chunk), chunk.length)
+    }
+    this.hashes.set(name, hashOf(body))
+    this.#chunks.set(name, chunks)
+    const url = await machine.url()
+    const put = async (): Promise<boolean> => {
+      const answer = await fetch(`${url}/${name}`, { method: 'PUT', body }).catch(() => null)
+      if (answer?.status !== 201) this.repeats++
+      return answer?.status === 201
+    }
+    await eventually(() => `the upload of ${name}\n${machine.running.tail()}`, put, deadlineMs)
+  }
+
+  /** Resolves with the chunks that it had. */
+  async remove(machine: StoreMachine, name: string): Promise<string[]> {
+    const isGone = async () => [204, 404].includes((await machine.ask('DELETE', `/${name}`)).status)
+    await eventually(`the removal of ${name}`, isGone, this.#trial.deadlineMs)
+    const chunks = [...(this.#chunks.get(name)?.keys() ?? [])]
+    this.hashes.delete(name)
+    this.#chunks.delete(name)
+    return chunks
   }
 
   /** Reads each file through one of these machines. A read may fail, but never give other bytes. */
@@ -128,15 +146,15 @@ class Files {
 
   /** Waits until the disks hold each chunk exactly COPIES times, evenly, and nothing else. */
   async settle(machines: readonly StoreMachine[]): Promise<void> {
-    const wanted = [...this.#chunkBytes.keys()].flatMap((id) => Array(COPIES).fill(id)).sort()
-    const fair = (COPIES * this.bytes) / machines.length
+    const sizes = new Map([...this.#chunks.values()].flatMap((chunks) => [...chunks]))
+    const wanted = [...sizes.keys()].flatMap((id) => Array(COPIES).fill(id)).sort()
+    const fair =
+      (COPIES * [...sizes.values()].reduce((sum, size) => sum + size, 0)) / machines.length
     let seen = ''
     const isSettled = async (): Promise<boolean> => {
       await pause(LOOK_MS)
       const held = machines.map(({ chunks }) => chunks)
-      const bytes = held.map((ids) =>
-        ids.reduce((sum, id) => sum + (this.#chunkBytes.get(id) ?? 0), 0),
-      )
+      const bytes = held.map((ids) => ids.reduce((sum, id) => sum + (sizes.get(id) ?? 0), 0))
       const imbalance = Math.max(...bytes.map((one) => Math.abs(one / fair - 1)))
       const percent = (100 * imbalance).toFixed(1)
       seen = `${held.flat().length} of ${wanted.length} copies, balance within ${percent} %`
@@ -144,19 +162,5 @@ class Files {
     }
     await eventually(() => `the repair: ${seen}`, isSettled, this.#trial.deadlineMs)
     this.#trial.log(`${machines.length} machines: ${seen}`)
-  }
-}
-
-function hashOf(bytes: Uint8Array): string {
-  return createHash('sha256').update(bytes).digest('hex')
-}
-
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  process.env.RAFT_P2P_DHT = 'private'
-  const log = (line: string): void => console.log(`${process.uptime().toFixed(0)} s: ${line}`)
-  try {
-    await runTrial({ bytes: 1e9, chunkBytes: 4 * 1024 * 1024, flags: [], deadlineMs: 600_000, log })
-  } finally {
-    await cleanUp()
   }
 }

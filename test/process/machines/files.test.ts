@@ -1,11 +1,12 @@
 // timeout: 600 s
 // long
 /** The file store of examples/files: files survive two machines that are lost for good, and a new machine takes its share. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { patience } from '../../support/patience.ts'
-import { cleanUp, ROOT, Running, type RuntimeName } from '../harness.ts'
+import { cleanUp, ROOT, Running, type RuntimeName, temporaryDirectory } from '../harness.ts'
 import { filesCommand, type StoreMachine } from './file-store.ts'
 import { runTrial } from './files-trial.ts'
 
@@ -19,6 +20,7 @@ let machines: StoreMachine[] = []
 files('files stay whole while two of five machines are lost and one is added', async () => {
   const flags = ['--away', `${3 * patience()}`, '--keep', `${5 * patience()}`]
   machines = await runTrial({
+    place: temporaryDirectory(),
     bytes: 5e6,
     chunkBytes: 16_384,
     flags,
@@ -49,6 +51,27 @@ files('its commands, and a range over HTTP', async () => {
   assert.is(await run('node', 'rm', '__proto__'), '')
   for (const name of ['__proto__', 'interrupted']) {
     assert.match(await run('node', 'get', name), 'there is no file')
+  }
+})
+
+files('many requests at once all succeed', async () => {
+  const [writer, reader] = machines as [StoreMachine, StoreMachine]
+  const names = Array.from({ length: 100 }, (_, at) => `/crowd-${at}`)
+  const puts = await Promise.all(names.map((name) => writer.ask('PUT', name, {}, name)))
+  assert.not.match(puts.map(({ body }) => body).join(), 'streams are open')
+  const stored = names.filter((_, at) => puts[at]?.status === 201)
+  assert.ok(stored.length > 0, `${puts[0]?.body}`)
+  const bodies = await Promise.all(stored.map((name) => reader.get(name.slice(1))))
+  assert.equal(bodies.map(String), stored)
+})
+
+files('the process list does not show the topic, on Node, Bun or Deno', () => {
+  if (process.platform !== 'linux') return
+  for (const { running } of machines) {
+    assert.is(
+      readFileSync(`/proc/${running.pid}/cmdline`, 'utf8').replace(/[\0 ]+$/, ''),
+      'files.js join',
+    )
   }
 })
 

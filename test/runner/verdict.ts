@@ -13,7 +13,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
   /^(zsh|fish) is not installed here$/,
-  /^nginx is not installed here$/,
+  /^(nginx|caddy|javac) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^this is no git checkout$/,

@@ -9,6 +9,7 @@ import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.
 import type { LeaderInfo } from '../../protocol/status.ts'
 import type { Call } from './call.ts'
 import { WINDOW_MAX } from './flow-control.ts'
+import { sizeOfRequest } from './request-size.ts'
 import { StallWatch } from './stall-watch.ts'
 
 /** The class of a browser's WebSocket, of Node's, or of the package `ws`. */
@@ -206,6 +207,8 @@ export class Connection {
 
   /** Adds the request of a call to the frame under construction; `flush` sends it. */
   post(call: Call, write: (frame: ByteWriter, requestId: number) => void): void {
+    // Behind other requests it could make the frame too large for the node.
+    if (sizeOfRequest(call.request) >= FRAME_BYTES_MAX) this.flush()
     const place = this.#freePlaces.pop() ?? this.#pending.length
     this.#round = this.#round === ROUND_MAX ? 1 : this.#round + 1
     call.requestId = this.#round * PLACES + place

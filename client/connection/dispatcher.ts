@@ -30,6 +30,7 @@ import { askStatus, type Connection, type ConnectionFailure, notReached } from '
 import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
 import { Deadlines } from './deadlines.ts'
 import { SendWindow, WINDOW_MAX } from './flow-control.ts'
+import { requireSendable } from './request-size.ts'
 
 /**
  * What a node is given for one attempt: longer than an election, and short enough that a call outlives a node which is cut off
@@ -98,6 +99,7 @@ export class Dispatcher implements ConnectorEvents {
   /** `read` makes what the caller gets of the answer. */
   call<T>(request: CallRequest, options: CallOptions, read: (result: CallResult) => T): Promise<T> {
     return new Promise<T>((resolve, reject) => {
+      requireSendable(request)
       const { signal } = options
       const call = new Call({
         request,

@@ -1,5 +1,6 @@
 /** The gateway's limits, each with its reason. A client that exceeds one gets an error, and the node keeps its memory. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/protocol.ts'
+import { MESSAGE_BYTES_MAX, STEPS_MAX } from '../../protocol/request-limits.ts'
 import { LIMITS } from '../options/config.ts'
 import { READ_LIMITS } from './requests/read-turns.ts'
 import { OPENING_LIMITS } from './requests/session-openings.ts'
@@ -13,7 +14,7 @@ export const GATEWAY_LIMITS = {
   keyBytesMax: KEY_BYTES_MAX,
   valueBytesMax: VALUE_BYTES_MAX,
   /** Comparisons and steps of a transaction: all of them run in one turn of every member. */
-  stepsMax: 128,
+  stepsMax: STEPS_MAX.default,
   /** Clients at a time: WebSockets, and HTTP connections with a request under way. Links to peers do not count. */
   clientsMax: 10_000,
   /**
@@ -38,7 +39,7 @@ export const GATEWAY_LIMITS = {
   listItemsMax: 10_000,
   listItemsDefault: 1000,
   /** One WebSocket message of a client: all requests of one turn of its event loop. */
-  frameBytesMax: 8 * 1024 * 1024,
+  frameBytesMax: MESSAGE_BYTES_MAX,
   /** Requests of one WebSocket client without an answer; above a client's session window and its reads. */
   inFlightMax: 4096,
   /** Open reads and writes of all WebSocket clients, beyond which each gets an equal share. A burst may still reach the node's limit. */

@@ -101,8 +101,6 @@ function pageFrom(fields: Fields): ListRange {
   return { limit, ...(fields.has('after') && { after: fields.bytes('after') }) }
 }
 
-/** More do not fit into the encoding. The limit of a node is far lower. */
-const LIST_LENGTH_MAX = 0xffff
 type Bounds = readonly [min: number, max: number]
 const FROM_ZERO: Bounds = [0, Number.MAX_SAFE_INTEGER]
 const FROM_ONE: Bounds = [1, 0xffff_ffff]
@@ -141,7 +139,6 @@ class Fields {
 
   list<T>(name: string, from: (fields: Fields) => T): T[] {
     const all = this.#take(name, [], Array.isArray, 'a list') as readonly unknown[]
-    if (all.length > LIST_LENGTH_MAX) throw new MalformedError(`${name} is too long`)
     return all.map((one, at) => read(one, `${name}[${at}]`, from))
   }
 

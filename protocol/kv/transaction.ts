@@ -3,6 +3,8 @@
  * and the type of each result follows from its step.
  */
 import { MalformedError } from '../bytes.ts'
+import { RaftError } from '../errors.ts'
+import { STEPS_MAX } from '../request-limits.ts'
 import type { Comparison, RELATIONS } from './comparisons.ts'
 import { bytesOfNumber } from './counters.ts'
 import { ttlMistake } from './expiry.ts'
@@ -147,12 +149,22 @@ export function toTransaction(
   parts: TransactionParts<readonly Step[], readonly Step[]>,
 ): Transaction {
   const { if: comparisons = [], do: steps, else: otherwise = [] } = parts
+  requireFew(Math.max(comparisons.length, steps.length, otherwise.length))
   return {
     type: 'transaction',
     if: comparisons.map(toComparison),
     do: steps.map(toStep),
     else: otherwise.map(toStep),
   }
+}
+
+/** Below the ceiling only the node knows its limit. */
+function requireFew(count: number): void {
+  if (count <= STEPS_MAX.ceiling) return
+  const message =
+    `a transaction has at most ${STEPS_MAX.default} comparisons and steps, ` +
+    `or up to ${STEPS_MAX.ceiling} with --max-steps, not ${count}`
+  throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: false })
 }
 
 function toComparison(compare: Compare): Comparison {

@@ -19,6 +19,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { hasTooManySteps } from './item-counts.ts'
 import { Refusal, refuse, tooLarge } from './refusal.ts'
 
 export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | 'stepsMax'>
@@ -117,6 +118,7 @@ function requireOpaque(encoded: Uint8Array, limits: SizeLimits): void {
 }
 
 function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
+  if (hasTooManySteps(encoded, limits.stepsMax)) throw tooManySteps(limits)
   const operation = decodeOperation(encoded)
   requireSizes(operation, limits)
   if (operation.type !== 'keepLease' && operation.type !== 'revokeLease') return
@@ -154,10 +156,14 @@ export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): 
   }
 }
 
-export function requireSteps(lists: readonly unknown[], { stepsMax }: SizeLimits): void {
-  if (lists.some((list) => Array.isArray(list) && list.length > stepsMax)) {
-    throw refuse('too-large', `a transaction has at most ${stepsMax} comparisons and steps`)
+export function requireSteps(lists: readonly unknown[], limits: SizeLimits): void {
+  if (lists.some((list) => Array.isArray(list) && list.length > limits.stepsMax)) {
+    throw tooManySteps(limits)
   }
+}
+
+function tooManySteps({ stepsMax }: SizeLimits): Refusal {
+  return refuse('too-large', `a transaction has at most ${stepsMax} comparisons and steps`)
 }
 
 /**
@@ -186,6 +192,6 @@ export function requireBound(bound: Uint8Array | null, limits: SizeLimits): void
   requireSize('a key', bound, limits.keyBytesMax)
 }
 
-function requireSize(what: string, bytes: Uint8Array | null, bytesMax: number): void {
+export function requireSize(what: string, bytes: Uint8Array | null, bytesMax: number): void {
   if (bytes !== null && bytes.length > bytesMax) throw tooLarge(what, bytes.length, bytesMax)
 }

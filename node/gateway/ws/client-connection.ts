@@ -11,15 +11,18 @@ import {
   type Request,
   readRequests,
 } from '../../../protocol/protocol.ts'
+import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { TokenEpochs } from '../../options/client-tokens.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import { refusalWithout, TOKEN_EXPIRED, withoutAdmin } from '../access/access.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { hasTooManyRequests } from '../requests/item-counts.ts'
+import { requireBoundedJson } from '../requests/json-bounds.ts'
 import type { Reader, ReadTurns } from '../requests/read-turns.ts'
 import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
-import { type Checks, refusalOf, requireBound } from '../requests/request-checks.ts'
+import { type Checks, refusalOf, requireBound, requireSize } from '../requests/request-checks.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
 import { answerWatch } from '../requests/watch-answers.ts'
@@ -29,6 +32,9 @@ import { type Asked, CROWDED, Runs } from './runs.ts'
 
 /** The last is HTTP's 401 in the range that is free for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
+const VERB_BYTES_MAX = 256
+/** Room for the longest list of held leases. */
+const ARGUMENT_BYTES_MAX = 1024 * 1024
 const UNWATCHED = 'the client has ended this watch'
 /** Encoded once: under overload there are many. */
 const OVER_SHARE = encodeJson(errorBody('overloaded', 'this client has its share of a busy node'))
@@ -158,6 +164,9 @@ export class ClientConnection {
     let requests: Request[]
     try {
       if (!isBinary) throw new MalformedError('a text message; the protocol is binary')
+      if (hasTooManyRequests(frame)) {
+        throw new MalformedError(`a message has at most ${MESSAGE_REQUESTS_MAX} requests`)
+      }
       // Not the Buffer itself, whose slice() is no copy.
       requests = readRequests(new Uint8Array(frame.buffer, frame.byteOffset, frame.length))
     } catch (error) {
@@ -328,6 +337,12 @@ export class ClientConnection {
 
   #admin(request: Request & { type: 'admin' }): void {
     const { requestId } = request
+    const tooLarge = refusalOf(() => {
+      requireSize('the name of a verb', request.name, VERB_BYTES_MAX)
+      requireSize('the JSON of a verb', request.json, ARGUMENT_BYTES_MAX)
+      requireBoundedJson(request.json, this.#parts.limits)
+    })
+    if (tooLarge !== null) return this.send(errorAnswer(requestId, tooLarge))
     const name = new TextDecoder().decode(request.name)
     const error = refusalWithout(this.#role, roleFor(name))
     const args = request.json.length === 0 ? null : decodeJson(request.json)

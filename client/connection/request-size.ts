@@ -1,0 +1,35 @@
+/** A node closes the connection at a message that is too large, and every write on it is then in doubt. So such a request is never sent. */
+import { RaftError } from '../../protocol/errors.ts'
+import { errorBody } from '../../protocol/protocol.ts'
+import { MESSAGE_BYTES_MAX } from '../../protocol/request-limits.ts'
+import type { CallRequest } from './call.ts'
+
+/** More than the ids, the timeout and the session in front of any request. */
+const HEADER_BYTES = 128
+
+/** At least what the request takes in a message. */
+export function sizeOfRequest(request: CallRequest): number {
+  switch (request.type) {
+    case 'write':
+      return HEADER_BYTES + request.operation.length
+    case 'query':
+      return HEADER_BYTES + request.query.length
+    case 'watch':
+      return HEADER_BYTES + request.cursor.target.length
+    case 'admin':
+      return HEADER_BYTES + request.name.length + request.json.length
+    case 'status':
+    case 'openSession':
+      return HEADER_BYTES
+  }
+}
+
+/** Throws a RaftError. */
+export function requireSendable(request: CallRequest): void {
+  const bytes = sizeOfRequest(request)
+  if (bytes <= MESSAGE_BYTES_MAX) return
+  const message =
+    `a request has at most ${MESSAGE_BYTES_MAX} bytes (8 MiB), not ${bytes}; ` +
+    'by default a value has at most 1 MiB, and a key 1 KiB'
+  throw new RaftError(errorBody('too-large', message))
+}

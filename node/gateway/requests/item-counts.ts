@@ -1,0 +1,38 @@
+/** Counts the items of a client's bytes without decoding them: a few megabytes hold a million, and each would become an object. */
+import { ByteReader } from '../../../protocol/bytes.ts'
+import { readComparison } from '../../../protocol/kv/comparisons.ts'
+import { OPERATIONS } from '../../../protocol/protocol.ts'
+import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
+
+/** Fewer bytes are decoded at once: counting first would cost more than it can save. */
+const COUNTED_BYTES_MIN = 16 * 1024
+
+/** Throws MalformedError. */
+export function hasTooManyRequests(message: Uint8Array): boolean {
+  if (message.length < COUNTED_BYTES_MIN) return false
+  const reader = new ByteReader(message)
+  for (let count = 0; reader.remaining > 0; count++) {
+    if (count === MESSAGE_REQUESTS_MAX) return true
+    reader.skip(reader.u32())
+  }
+  return false
+}
+
+/** True only for a transaction. False says nothing of a short one. Throws MalformedError. */
+export function hasTooManySteps(operation: Uint8Array, stepsMax: number): boolean {
+  if (operation.length < COUNTED_BYTES_MIN || operation[0] !== OPERATIONS.transaction.code) {
+    return false
+  }
+  const reader = new ByteReader(operation, 1)
+  return [readComparison, skipStep, skipStep].some((skip) => {
+    const count = reader.u16()
+    if (count > stepsMax) return true
+    for (let at = 0; at < count; at++) skip(reader)
+    return false
+  })
+}
+
+function skipStep(reader: ByteReader): void {
+  reader.u8()
+  reader.skip(reader.u32())
+}

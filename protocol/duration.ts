@@ -1,12 +1,29 @@
 /** Durations as people write them, in flags, settings and the shell. */
 
-/** `250ms`, `2s`, `10m`, `1h`, `30d`, or a bare number of milliseconds. Null when it is none of these. */
+/** From the largest to the smallest. A capital M alone is refused: it often means months. */
+const UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
+  [/^(d|days?)$/i, 86_400_000],
+  [/^(h|hrs?|hours?)$/i, 3_600_000],
+  [/^(m|[Mm]ins?|[Mm]inutes?)$/, 60_000],
+  [/^(s|secs?|seconds?)$/i, 1000],
+  [/^(ms|msecs?|milliseconds?)$/i, 1],
+]
+const PART = /(\d+(?:\.\d+)?|\.\d+) *([a-z]+) */giy
+
+/** `250ms`, `2s`, `1.5h`, `7d`, `1h30m`, `10 minutes`, or a bare number of milliseconds. Null when it is none of these. */
 export function parseDurationMs(text: string): number | null {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text.trim())
-  if (match === null) return null
-  const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }[
-    match[2] ?? 'ms'
-  ] as number
-  const ms = Math.round(Number(match[1]) * unitMs)
-  return Number.isSafeInteger(ms) ? ms : null
+  const trimmed = text.trim()
+  const whole = /^\d+(\.\d+)?$/.test(trimmed) ? `${trimmed}ms` : trimmed
+  let [ms, readChars, lastUnit] = [0, 0, -1]
+  for (const [part, count, name = ''] of whole.matchAll(PART)) {
+    const unit = UNITS.findIndex(([names]) => names.test(name))
+    if (unit <= lastUnit) return null
+    ms += Number(count) * (UNITS[unit]?.[1] ?? 0)
+    readChars += part.length
+    lastUnit = unit
+  }
+  const rounded = Math.round(ms)
+  return readChars > 0 && readChars === whole.length && Number.isSafeInteger(rounded)
+    ? rounded
+    : null
 }

@@ -157,7 +157,9 @@ test('each flag is read by the node', () => {
     const name = OPTION_OF[flag] ?? flag.replaceAll(/-(.)/g, (_, char) => char.toUpperCase())
     assert.ok(name in options(), `--${flag} sets ${name}`)
     const isRead = code.some((text) => new RegExp(`\\b${name}\\b`).test(text))
-    assert.ok(isRead, `--${flag}: ${name}`)
+    // The topic is needed before the options are resolved.
+    const isLookedUp = code.some((text) => text.includes(`given.get('${flag}')`))
+    assert.ok(isRead || isLookedUp, `--${flag}: ${name}`)
   }
 })
 
@@ -213,7 +215,7 @@ test('values out of range or malformed are refused', () => {
     peer: ['ftp://x', 'ws://', 'ws://user:pw@x:1', 'ws://x:1?a=b'],
     bootstrap: ['10.0.0.1', ':4000'],
     'dht-port': ['0', 'x'],
-    'max-state': ['1', '1GB', '-5'],
+    'max-state': ['1', '1,5GB', '-5'],
     'no-lan': ['maybe'],
     name: ['a\nb', ' ', 'x'.repeat(65), '\u001b[2J'],
     'log-level': ['trace'],
@@ -247,7 +249,7 @@ test('the DHT is public for a generated topic only', () => {
 test('durations, sizes and addresses', () => {
   assert.equal(
     ['250', '250ms', '1.5s', '10m', '2h', '1 s', 's', '-1', '1e3', '0x10'].map(parseDurationMs),
-    [250, 250, 1500, 600_000, 7_200_000, null, null, null, null, null],
+    [250, 250, 1500, 600_000, 7_200_000, 1000, null, null, null, null],
   )
   assert.equal(['1', '1KiB', '1.5MiB', '2gib', '1KB', '0.3', 'KiB'].map(parseBytes), [
     1,

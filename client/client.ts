@@ -87,6 +87,7 @@ import {
 import { type OnceOptions, once } from './coordination/once.ts'
 import { ProcessLeases } from './coordination/process-leases.ts'
 import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
+import { ticksOf } from './coordination/ticks.ts'
 import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
@@ -150,7 +151,7 @@ export interface ConnectOptions extends CallOptions {
    * topic, or the node's own user. Programs that stay connected must not set it: they would lock out `status` and `stop`.
    */
   readonly operator?: boolean | undefined
-  /** Reads cron expressions for `schedule`. In Node, Bun and Deno the package `croner` does. */
+  /** Reads cron expressions for `schedule`, in UTC. In Node, Bun and Deno the package `croner` does. */
   readonly cron?: ((expression: string) => Promise<Ticks>) | undefined
   /** The id of this process, so that a node on the same machine sees its end. In Node, Bun and Deno it is known. */
   readonly pid?: number | undefined
@@ -492,8 +493,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs `work` at each tick of a cron expression (in UTC), on one of the processes that have registered this name, and never twice for one
-   * tick. Resolves when the signal aborts. In a page give `new Cron(expression, { timezone: 'UTC' })` of the package croner.
+   * Runs `work` at each tick of a cron expression, on one of the processes that have registered this name, and never twice for one
+   * tick. Resolves when the signal aborts or the client closes. In a page give `new Cron(expression, { timezone: 'UTC' })` of the package croner.
    */
   async schedule(
     name: string,
@@ -501,11 +502,7 @@ export class Client implements OperationMethods {
     work: (tick: Tick) => unknown,
     options: ScheduleOptions = {},
   ): Promise<void> {
-    if (typeof ticks !== 'string') return schedule(this, name, ticks, work, options)
-    if (this.#cron === undefined) {
-      throw new TypeError('this client reads no cron expressions: connect(urls, { cron })')
-    }
-    return schedule(this, name, await this.#cron(ticks), work, options)
+    return schedule(this, name, await ticksOf(ticks, this.#cron, options.timezone), work, options)
   }
 
   /** The value as text (UTF-8), or null when the key is absent. */

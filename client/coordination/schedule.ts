@@ -3,14 +3,20 @@
  * process has taken, and a tick is taken by moving this key forward. So no tick is taken twice, without a lock or a lease.
  */
 import { RaftError } from '../../protocol/errors.ts'
-import type { KvItem } from '../../protocol/protocol.ts'
-import { type Clock, type LeaseClient, nullIfPassing, SYSTEM_CLOCK } from './kept-lease.ts'
+import { linkedSignal } from '../signals.ts'
+import { warn } from '../warn.ts'
+import { type Clock, SYSTEM_CLOCK } from './clock.ts'
+import { retried } from './retry.ts'
+import {
+  keysOfSchedule,
+  replaceStamp,
+  type ScheduleClient,
+  type Stamp,
+  stampAt,
+} from './schedule-keys.ts'
+import type { Ticks } from './ticks.ts'
 
-/** The first tick after a moment; null: there is none. `new Cron('0 3 * * *', { timezone: 'UTC' })` of the package croner is one. */
-export interface Ticks {
-  /** The first tick later than `after`; null when there is none. */
-  nextRun(after: Date): Date | null
-}
+export type { Ticks } from './ticks.ts'
 
 export interface Tick {
   /** When it was due. */
@@ -22,112 +28,214 @@ export interface Tick {
 }
 
 export interface ScheduleOptions {
+  /** The time zone of the cron expression, such as `Europe/Berlin`. Default `UTC`. */
+  readonly timezone?: string | undefined
   /**
    * How late a tick may begin, 1 minute by default. Later ones are skipped. `Infinity` catches up with all that were missed, in order.
    */
   readonly lateMs?: number | undefined
-  /** Told what the function threw. Without it the schedule ends in this process, and its promise fails with the error. */
+  /**
+   * Told what the function threw. Without it the schedule ends in this process, and its promise fails with the error. Also told why a tick
+   * cannot run, for example with `quota`; the tick's `token` is 0 then.
+   */
   readonly onError?: ((error: unknown, tick: Tick) => void) | undefined
-  /** Ends the schedule in this process. A run that has begun goes on. */
+  /** Ends the schedule in this process, as closing the client does. A run that has begun goes on. */
   readonly signal?: AbortSignal | undefined
 }
 
 const LATE_MS_DEFAULT = 60_000
-/** The time of day may be set anew, so a long wait looks at it now and then. */
+/** The time of day may be set anew and the key deleted, so a long wait looks at both now and then. */
 const LOOK_MS = 30_000
-/** `2026-12-17T03:00:00.000Z`: such texts compare as the times do. The name of the process that took the tick stands behind it. */
-const STAMP_CHARS = 24
+/** Sound clocks differ by less. */
+const AHEAD_MS_MAX = 60_000
+/** The note of a key that was made again. Unlike a first registration, it stands for ticks that were taken. */
+const RESTORED = 'restored'
 
 export async function schedule(
-  db: LeaseClient,
+  db: ScheduleClient,
   name: string,
   ticks: Ticks,
   work: (tick: Tick) => unknown,
-  { lateMs = LATE_MS_DEFAULT, onError, signal }: ScheduleOptions = {},
+  { lateMs = LATE_MS_DEFAULT, onError, signal: given }: ScheduleOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<void> {
   if (!(lateMs > 0)) throw new TypeError(`lateMs is more than 0, not ${lateMs}`)
-  const key = `schedule/${encodeURIComponent(name)}`
-  const own = ` ${crypto.getRandomValues(new Uint32Array(2)).join('-')}`
-  let lastMs: number | null = null
-  // No call has the signal: a tick that was taken must run.
-  while (!signal?.aborted) {
-    lastMs ??= await nullIfPassing(newestTick(db, key, clock.now()), clock)
-    if (lastMs === null) continue
-    const at = ticks.nextRun(new Date(Math.max(lastMs, clock.now() - lateMs)))
-    if (at === null) return
-    const leftMs = at.getTime() - clock.now()
-    if (leftMs > 0) {
-      await clock.wait(Math.min(leftMs, LOOK_MS), signal)
-      continue
+  const end = linkedSignal(given, db.closed)
+  const { signal } = end
+  const registrant = new Registrant({ db, name, ticks, lateMs, onError, clock, signal })
+  try {
+    for (let tick = await registrant.take(); tick !== null; tick = await registrant.take()) {
+      try {
+        await work(tick)
+      } catch (error) {
+        if (onError === undefined) throw error
+        onError(error, tick)
+      }
     }
-    const taken: Taken | null = await nullIfPassing(take(db, key, { at, own, lastMs }), clock)
-    // After a failure the same tick is tried again, until it is too late for it.
-    if (taken === null) continue
-    lastMs = taken.lastMs
-    if (taken.tick === null) continue
+  } finally {
+    end.abort()
+  }
+}
+
+interface RegistrantParts extends Pick<ScheduleOptions, 'onError'> {
+  readonly db: ScheduleClient
+  readonly name: string
+  readonly ticks: Ticks
+  readonly lateMs: number
+  readonly clock: Clock
+  readonly signal: AbortSignal
+}
+
+type Obstacle = 'full' | 'foreign' | 'ahead' | 'deleted'
+
+/** One process's part in a schedule. */
+class Registrant {
+  readonly #parts: RegistrantParts
+  readonly #keys: ReturnType<typeof keysOfSchedule>
+  readonly #own = crypto.getRandomValues(new Uint32Array(2)).join('-')
+  /** No tick up to here is taken, whatever the key says. */
+  #floorMs = 0
+  #isRegistered = false
+  /** Of the key, when it last held a usable time. */
+  #revision = 0
+  /** The tick that this process tried to take without getting an answer. */
+  #unanswered: Omit<Tick, 'token'> | null = null
+  /** What it has reported since the key last moved on. */
+  readonly #told = new Set<Obstacle>()
+
+  constructor(parts: RegistrantParts) {
+    this.#parts = parts
+    this.#keys = keysOfSchedule(parts.name)
+  }
+
+  /** Waits until this process has taken a tick. Null: the schedule has ended. */
+  async take(): Promise<Tick | null> {
+    const { clock, signal } = this.#parts
+    const onFailure = (error: RaftError): void => {
+      if (error.code === 'quota') this.#tell('full', error)
+    }
     try {
-      await work(taken.tick)
+      for (;;) {
+        const outcome = await retried(() => this.#step(), { clock, signal, onFailure })
+        if (outcome !== 'again') return outcome
+      }
     } catch (error) {
-      if (onError === undefined) throw error
-      onError(error, taken.tick)
+      if (signal.aborted && error instanceof RaftError && error.code === 'aborted') return null
+      throw error
     }
   }
-}
 
-/** The first process that registers a schedule begins it with the present. */
-async function newestTick(db: LeaseClient, key: string, nowMs: number): Promise<number> {
-  const start = new Date(nowMs).toISOString()
-  const { succeeded, results } = await db.txn({
-    if: [[key, 'absent']],
-    do: [['put', key, start]],
-    else: [['get', key]],
-  })
-  return succeeded ? nowMs : timeOf(textOf(results[0]))
-}
-
-interface Taken {
-  /** The newest tick that a process has taken; null: the key was deleted. */
-  readonly lastMs: number | null
-  /** Null when another process took it. */
-  readonly tick: Tick | null
-}
-
-async function take(
-  db: LeaseClient,
-  key: string,
-  { at, own, lastMs }: { at: Date; own: string; lastMs: number },
-): Promise<Taken> {
-  const stamp = at.toISOString()
-  const { succeeded, revision, results } = await db.txn({
-    if: [[key, 'value', '<', stamp]],
-    do: [
-      ['get', key],
-      ['put', key, stamp + own],
-    ],
-    else: [['get', key]],
-  })
-  const [item] = results
-  const value = textOf(item)
-  if (succeeded) {
-    const previous = new Date(timeOf(value))
-    return { lastMs: at.getTime(), tick: { at, previous, token: revision } }
+  /** Looks at the key, and then takes a tick, repairs the key, or waits. No write has the signal: a tick that was taken must run. */
+  async #step(): Promise<Tick | null | 'again'> {
+    const { db, clock, signal, lateMs } = this.#parts
+    if (!this.#isRegistered) this.#floorMs = await this.#register()
+    this.#isRegistered = true
+    const seen = await stampAt(db, this.#keys.newest, signal)
+    const tried = this.#unanswered
+    this.#unanswered = null
+    if (tried !== null && seen.note === this.#own && seen.timeMs === +tried.at) {
+      if (clock.now() - seen.timeMs < lateMs) return { ...tried, token: seen.revision }
+    }
+    // The clock of this process was ahead, and has been corrected.
+    if (this.#isAhead(this.#floorMs)) this.#floorMs = clock.now()
+    if (seen.revision === 0) return this.#create(seen)
+    const previousMs = this.#newestTick(seen)
+    const at = this.#next(previousMs === null ? clock.now() : this.#floorMs)
+    if (at === null) return null
+    const leftMs = at.getTime() - clock.now()
+    // A faulty parser may go back in time, as in the hour that daylight saving repeats.
+    if (leftMs > 0 || previousMs === null || at.getTime() <= this.#floorMs) {
+      await clock.wait(leftMs > 0 ? Math.min(leftMs, LOOK_MS) : LOOK_MS, signal)
+      return 'again'
+    }
+    const tick = { at, previous: new Date(previousMs) }
+    this.#unanswered = tick
+    const token = await replaceStamp(db, this.#keys.newest, seen, { timeMs: +at, note: this.#own })
+    if (token === null) return 'again'
+    this.#unanswered = null
+    this.#floorMs = at.getTime()
+    return { ...tick, token }
   }
-  // This process took it before, and the answer was lost.
-  if (item !== null && value === stamp + own) {
-    const tick = { at, previous: new Date(lastMs), token: item.revision }
-    return { lastMs: at.getTime(), tick }
+
+  /** Records a change of the ticks. Returns the time of the last change, for no tick from before it is caught up with. */
+  async #register(): Promise<number> {
+    const { db, ticks, clock, signal } = this.#parts
+    const note = ticks.getPattern?.()?.trim()
+    if (note === undefined) return 0
+    for (;;) {
+      const seen = await stampAt(db, this.#keys.since, signal)
+      if (seen.revision > 0 && seen.timeMs === null) return 0
+      if (seen.timeMs !== null && seen.note === note && !this.#isAhead(seen.timeMs))
+        return seen.timeMs
+      // Without a record, the ticks are taken to be those that the schedule has always had.
+      const timeMs = seen.revision === 0 ? 0 : clock.now()
+      await replaceStamp(db, this.#keys.since, seen, { timeMs, note })
+    }
   }
-  return { lastMs: item === null ? null : timeOf(value), tick: null }
-}
 
-function textOf(item: KvItem | null): string {
-  return item === null ? '' : new TextDecoder().decode(item.value)
-}
+  /** A schedule begins with the present. After a deletion too: another process may have taken the ticks until now. */
+  async #create(absent: Stamp): Promise<'again'> {
+    const { db, clock } = this.#parts
+    const wasThere = this.#revision > 0
+    const timeMs = Math.max(clock.now(), this.#floorMs)
+    const due = wasThere && this.#told.size === 0 ? this.#next(this.#floorMs) : null
+    if (due !== null && +due <= timeMs) {
+      this.#refuse(
+        'deleted',
+        'was deleted, so it is unknown whether this tick ran, and it is skipped',
+      )
+    }
+    await replaceStamp(db, this.#keys.newest, absent, { timeMs, note: wasThere ? RESTORED : '' })
+    return 'again'
+  }
 
-function timeOf(value: string): number {
-  const timeMs = Date.parse(value.slice(0, STAMP_CHARS))
-  if (!Number.isNaN(timeMs)) return timeMs
-  const message = `a key of a schedule holds no time but "${value}"`
-  throw new RaftError({ code: 'internal', message, retriable: false, maybeApplied: false })
+  /** Takes in what the key says. Null, and reported: no tick can be taken while the key stays so. */
+  #newestTick({ timeMs, note, revision }: Stamp): number | null {
+    const { clock, onError } = this.#parts
+    if (timeMs === null) {
+      const what = 'holds a value that no schedule wrote: delete it, or rename the schedule'
+      if (onError === undefined) throw this.#errorOf(what)
+      return this.#refuse('foreign', what)
+    }
+    const isAhead = this.#isAhead(timeMs)
+    if (isAhead && note !== '') {
+      const what = `has all ticks taken until ${new Date(timeMs).toISOString()}, ahead of this clock`
+      return this.#refuse('ahead', `${what}: correct the wrong clock, then delete the key`)
+    }
+    if (!isAhead) this.#floorMs = Math.max(this.#floorMs, timeMs)
+    // A clock that was ahead registered the schedule. No tick is taken yet, so it can begin now instead.
+    else if (revision !== this.#revision) this.#floorMs = Math.max(this.#floorMs, clock.now())
+    if (revision !== this.#revision) this.#told.clear()
+    this.#revision = revision
+    return isAhead ? this.#floorMs : timeMs
+  }
+
+  #next(afterMs: number): Date | null {
+    const { ticks, clock, lateMs } = this.#parts
+    return ticks.nextRun(new Date(Math.max(afterMs, clock.now() - lateMs)))
+  }
+
+  #isAhead(timeMs: number): boolean {
+    return timeMs > this.#parts.clock.now() + AHEAD_MS_MAX
+  }
+
+  #refuse(kind: Obstacle, what: string): null {
+    this.#tell(kind, this.#errorOf(what))
+    return null
+  }
+
+  #errorOf(what: string): RaftError {
+    const message = `the key "${this.#keys.newest}" ${what}`
+    return new RaftError({ code: 'bad-request', message, retriable: false, maybeApplied: false })
+  }
+
+  /** Once for each kind of obstacle, until the schedule moves again. */
+  #tell(kind: Obstacle, error: RaftError): void {
+    if (this.#told.has(kind)) return
+    this.#told.add(kind)
+    const { name, clock, onError } = this.#parts
+    if (onError === undefined) return warn(`the schedule "${name}" cannot run: ${error.message}`)
+    const previous = new Date(this.#floorMs || clock.now())
+    onError(error, { at: this.#next(+previous) ?? previous, previous, token: 0 })
+  }
 }

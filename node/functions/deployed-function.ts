@@ -146,7 +146,8 @@ export class DeployedFunction {
             const stored = (await client.get(place)) ?? start
             let [revision, done] = stored.split(' ').map(Number) as [number, number]
             let skip = done
-            const until = AbortSignal.any([signal, held.signal])
+            // It aborts with `signal` too.
+            const until = held.signal
             for await (const event of client.watch(prefix, { from: revision, signal: until })) {
               const key = textOf(event.key)
               if (event.revision === revision && skip-- > 0) continue

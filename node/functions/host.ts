@@ -2,12 +2,14 @@
  * Runs the functions of the cluster on this machine: one process each, always of the newest version. It is a program beside the node and uses the
  * client library alone, so that what functions do cannot hold up heartbeats.
  */
+
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { hostname } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, WatchEvent } from '../../client/node.ts'
+import { linkedSignal } from '../../client/signals.ts'
 import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionParts } from './deployed-function.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
@@ -105,8 +107,8 @@ export class FunctionHost {
   /** One round for each connection. The functions go on answering between two rounds. */
   async #followAlways(presence: Presence): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      const round = new AbortController()
-      const signal = AbortSignal.any([round.signal, this.#stop.signal])
+      const round = linkedSignal(this.#stop.signal)
+      const { signal } = round
       try {
         const access = await this.#connect()
         await this.#signAnew(access)

@@ -3,9 +3,11 @@
  * reader puts a key with a lease, and the hosts put their lines below that key, encrypted. So the
  * Raft log carries lines only while an administrator reads them.
  */
+
 import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { WatchEvent } from '../../client/node.ts'
+import { linkedSignal } from '../../client/signals.ts'
 import { type Access, grantLease, keepLease } from './access.ts'
 import { decrypt, encrypt } from './cipher.ts'
 import { FUNCTIONS_PREFIX, textOf } from './record.ts'
@@ -106,12 +108,11 @@ export async function* followLogs(
 ): AsyncGenerator<LogBatch> {
   const key = `${READERS_PREFIX}${randomUUID()}`
   const lease = await grantLease(client)
-  const end = new AbortController()
+  const end = linkedSignal(signal)
   keepLease(client, lease, end.signal).catch(() => end.abort())
   try {
     const { revision } = await client.put(key, encrypt({ name, lease }, key, adminToken), { lease })
-    const until = AbortSignal.any([signal, end.signal])
-    for await (const event of client.watch(`${key}/`, { from: revision, signal: until })) {
+    for await (const event of client.watch(`${key}/`, { from: revision, signal: end.signal })) {
       const batch = decrypt(textOf(event.value), textOf(event.key), adminToken)
       if (batch !== undefined) yield batch as LogBatch
     }

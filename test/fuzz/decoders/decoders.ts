@@ -107,7 +107,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'protocol/secure/web-socket-over-channel.ts':
     'the reason of a close, in any bytes: topic-clients.test.ts',
   'client/coordination/once.ts': 'reads the result that another caller of `once` has written',
-  'client/coordination/schedule.ts': 'reads the tick that another process has written, as text',
+  'client/coordination/schedule-keys.ts':
+    'reads the tick that another process has written, as text',
   'protocol/kv/transaction.ts':
     'shows values as text; bytes that are no text become replacement characters',
   'node/transport/web-socket-transport.ts': 'takes an address apart that it has just dialled',

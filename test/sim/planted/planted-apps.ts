@@ -124,8 +124,8 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'two processes take the same tick',
     file: 'client/coordination/schedule.ts',
-    find: '  if (item !== null && value === stamp + own) {\n',
-    replace: '  if (item !== null && value.startsWith(stamp)) {\n',
+    find: 'seen.note === this.#own && ',
+    replace: '',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
@@ -133,8 +133,8 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a clock that is behind takes an old tick',
     file: 'client/coordination/schedule.ts',
-    find: "    if: [[key, 'value', '<', stamp]],\n",
-    replace: "    if: [[key, 'value', '!=', stamp + own]],\n",
+    find: '    if (!isAhead) this.#floorMs = Math.max(this.#floorMs, timeMs)\n',
+    replace: '    if (!isAhead) this.#floorMs ||= timeMs\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',

@@ -2,17 +2,24 @@
 import { Cron } from 'croner'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { ScheduleOptions, Tick } from '../../../client/client.ts'
+import type { ScheduleOptions, Tick, Ticks } from '../../../client/client.ts'
 import { schedule } from '../../../client/coordination/schedule.ts'
+import { RaftError } from '../../../protocol/errors.ts'
+import { errorBody } from '../../../protocol/protocol.ts'
+import { wordOf } from '../../support/kv-model.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../../support/simulated-callers.ts'
 
+const KEY = 'schedule/report'
+const START_MS = new SimulatedWorld().nowMs
+const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
 const EACH_SECOND = new Cron('* * * * * *', { timezone: 'UTC' })
 const EACH_MINUTE = new Cron('* * * * *', { timezone: 'UTC' })
 
 function start(
   process: SimulatedProcess,
   work: (tick: Tick) => unknown,
-  { ticks = EACH_SECOND, ...options }: ScheduleOptions & { ticks?: Cron } = {},
+  { ticks = EACH_SECOND, ...options }: ScheduleOptions & { ticks?: Ticks } = {},
 ): Promise<void> {
   return schedule(process.db, 'report', ticks, work, options, process)
 }
@@ -119,6 +126,137 @@ test('an error goes to onError, or ends the schedule in this process', async () 
   )
   await world.run(1_000)
   assert.is(await ends, 'no report')
+})
+
+/** Registers a process, and collects the seconds of its ticks and the messages that it is told. */
+function observed(world: SimulatedWorld, options: Parameters<typeof start>[2] = {}) {
+  const process = world.process()
+  const [ran, told]: [number[], string[]] = [[], []]
+  const onError = (error: unknown, { token }: Tick) => told.push(`${token} ${error}`)
+  const work = ({ at }: Tick) => ran.push((+at - START_MS) / 1000)
+  return { process, ran, told, ended: start(process, work, { onError, ...options }) }
+}
+
+function textAt({ model }: SimulatedWorld, key: string): string | undefined {
+  const item = model.items.get(key)
+  return item && wordOf(item.value)
+}
+
+for (const value of ['42', '1', '', 'weekly', '2026-01-01', '{"at":1}']) {
+  test(`a user's value "${value}" in the key is reported and kept`, async () => {
+    const world = new SimulatedWorld()
+    const { process, ran, told } = observed(world)
+    await world.run(1_500)
+    await process.db.put(KEY, value)
+    await world.run(5_000)
+    assert.equal([ran, textAt(world, KEY), told.length], [[1], value, 1])
+    assert.match(told[0] ?? '', /^0 .*"schedule\/report" holds a value that no schedule wrote/)
+    const alone = await start(world.process(), () => {}).catch((error) => error)
+    assert.is(alone.code, 'bad-request')
+    await process.db.txn({ do: [['delete', KEY]] })
+    await world.run(2_500)
+    assert.equal([ran, told.length], [[1, 8, 9], 1])
+  })
+}
+
+test('a deleted key is made again before the tick, or the tick is reported as skipped', async () => {
+  const world = new SimulatedWorld()
+  const { process, ran, told } = observed(world, { ticks: EACH_MINUTE })
+  for (const afterMs of [10_000, 100_000]) {
+    await world.run(afterMs)
+    await process.db.txn({ do: [['delete', KEY]] })
+  }
+  await world.run(70_000)
+  assert.equal([ran, told.length], [[60, 180], 1])
+  assert.match(told[0] ?? '', /was deleted/)
+})
+
+test('a full state is reported once, and the tick runs when there is room', async () => {
+  const world = new SimulatedWorld()
+  const { process, ran, told } = observed(world, { ticks: EACH_MINUTE })
+  await world.run(1)
+  const { txn } = process.db
+  const full = new RaftError(errorBody('quota', 'the state is full'))
+  Object.assign(process.db, { txn: () => Promise.reject(full) })
+  await world.run(90_000)
+  assert.equal([ran, told], [[], [`0 ${full}`]])
+  Object.assign(process.db, { txn })
+  await world.run(30_000)
+  assert.equal(ran, [60, 120])
+})
+
+test('a tick whose answer was lost runs once', async () => {
+  const world = new SimulatedWorld()
+  const { process, ran } = observed(world)
+  await world.run(1)
+  const { txn } = process.db
+  const lost = new RaftError({ code: 'timeout', message: '', retriable: true, maybeApplied: true })
+  Object.assign(process.db, { txn: (parts: never) => txn(parts).then(() => Promise.reject(lost)) })
+  await world.run(2_500)
+  assert.equal(ran, [1, 2])
+})
+
+test('others run a schedule that a clock a year ahead registered', async () => {
+  const world = new SimulatedWorld()
+  const ahead = world.process()
+  ahead.now = () => world.nowMs + YEAR_MS
+  void start(ahead, () => {}, { ticks: EACH_MINUTE })
+  await world.run(1)
+  ahead.closing.abort()
+  const { ran, told } = observed(world, { lateMs: Number.POSITIVE_INFINITY })
+  await world.run(3_000)
+  assert.equal([ran, told], [[1, 2, 3], []])
+})
+
+test('when that clock has taken a tick, all are told, and go on after the remedy', async () => {
+  const world = new SimulatedWorld()
+  const { process, ran, told } = observed(world)
+  process.now = () => world.nowMs + YEAR_MS
+  await world.run(1_500)
+  process.now = () => world.nowMs
+  const other = observed(world)
+  await world.run(5_000)
+  for (const messages of [told, other.told]) {
+    assert.is(messages.length, 1)
+    assert.match(messages[0] ?? '', /taken until 2027-01-01T00:00:01.000Z, ahead of this clock/)
+  }
+  other.process.closing.abort()
+  await process.db.txn({ do: [['delete', KEY]] })
+  await world.run(2_500)
+  assert.equal(ran.slice(-2), [8, 9])
+})
+
+test('a changed expression catches up from the change on, also after a restart', async () => {
+  const world = new SimulatedWorld()
+  const hours = async (expression: string, runMs: number, downMs: number): Promise<number[]> => {
+    const ticks = new Cron(expression, { timezone: 'UTC' })
+    const { process, ran, ended } = observed(world, { ticks, lateMs: 48 * HOUR_MS })
+    await world.run(runMs)
+    process.closing.abort()
+    await world.run(downMs)
+    await ended
+    return ran.map((second) => second / 3600)
+  }
+  assert.equal(await hours('0 1 * * *', 1.5 * HOUR_MS, 12 * HOUR_MS), [1])
+  assert.equal(await hours('0 * * * *', 1, 2 * HOUR_MS), [])
+  assert.equal(await hours('0 * * * *', 1, 0), [14, 15])
+})
+
+test('a parser that goes back in time repeats no tick', async () => {
+  const world = new SimulatedWorld()
+  const { ran } = observed(world, { ticks: { nextRun: () => new Date(START_MS + 1000) } })
+  await world.run(90_000)
+  assert.equal(ran, [1])
+})
+
+test('closing the client ends the schedule, and leaves no timer', async () => {
+  const world = new SimulatedWorld()
+  const { process, ended } = observed(world, { ticks: EACH_MINUTE })
+  await world.run(1)
+  process.closing.abort()
+  await world.run(0)
+  assert.is(world.timers.size, 0)
+  await ended
 })
 
 test.run()

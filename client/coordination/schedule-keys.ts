@@ -1,0 +1,53 @@
+/**
+ * The keys of a schedule. Each holds a time such as `2026-12-17T03:00:00.000Z`, and maybe a space and a note:
+ *
+ *     schedule/NAME         the newest tick that was taken, and by whom; without a note, when the schedule was first registered
+ *     schedule/NAME/since   from when on the ticks in the note are those of the schedule
+ *
+ * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the second key.
+ */
+import type { Client } from '../client.ts'
+
+export type ScheduleClient = Pick<Client, 'txn' | 'listBytes' | 'closed'>
+
+export interface Stamp {
+  /** Of the key; 0 when it is absent. */
+  readonly revision: number
+  /** Null: the key is absent, or holds something else. */
+  readonly timeMs: number | null
+  readonly note: string
+}
+
+const STAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)(?: (.+))?$/s
+
+export function keysOfSchedule(name: string): { readonly newest: string; readonly since: string } {
+  const newest = `schedule/${encodeURIComponent(name)}`
+  return { newest, since: `${newest}/since` }
+}
+
+export async function stampAt(
+  db: ScheduleClient,
+  key: string,
+  signal: AbortSignal,
+): Promise<Stamp> {
+  const [item] = (await db.listBytes(key, { limit: 1, signal })).items
+  // The key is in ASCII, and comes before all others that begin with it.
+  if (item?.key.length !== key.length) return { revision: 0, timeMs: null, note: '' }
+  const [, time = '', note = ''] = STAMP.exec(new TextDecoder().decode(item.value)) ?? []
+  const timeMs = Date.parse(time)
+  return { revision: item.revision, timeMs: Number.isNaN(timeMs) ? null : timeMs, note }
+}
+
+/** Writes only if the key is as it was `seen`. Returns the new revision; null: the key has changed. */
+export async function replaceStamp(
+  db: ScheduleClient,
+  key: string,
+  seen: Stamp,
+  { timeMs, note }: { readonly timeMs: number; readonly note: string },
+): Promise<number | null> {
+  const { succeeded, revision } = await db.txn({
+    if: [seen.revision === 0 ? [key, 'absent'] : [key, 'revision', '=', seen.revision]],
+    do: [['put', key, `${new Date(timeMs).toISOString()} ${note}`.trimEnd()]],
+  })
+  return succeeded ? revision : null
+}

@@ -14,6 +14,8 @@ import { VERSION } from '../node/options/version.ts'
 import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
 import { collectValues, invocationOf } from './command-line.ts'
 import { unknownCommand } from './help/unknown.ts'
+import { unwritable } from './output/unwritable.ts'
+import { closeOutput, isHarmless, standardInput, standardOutput } from './stdio.ts'
 import { COMMANDS, type CommandSpec, GROUPS, helpBelow } from './table.ts'
 
 // So that hung fsyncs do not hold up name lookups. The first asynchronous file operation starts the pool and fixes its size. The
@@ -23,9 +25,9 @@ process.env.UV_THREADPOOL_SIZE ??= '16'
 const io: Io = {
   // Node makes this stream at its first use, and most commands never read it.
   get stdin() {
-    return process.stdin
+    return standardInput()
   },
-  stdout: process.stdout,
+  stdout: standardOutput(),
   stderr: process.stderr,
   env: process.env,
 }
@@ -49,7 +51,10 @@ function buildProgram(
     .configureHelp({ subcommandTerm: termOf })
     .version(VERSION)
     .exitOverride()
-    .configureOutput({ outputError: (text, write) => json || write(text) })
+    .configureOutput({
+      writeOut: (text) => io.stdout.write(text),
+      outputError: (text, write) => json || write(text),
+    })
   const groups = new Map<string, Command>([['', program]])
   for (const spec of specs) {
     const words = spec.usage.split(' ')
@@ -103,8 +108,7 @@ async function main(argv: readonly string[]): Promise<number> {
   process.on('uncaughtException', (error) => {
     process.exit(reportFailure(error, { io, json, debug }))
   })
-  // The reader of the output may end early, as `head` does.
-  io.stdout.on('error', () => process.exit(EXIT.ok))
+  io.stdout.on('error', outputFailed)
   let code: number = EXIT.ok
   const program = buildProgram(commandsFor(argv), json, (result) => {
     code = result
@@ -125,7 +129,18 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
+/** The message goes to stderr even under --json. */
+function outputFailed(error: Error): never {
+  if (isHarmless(error)) process.exit()
+  process.exit(reportFailure(unwritable('stdout', error), { io, json: false, debug: false }))
+}
+
 /** Ends as soon as the output is written: a timer or socket that a command left open must not delay the end. */
 main(process.argv.slice(2)).then((code) => {
-  io.stdout.write('', () => io.stderr.write('', () => process.exit(code)))
+  process.exitCode = code
+  io.stdout.write('', (error) => {
+    const failure = error ? (io.stdout.errored ?? error) : closeOutput()
+    if (failure !== null) outputFailed(failure)
+    io.stderr.write('', () => process.exit(code))
+  })
 })

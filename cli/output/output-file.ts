@@ -1,6 +1,5 @@
 /** The file that a command fills, or stdout for `-`. A file gets its name only when the command has succeeded. */
 import { Draft } from '../../protocol/files/draft.ts'
-import { expandHome } from '../../protocol/text/read.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 import { unwritable } from './unwritable.ts'
@@ -34,7 +33,7 @@ export async function withOutput<T>(
   let draft: Draft | undefined
   const discard = atAnyEnd(() => draft?.discard())
   try {
-    const opened = orUnwritable(() => new Draft(expandHome(file), { isOutput: true }))
+    const opened = orUnwritable(() => new Draft(file, { isOutput: true }))
     draft = opened
     const result = await work(async (bytes) => orUnwritable(() => opened.write(bytes)))
     orUnwritable(() => opened.commit())

@@ -12,6 +12,7 @@ import { encodeBriefly } from '../protocol/bytes.ts'
 import { encodeCall, readResult } from '../protocol/calls.ts'
 import { PutManyError, RaftError } from '../protocol/errors.ts'
 import { decodeJson, encodeJson } from '../protocol/json.ts'
+import { describeQueue, type Queue } from '../protocol/kv/queues.ts'
 import {
   type BytesLike,
   bytesOf,
@@ -34,15 +35,21 @@ import {
   writtenBy,
 } from '../protocol/kv/transaction.ts'
 import {
+  CLAIM_KINDS,
+  type ClaimOperation,
+  type ClaimResult,
   type Condition,
+  decodeClaimResult,
   decodeKvGot,
   decodeKvList,
   decodeKvResult,
   decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
+  decodeQueuePage,
   decodeRangeDeleteResult,
   decodeTransactionResult,
+  decodeTurn,
   encodeWideOperation,
   errorBody,
   errorOfRefusal,
@@ -50,14 +57,17 @@ import {
   type KvItem,
   type KvList,
   type KvOperation,
-  LEASE_TTL_MS_MAX,
-  LEASE_TTL_MS_MIN,
   type LeaseList,
   OPERATOR_SUBPROTOCOL,
   type OperationType,
+  type QueuePage,
+  type QueuesQuery,
+  queueNamed,
   type ResultRefusal,
   SUBPROTOCOL,
   TOKEN_SUBPROTOCOL_PREFIX,
+  type Turn,
+  type TurnRequest,
   type WideOperation,
   writeKvOperation,
   writeKvQuery,
@@ -75,6 +85,7 @@ import type { CallOptions, CallResult } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
 import { type ConsistentList, consistentList } from './consistent-list.ts'
+import { checkLeaseTime } from './coordination/kept-lease.ts'
 import {
   type Elected,
   elect,
@@ -86,12 +97,14 @@ import {
 } from './coordination/locks.ts'
 import { type OnceOptions, once } from './coordination/once.ts'
 import { ProcessLeases } from './coordination/process-leases.ts'
+import { queuesUnder } from './coordination/queues.ts'
 import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
 import { ticksOf } from './coordination/ticks.ts'
 import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
 export { PutManyError, RaftError, type RaftErrorCode } from '../protocol/errors.ts'
+export type { Claimant, Queue } from '../protocol/kv/queues.ts'
 export type {
   BytesLike,
   Compare,
@@ -130,6 +143,8 @@ export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
 
 /** How long a call may take, retries included, unless it says otherwise. */
 export const TIMEOUT_MS_DEFAULT = 10_000
+/** A node answers the long poll for a turn sooner. */
+const TURN_MS_MAX = 30_000
 
 /** What a key must hold: a value, null for "absent", a revision, or anything at all. */
 export type Expected = BytesLike | null | { readonly revision: number } | { readonly exists: true }
@@ -404,9 +419,7 @@ export class Client implements OperationMethods {
    * alive. It may end later, after a change of leader for example, but never earlier.
    */
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<{ lease: number }> {
-    if (!Number.isInteger(ttlMs) || ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
-      throw new TypeError(`a lease lives for 1 second to 24 hours, not ${ttlMs} ms`)
-    }
+    checkLeaseTime(ttlMs)
     const { lease } = await this.#wide({ type: 'grantLease', ttlMs }, decodeLeaseResult, options)
     if (options.endsWithProcess === true) await this.#processLeases?.add(lease)
     return { lease }
@@ -478,6 +491,37 @@ export class Client implements OperationMethods {
     { signal }: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<Elected | null, never> {
     return elected(this, name, signal)
+  }
+
+  /** Who holds and who waits: for the lock, semaphore and election of this `name`, or for all that have callers. */
+  async queues({
+    name,
+    ...options
+  }: ReadOptions & { readonly name?: string | undefined } = {}): Promise<Queue[]> {
+    const lists = CLAIM_KINDS.map((kind) => {
+      const prefix = name === undefined ? `${kind}/` : queueNamed(kind, name)
+      return queuesUnder(this, prefix, { ...options, limit: LIST_LIMIT_DEFAULT })
+    })
+    return (await Promise.all(lists)).flat().map(describeQueue)
+  }
+
+  /** @internal */
+  async queuePage(query: QueuesQuery, options: ReadOptions): Promise<QueuePage> {
+    this.#needKeys()
+    const read = ({ body }: CallResult) => decodeQueuePage(body.slice())
+    return this.#query(encodeBriefly(writeKvQuery, query), options, read)
+  }
+
+  /** @internal Once it may have been applied, only its answer or `close` ends it. */
+  claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult> {
+    const options = { signal, timeoutMs: Number.POSITIVE_INFINITY }
+    return this.#wide(operation, decodeClaimResult, options, { isPatient: true })
+  }
+
+  /** @internal A long poll. */
+  turn(claim: TurnRequest, signal: AbortSignal): Promise<Turn> {
+    const options = { signal, timeoutMs: TURN_MS_MAX }
+    return this.#dispatcher.call({ type: 'turn', claim }, options, ({ body }) => decodeTurn(body))
   }
 
   /**
@@ -693,9 +737,10 @@ export class Client implements OperationMethods {
     operation: WideOperation,
     decode: (body: Uint8Array) => Result & { readonly refused?: ResultRefusal },
     options: CallOptions,
+    manner: { readonly isPatient?: true } = {},
   ): Promise<Result> {
     this.#needKeys()
-    const request = { type: 'write', operation: encodeWideOperation(operation) } as const
+    const request = { type: 'write', operation: encodeWideOperation(operation), ...manner } as const
     return this.#dispatcher.call(request, options, ({ body }) => {
       const result = decode(body)
       if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))

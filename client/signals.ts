@@ -3,6 +3,9 @@
  * lives for ever.
  */
 
+/** A reason for an abort that only unlinks. Without one the runtime makes an error, with a stack trace. */
+export const NOT_NEEDED = new Error('the signal is not needed any more')
+
 /** One listener for each signal, however many callers share it: runtimes warn of more than ten. */
 const LISTENERS = new WeakMap<AbortSignal, Set<() => void>>()
 

@@ -11,6 +11,7 @@ import { reachableUrls } from '../discovery/addresses.ts'
 import { type CombinedDiscovery, discover } from '../discovery/all.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
+import { lazyDelegate } from './local/delegate.ts'
 import { checkInvite, claimTopic } from './local/directory-checks.ts'
 import { discoveryOptions, foundingOptions, gatewayLimits } from './local/from-options.ts'
 import { guardedEvents, guardedStorage, guardWith } from './local/guard.ts'
@@ -194,6 +195,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       ...this.#tokens(),
       requireToken: options.requireToken,
       limits: gatewayLimits(options),
+      delegate: lazyDelegate(() => this.client()),
       keyValue: machine === null,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),

@@ -2,7 +2,7 @@
  * What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, the
  * gateway's tests stand in for it.
  */
-import type { Command, ErrorBody, WatchCursor } from '../protocol/protocol.ts'
+import type { Command, ErrorBody, Turn, TurnRequest, WatchCursor } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import type { Index, Term } from './raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
@@ -48,6 +48,10 @@ export interface Service {
    * that cancels; null when there are too many watches.
    */
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
+  /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
+  readTurn(request: TurnRequest): Turn | ErrorBody
+  /** After `readTurn` said `waiting`: as `awaitChange`. */
+  awaitTurn(request: TurnRequest, wake: () => void): (() => void) | null
   status(): NodeStatus
   /** In the text format of Prometheus. */
   metrics(): string

@@ -5,14 +5,21 @@ import {
   type ErrorCode,
   errorBody,
   errorBodyIn,
+  OPERATIONS,
+  QUERIES,
   type WatchRefusal,
 } from './protocol.ts'
 import { shareClass } from './shared-class.ts'
 
 /** Of a code that this client does not know. */
 const CODE_SHOWN_CHARS = 64
-/** How a node of 0.1.0, which has no code `unsupported`, refuses a put with `ttlMs` and the query `ttl`. */
-const UNKNOWN_TTL: readonly unknown[] = ['unknown attributes', 'unknown query 8']
+/** By the message with which a node of 0.1.0, which has no code `unsupported`, refuses them. */
+const NEW_FEATURES = new Map<unknown, string>([
+  ['unknown attributes', 'a key that expires'],
+  [`unknown query ${QUERIES.ttl.code}`, 'a key that expires'],
+  [`unknown operation ${OPERATIONS.claim.code}`, 'a claim'],
+  [`unknown query ${QUERIES.queues.code}`, 'a list of queues'],
+])
 
 /**
  * A node's codes, and some of the client's own. `aborted`: the caller gave up (its signal, or `close`). `unreachable`: no
@@ -20,14 +27,7 @@ const UNKNOWN_TTL: readonly unknown[] = ['unknown attributes', 'unknown query 8'
  * had the lock before the work ended. `unfinished`: the function of `once` was started, and did not end. `command-failed`: a function of
  * the cluster's own state machine threw, and changed nothing.
  */
-export type RaftErrorCode =
-  | ErrorCode
-  | 'aborted'
-  | 'unreachable'
-  | 'untrusted'
-  | 'lock-lost'
-  | 'unfinished'
-  | 'command-failed'
+export type RaftErrorCode = ErrorCode | 'aborted' | 'unreachable' | 'untrusted' | 'command-failed'
 
 /** What a failed call throws. */
 export class RaftError extends Error {
@@ -89,8 +89,9 @@ shareClass(PutManyError, 'PutManyError')
 /** Reads the JSON of an error answer. What a node sends is not trusted: anything odd becomes `internal`. */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
-  if (body?.code === 'bad-request' && UNKNOWN_TTL.includes(body.message)) {
-    return errorBody('unsupported', 'keys that expire need raft-p2p 0.2.0 or later on every member')
+  const feature = body?.code === 'bad-request' ? NEW_FEATURES.get(body.message) : undefined
+  if (feature !== undefined) {
+    return errorBody('unsupported', `${feature} needs raft-p2p 0.2.0 or later on every member`)
   }
   const shown = typeof body?.code === 'string' ? body.code.slice(0, CODE_SHOWN_CHARS) : 'no code'
   const message = `the node answered an error this client does not know: ${shown}`

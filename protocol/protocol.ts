@@ -12,8 +12,9 @@
  *   4 admin     bytes = name (ASCII), rest = JSON arguments            -> json | error
  *   5 watch     a WatchCursor (watch-protocol.ts)                      -> result | error
  *   6 unwatch   requestId is that of a watch, which ends with an error -> no other answer
+ *   7 turn      a TurnRequest (kv/claims.ts); `unwatch` ends it too    -> result | error
  *
- *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query) or Changes (watch)
+ *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch) or a Turn
  *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?}
  *   67 json     JSON
  *   68 leader   requestId 0, pushed when it changes: JSON {leaderId, leaderUrl, term, clients}: how many clients the node has
@@ -31,6 +32,7 @@
  * `sequence` is how often log time had moved, as the node that accepted it knew: a copy that comes two moves later is not run.
  */
 import { ByteReader, ByteWriter, MalformedError, namesByCode } from './bytes.ts'
+import { readTurnRequest, writeTurnRequest } from './kv/claims.ts'
 import {
   APPENDED_BYTES_MAX,
   type ResultRefusal,
@@ -38,6 +40,7 @@ import {
 } from './kv/results.ts'
 import { readWatchCursor, writeWatchCursor } from './watch-protocol.ts'
 
+export * from './kv/claims.ts'
 export * from './kv/comparisons.ts'
 export * from './kv/counters.ts'
 export * from './kv/events.ts'
@@ -65,6 +68,8 @@ export const OPERATOR_SUBPROTOCOL = 'raft-p2p.operator'
 export const CLIENT_PATH = '/v1/client'
 /** The privileged verb that is open to every client that may write: which leases end with its process. */
 export const HOLD_LEASES = 'leases.hold'
+/** Its answer, instead of true, from a node that needs only the changes from now on. */
+export const HOLDS_CHANGES = 'changes'
 /** Where links begin: those of nodes, and those of clients that know the topic. */
 export const PEER_PATH = '/v1/peer'
 
@@ -87,6 +92,8 @@ export const ERROR_CODES = [
   'session-expired',
   'unsafe',
   'unsupported',
+  'lock-lost',
+  'unfinished',
   'internal',
 ] as const
 export type ErrorCode = (typeof ERROR_CODES)[number]
@@ -147,6 +154,10 @@ const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, messag
     'the limit is 10,000 keys for a lease or a range delete, and 131,072 leases',
   ],
   malformed: ['bad-request', 'the state machine does not know this operation'],
+  claimed: [
+    'bad-request',
+    'this key is the claim of a caller of a lock or an election, and ends only with its lease: see `raft-p2p lock break`',
+  ],
 }
 
 /** For a result of the key-value machine with this reason. */
@@ -175,6 +186,8 @@ const REQUESTS = {
   admin: { code: 4 },
   watch: { code: 5 },
   unwatch: { code: 6 },
+  /** A node of 0.1.0 would close the connection. So only a caller whose `claim` was applied sends it. */
+  turn: { code: 7 },
 }
 const ANSWERS = {
   result: { code: 65 },
@@ -219,6 +232,8 @@ function writeRequestBody(writer: ByteWriter, request: Request): ByteWriter {
       return writer.bytes(request.name).raw(request.json)
     case 'watch':
       return writeWatchCursor(writer, request.cursor)
+    case 'turn':
+      return writeTurnRequest(writer, request.claim)
   }
 }
 
@@ -278,6 +293,8 @@ function readRequest(reader: ByteReader) {
     case 'watch':
       // Answered with Changes, when there are some or after a few seconds.
       return { type, requestId, cursor: readWatchCursor(reader) }
+    case 'turn':
+      return { type, requestId, claim: readTurnRequest(reader) }
     case 'admin':
       return { type, requestId, name: reader.bytes(), json: reader.rest() }
     case undefined:

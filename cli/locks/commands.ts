@@ -14,9 +14,18 @@ export const LOCK_COMMANDS: readonly CommandSpec[] = [
     forms: {
       'lock <name> -- <command> <args...>': 'the command finds its token in RAFT_P2P_LOCK_TOKEN',
       'lock <name>': 'print the token, and hold the lock until this process ends',
+      'lock list [name]': 'who holds and who waits, for locks and elections',
+      'lock break <name> [token]': 'take a lock or a leadership from its holder',
     },
+    notes: ['To hold a lock that is named list or break, write -- behind the name.'],
     flags: { ...HOLDING, ...CLIENT },
+    operations: ['claim', 'queues'],
     load: async () => (await import('./lock.ts')).lock,
+    shell: {
+      usage: 'LOCK LIST [name] | BREAK name [token]',
+      help: 'who holds and who waits; take a lock or a leadership from its holder',
+      load: async () => (await import('./shell-line.ts')).lock,
+    },
   },
   {
     usage: 'elect <name> [value] [command...]',

@@ -1,16 +1,21 @@
 /** `raft-p2p lock` and `raft-p2p elect`: hold a lock or an office for as long as another command runs. */
 import type { Held, LockOptions } from '../../client/client.ts'
-import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
+import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, switchFlag, UsageError } from '../command.ts'
 import { durationOf, withClient } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
 import { runHeldCommand } from './held-command.ts'
 
-const TTL_MS_DEFAULT = 10_000
-
 export const lock: Run = async (invocation) => {
   const [name = '', ...command] = invocation.args
+  // Locks may have these two names, too.
+  const { ttl, wait } = invocation.flags
+  const isHolding = process.argv.includes('--') || (ttl ?? wait) !== undefined
+  if ((name === 'list' || name === 'break') && !isHolding) {
+    const { queueCommand } = await import('./queues.ts')
+    return withClient(invocation, name === 'list' ? 'read' : 'write', queueCommand(invocation.args))
+  }
   const options = optionsOf(invocation)
   const { ttlMs, signal } = options
   const tokenVariable = 'RAFT_P2P_LOCK_TOKEN'
@@ -66,7 +71,7 @@ export const elect: Run = async (invocation) => {
 
 /** The signal aborts when this process is told to end. */
 function optionsOf(invocation: Invocation): LockOptions & { ttlMs: number; signal: AbortSignal } {
-  const ttlMs = durationOf(invocation, 'ttl') ?? TTL_MS_DEFAULT
+  const ttlMs = durationOf(invocation, 'ttl') ?? LEASE_MS_DEFAULT
   if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
     throw new UsageError('--ttl takes 1s to 24h')
   }

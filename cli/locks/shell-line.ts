@@ -1,7 +1,10 @@
-/** How the shell reads ELECT. */
+/** How the shell reads LOCK and ELECT. */
 import { UsageError } from '../../protocol/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
+import { queueCommand } from './queues.ts'
+
+export const lock: ReadLine = (line) => queueCommand(line.words().map(({ text }) => text))
 
 export const elect: ReadLine = (line) => {
   const first = line.word()

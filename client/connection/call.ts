@@ -1,14 +1,26 @@
 /** One call of the user (or of the client itself) on its way to an answer. */
 import { MalformedError } from '../../protocol/bytes.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
-import type { Command, Consistency, ErrorBody, WatchCursor } from '../../protocol/protocol.ts'
+import type {
+  Command,
+  Consistency,
+  ErrorBody,
+  TurnRequest,
+  WatchCursor,
+} from '../../protocol/protocol.ts'
 import type { Session } from '../../protocol/session.ts'
 
 export type CallRequest =
-  | { readonly type: 'write'; readonly operation: Uint8Array }
+  | {
+      readonly type: 'write'
+      readonly operation: Uint8Array
+      /** Its caller must learn the result. Once it may have been applied, neither the signal nor a lost quorum ends it. */
+      readonly isPatient?: true
+    }
   | { readonly type: 'query'; readonly query: Uint8Array; readonly consistency: Consistency }
   | { readonly type: 'status' }
   | { readonly type: 'watch'; readonly cursor: WatchCursor }
+  | { readonly type: 'turn'; readonly claim: TurnRequest }
   | {
       readonly type: 'admin'
       readonly name: Uint8Array
@@ -99,6 +111,15 @@ export class Call {
   get maybeApplied(): boolean {
     const type = this.request.type
     return (type === 'write' || type === 'admin') && (this.doubt || this.inFlight)
+  }
+
+  get mustGoOn(): boolean {
+    return this.request.type === 'write' && this.request.isPatient === true && this.maybeApplied
+  }
+
+  /** The node keeps it until something changes. */
+  get isPoll(): boolean {
+    return this.request.type === 'watch' || this.request.type === 'turn'
   }
 
   /** An answer to this call shows that the node reaches a majority. Other calls are answered by a node that is cut off, too. */

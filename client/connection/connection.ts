@@ -215,7 +215,7 @@ export class Connection {
     call.sentBytes = this.#write(write, call.requestId)
     this.#pending[place] = call
     this.#pendingBytes += call.sentBytes
-    if (call.request.type === 'watch') this.#watches++
+    if (call.isPoll) this.#watches++
     if (call.provesService) this.#majorityCalls++
     if ((this.#frame?.length ?? 0) >= FRAME_BYTES_MAX) this.flush()
   }
@@ -311,7 +311,7 @@ export class Connection {
     this.#pending[place] = null
     this.#freePlaces.push(place)
     this.#pendingBytes -= call.sentBytes
-    if (call.request.type === 'watch') this.#watches--
+    if (call.isPoll) this.#watches--
     if (call.provesService) {
       this.#majorityCalls--
       if (answer.type === 'result') this.#stall.progressed(this.heardMs)

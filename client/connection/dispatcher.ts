@@ -273,7 +273,7 @@ export class Dispatcher implements ConnectorEvents {
       call.reject(new LeaderLostError(error.message))
       return
     }
-    if (error.quorumLost === true && this.#isCutOff(connection, call)) {
+    if (error.quorumLost === true && !call.mustGoOn && this.#isCutOff(connection, call)) {
       // The node speaks of this attempt; an earlier one may have reached a leader.
       const { code, message } = error
       const told = call.maybeApplied
@@ -427,11 +427,9 @@ export class Dispatcher implements ConnectorEvents {
       case 'status':
         connection.post(call, askStatus)
         break
-      case 'watch': {
-        const { cursor } = request
-        connection.post(call, (frame, requestId) => {
-          writeRequest(frame, { type: 'watch', requestId, cursor })
-        })
+      case 'watch':
+      case 'turn': {
+        connection.post(call, (frame, requestId) => writeRequest(frame, { ...request, requestId }))
         call.unwatch = () => connection.unwatch(call)
         break
       }
@@ -510,6 +508,7 @@ export class Dispatcher implements ConnectorEvents {
       const calls = new Set<Call>()
       const abort = () => {
         for (const one of [...calls]) {
+          if (one.mustGoOn) continue
           const message = one.maybeApplied
             ? 'the call was aborted: the write may have been applied, or may still be'
             : 'the call was aborted'

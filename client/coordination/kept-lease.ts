@@ -1,51 +1,41 @@
 /**
  * A lease that this process keeps alive, and the signal that tells when it can no longer prove that the lease lives. Locks and runs stand on
  * it. The evidence is the time since the last successful keep-alive was *sent*: the cluster began the lease anew after that moment, and a
- * lease never ends early.
+ * lease never ends early. A caller that only waits needs no evidence, and so keeps its place through an outage.
  */
 
-import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
-import type {
-  BytesLike,
-  Step,
-  TransactionOutcome,
-  TransactionParts,
-} from '../../protocol/kv/transaction.ts'
-import type { KvItem } from '../../protocol/protocol.ts'
-import type { GrantOptions, ListOptions, PutOptions } from '../call-options.ts'
-import type { CallOptions } from '../connection/call.ts'
-import type { Listing } from '../listing.ts'
-import { linkedSignal } from '../signals.ts'
-import type { WatchEvent, WatchOptions, WatchTarget } from '../watch.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
+import { linkedSignal, NOT_NEEDED } from '../signals.ts'
 import type { Clock } from './clock.ts'
+import type { LeaseClient } from './lease-client.ts'
+import { retried } from './retry.ts'
+import type { Wait } from './wait.ts'
 
-export { type Clock, SYSTEM_CLOCK } from './clock.ts'
-
-export const LEASE_MS_DEFAULT = 10_000
 /** The signal aborts after this share of the lease. The rest is for work to stop in, and for clocks that run at different speeds. */
 const SAFE_SHARE = 0.9
 const KEEP_SHARE = 0.3
+/** Work begins with evidence that is no older. */
+const FRESH_SHARE = 0.5
+/** A caller that gets its lease from a delegate does not know the age of the evidence. */
+const HANDED_MS_MAX = 100
 /** A clock may stand still while the machine sleeps, and timers with it. So this process compares both clocks this often, and at least every second. */
 const LOOK_SHARE = 0.1
 const LOOK_MS_MAX = 1_000
-const LOOK_AGAIN_MS = 1_000
-const RETRY_MS = 250
-const FINAL: ReadonlySet<string> = new Set(['not-found', 'aborted'])
+/** How long a caller that has given up waits for the revocation of its lease. */
+const GIVE_UP_MS = 150
 
-/** What locks and runs need of a `Client`. */
-export interface LeaseClient {
-  /** Aborts when the client is closed. */
-  readonly closed: AbortSignal
-  grantLease(ttlMs: number, options?: GrantOptions): Promise<{ lease: number }>
-  keepLease(lease: number, options?: CallOptions): Promise<{ ttlMs: number }>
-  revokeLease(lease: number, options?: CallOptions): Promise<void>
-  put(key: BytesLike, value: BytesLike, options?: PutOptions): Promise<{ revision: number }>
-  listBytes(prefix?: BytesLike, options?: ListOptions): Listing<KvItem>
-  txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
-    parts: TransactionParts<Do, Else>,
-    options?: CallOptions,
-  ): Promise<TransactionOutcome<Do, Else>>
-  watch(target: WatchTarget, options?: WatchOptions): AsyncGenerator<WatchEvent, never>
+export interface LeaseParts {
+  readonly id: number
+  readonly ttlMs: number
+  /** Since before the request that granted it was sent. */
+  readonly elapsedMs: () => number
+  readonly clock: Clock
+}
+
+export interface Delegation {
+  /** The work runs in another program, which is handed the lease (delegate.ts). */
+  readonly isDelegated?: boolean
 }
 
 export class KeptLease {
@@ -57,29 +47,18 @@ export class KeptLease {
   /** Since the last successful keep-alive was sent. */
   #elapsedMs: () => number
   #isAsking = false
+  #isReliedOn = false
 
-  static async grant(
-    db: LeaseClient,
-    ttlMs: number,
-    {
-      clock,
-      signal,
-      endsWithProcess = true,
-    }: {
-      readonly clock: Clock
-      readonly signal?: AbortSignal | undefined
-      readonly endsWithProcess?: boolean | undefined
-    },
-  ): Promise<KeptLease> {
-    const elapsedMs = clock.measure()
-    const { lease } = await db.grantLease(ttlMs, { signal, endsWithProcess })
-    return new KeptLease(db, { id: lease, ttlMs, elapsedMs, clock })
+  static async grant(db: LeaseClient, ttlMs: number, wait: Wait): Promise<KeptLease> {
+    const { clock, signal } = wait
+    return wait.retried(async () => {
+      const elapsedMs = clock.measure()
+      const { lease } = await db.grantLease(ttlMs, { signal })
+      return new KeptLease(db, { id: lease, ttlMs, elapsedMs, clock })
+    })
   }
 
-  private constructor(
-    db: LeaseClient,
-    parts: { id: number; ttlMs: number; elapsedMs: () => number; clock: Clock },
-  ) {
+  constructor(db: LeaseClient, parts: LeaseParts) {
     this.#db = db
     this.id = parts.id
     this.#ttlMs = parts.ttlMs
@@ -88,7 +67,7 @@ export class KeptLease {
     void this.#run()
   }
 
-  /** Aborts before the lease can have ended, and when it is released. */
+  /** Aborts when the lease has ended or is released. After `rely` also before it can have ended. */
   get signal(): AbortSignal {
     return this.#end.signal
   }
@@ -97,52 +76,106 @@ export class KeptLease {
     return other === undefined ? this.signal : linkedSignal(this.signal, other).signal
   }
 
+  /** Work is about to begin under the lease. False: it has ended. */
+  async rely(wait: Wait, { isDelegated }: Delegation): Promise<boolean> {
+    let ageMsMax = isDelegated === true ? HANDED_MS_MAX : this.#ttlMs * FRESH_SHARE
+    while (!this.signal.aborted && this.#elapsedMs() >= ageMsMax) {
+      await wait.retried(() => this.#renew(wait.signal))
+      ageMsMax = this.#ttlMs * SAFE_SHARE
+    }
+    this.#isReliedOn = true
+    return this.isAlive()
+  }
+
   /** Asks the clock as well: in a process that was frozen, the signal may abort a moment later. */
   isAlive(): boolean {
-    if (this.#leftMs() <= 0) this.#lose()
+    if (this.#leftMs() <= 0) {
+      this.lose('may have ended: the cluster was out of reach, or this process stood still')
+    }
     return !this.signal.aborted
   }
 
-  /** Ends the lease and deletes its keys. If the cluster cannot be reached, the lease ends by itself. Never fails. */
-  async release(): Promise<void> {
-    this.#end.abort(lost('was given back'))
+  /** Keeps it alive no longer, and revokes nothing. */
+  lose(why: string): void {
+    if (!this.signal.aborted) this.#end.abort(lost(why))
+  }
+
+  /** Ends the lease and deletes its keys. Waits as long as the lease could live, and never fails. */
+  release(): Promise<void> {
+    this.lose('was given back')
     const timeoutMs = Math.max(this.#ttlMs - this.#elapsedMs(), this.#ttlMs * LOOK_SHARE)
-    await this.#db.revokeLease(this.id, { timeoutMs }).catch(() => {})
+    return revoke(this.#db, this.id, { clock: this.#clock, timeoutMs })
+  }
+
+  /** As `release`, for a caller whose time is up. */
+  giveUp(): Promise<void> {
+    return briefly(this.release(), this.#clock)
   }
 
   #leftMs(): number {
+    if (!this.#isReliedOn) return Number.POSITIVE_INFINITY
     return this.#ttlMs * SAFE_SHARE - this.#elapsedMs()
   }
 
-  #lose(): void {
-    this.#end.abort(
-      lost('may have ended: the cluster was out of reach, or this process stood still'),
-    )
-  }
-
   async #run(): Promise<void> {
-    while (!this.signal.aborted) {
-      const leftMs = this.#leftMs()
-      if (leftMs <= 0) return this.#lose()
+    while (this.isAlive()) {
       if (!this.#isAsking && this.#elapsedMs() >= this.#ttlMs * KEEP_SHARE) void this.#keep()
-      const lookMs = Math.min(leftMs, this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
+      const lookMs = Math.min(this.#leftMs(), this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
       await this.#clock.wait(lookMs, this.signal)
     }
   }
 
   async #keep(): Promise<void> {
     this.#isAsking = true
-    const elapsedMs = this.#clock.measure()
     try {
-      await this.#db.keepLease(this.id, { signal: this.signal, timeoutMs: this.#ttlMs })
-      this.#elapsedMs = elapsedMs
-    } catch (error) {
-      // The lease has ended, or the client was closed. After any other failure the next look asks again, as long as there is time.
-      if (error instanceof RaftError && FINAL.has(error.code)) this.#lose()
+      await this.#renew(this.signal)
+    } catch {
+      // After any other failure the next look asks again.
+      if (this.#db.closed.aborted) this.lose('ends, because the client is closed')
     } finally {
       this.#isAsking = false
     }
   }
+
+  async #renew(signal: AbortSignal): Promise<void> {
+    const elapsedMs = this.#clock.measure()
+    try {
+      await this.#db.keepLease(this.id, { signal, timeoutMs: this.#ttlMs })
+      if (elapsedMs() < this.#elapsedMs()) this.#elapsedMs = elapsedMs
+    } catch (error) {
+      if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
+      this.lose('has expired, or was revoked')
+    }
+  }
+}
+
+/**
+ * Resolves after the first attempt, and never fails. Further attempts follow while the client is open: leases do not age during an outage,
+ * so the next caller would wait for the whole `ttlMs` after it.
+ */
+export function revoke(
+  db: LeaseClient,
+  lease: number,
+  { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs?: number },
+): Promise<void> {
+  return new Promise((resolve) => {
+    const retry = { clock, signal: db.closed, onFailure: () => resolve() }
+    retried(() => db.revokeLease(lease, { timeoutMs }), retry).then(resolve, () => resolve())
+  })
+}
+
+/** Waits for the clean-up of a caller whose time is up, but only for a moment. It goes on after that. */
+export async function briefly(cleanUp: Promise<unknown>, clock: Clock): Promise<void> {
+  const done = new AbortController()
+  const end = (): void => done.abort(NOT_NEEDED)
+  cleanUp.then(end, end)
+  await clock.wait(GIVE_UP_MS, done.signal)
+}
+
+/** Throws TypeError. */
+export function checkLeaseTime(ttlMs: number): void {
+  if (Number.isInteger(ttlMs) && ttlMs >= LEASE_TTL_MS_MIN && ttlMs <= LEASE_TTL_MS_MAX) return
+  throw new TypeError(`a lease lives for 1 second to 24 hours, not ${ttlMs} ms`)
 }
 
 export function lost(why: string): RaftError {
@@ -150,36 +183,17 @@ export function lost(why: string): RaftError {
   return new RaftError({ code: 'lock-lost', message, retriable: true, maybeApplied: true })
 }
 
-/** Null, after a short pause, when the call failed in a way that may pass. The caller looks at the situation anew. */
+export { type Clock, SYSTEM_CLOCK } from './clock.ts'
+export type { LeaseClient } from './lease-client.ts'
+
+/** Null, after a short pause, when the call failed in a way that may pass. */
 export async function nullIfPassing<T>(call: Promise<T>, clock: Clock): Promise<T | null> {
   try {
     return await call
   } catch (error) {
-    if (!(error instanceof RaftError) || FINAL.has(error.code)) throw error
-    const mayPass = error.retriable || error.maybeApplied || error.code === 'compacted'
-    if (!mayPass || error instanceof LeaderLostError) throw error
-    await clock.wait(RETRY_MS)
+    if (!(error instanceof RaftError) || error.code === 'aborted') throw error
+    if (!error.retriable && !error.maybeApplied) throw error
+    await clock.wait(250)
     return null
   }
-}
-
-/**
- * Waits for a deletion in `target` at revision `from` or later, and returns the revision to go on from. Also returns when the signal aborts,
- * and after a second when the history no longer reaches back to `from`. The caller looks at the keys again in every case.
- */
-export async function deletionUnder(
-  db: LeaseClient,
-  target: WatchTarget,
-  { from, signal, clock }: { from: number; signal: AbortSignal | undefined; clock: Clock },
-): Promise<number> {
-  try {
-    for await (const { type, revision } of db.watch(target, { from, signal })) {
-      if (type === 'delete') return revision + 1
-    }
-  } catch (error) {
-    if (signal?.aborted) return from
-    if (!(error instanceof RaftError) || error.code !== 'compacted') throw error
-    await clock.wait(LOOK_AGAIN_MS, signal)
-  }
-  return from
 }

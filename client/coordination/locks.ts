@@ -2,23 +2,24 @@
  * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the places. A claim's
  * `createRevision` is its place in the order and its fencing token. docs/guide/locks.md says what a lock can and cannot mean.
  */
-import { LeaderLostError, RaftError } from '../../protocol/errors.ts'
+import { LeaderLostError, type RaftError } from '../../protocol/errors.ts'
+import { lockNoteOf } from '../../protocol/kv/queues.ts'
 import { type Compare, textOf } from '../../protocol/kv/transaction.ts'
-import type { KvItem } from '../../protocol/protocol.ts'
-import {
-  type Clock,
-  deletionUnder,
-  KeptLease,
-  LEASE_MS_DEFAULT,
-  type LeaseClient,
-  nullIfPassing,
-  SYSTEM_CLOCK,
-} from './kept-lease.ts'
+import { type KvItem, LEASE_MS_DEFAULT, queueNamed } from '../../protocol/protocol.ts'
+import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
+import { type Claim, putClaim, type WantedClaim } from './claims.ts'
+import { type Clock, SYSTEM_CLOCK } from './clock.ts'
+import { checkLeaseTime, type Delegation, type KeptLease } from './kept-lease.ts'
+import type { LeaseClient } from './lease-client.ts'
+import { lookUntil } from './look-until.ts'
+import { queuesUnder } from './queues.ts'
+import { retried } from './retry.ts'
+import { Wait } from './wait.ts'
 
 export interface LockOptions {
   /** How long others wait after the holder has vanished: 1 second to 24 hours, 10 seconds by default. */
   readonly ttlMs?: number | undefined
-  /** Fails with `timeout` when the lock is not free by then; 0 asks once. Without it the call waits as long as it takes. */
+  /** Fails with `timeout` when the lock is not free by then; 0 asks once. Without it the call waits as long as it takes, outages included. */
   readonly waitMs?: number | undefined
   /**
    * The work goes on in another process, such as a child, when this one is gone. Then others always wait for `ttlMs`. Without it a node on
@@ -58,17 +59,26 @@ export interface Elected {
 type Work<T> = (held: Held) => T | Promise<T>
 
 /** What `waitForLock` returns. */
-interface HeldPlace {
+export interface HeldPlace {
   readonly held: Held
   readonly kept: KeptLease
 }
 
-interface Queue {
-  /** What all its claims begin with. */
-  readonly prefix: string
-  /** So many of the oldest claims are holders. */
-  readonly places: number
-  readonly value: string
+type Queue = Omit<WantedClaim, 'ttlMs'>
+
+/** Most locks are held for a shorter time, and need no long poll for the end of their claim. */
+const UNWATCHED_MS = 100
+
+/** Throws TypeError. */
+export function lockQueue(name: string, places: number, caller: string | undefined): Queue {
+  if (!Number.isSafeInteger(places) || places < 1) {
+    throw new TypeError(`a semaphore has at least 1 place, not ${places}`)
+  }
+  return { prefix: queueNamed('lock', name), places, value: lockNoteOf(places, caller) }
+}
+
+export function electionQueue(name: string, value: string): Queue {
+  return { prefix: queueNamed('election', name), places: 1, value }
 }
 
 export async function withPlace<T>(
@@ -78,13 +88,7 @@ export async function withPlace<T>(
   options: LockOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<T> {
-  if (!Number.isSafeInteger(places) || places < 1) {
-    throw new TypeError(`a semaphore has at least 1 place, not ${places}`)
-  }
-  const { caller } = options
-  // Only the dashboard reads this value.
-  const value = places === 1 && caller === undefined ? '' : JSON.stringify({ caller, places })
-  const queue = { prefix: prefixOf('lock', name), places, value }
+  const queue = lockQueue(name, places, options.caller)
   const { held, kept } = await waitForLock(db, queue, options, clock)
   try {
     const result = await work(held)
@@ -102,12 +106,9 @@ export async function elect(
   options: LockOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<Office> {
-  const queue = { prefix: prefixOf('election', name), places: 1, value }
-  const { held, kept } = await waitForLock(db, queue, options, clock)
+  const { held, kept } = await waitForLock(db, electionQueue(name, value), options, clock)
   const resign = () => kept.release()
-  const { signal } = options
-  if (signal?.aborted) await resign()
-  else signal?.addEventListener('abort', resign, { signal: kept.signal })
+  onAbort(kept.signal, onAbort(options.signal, resign))
   return { ...held, resign, [Symbol.asyncDispose]: resign }
 }
 
@@ -115,132 +116,93 @@ export async function elect(
 export async function* elected(
   db: LeaseClient,
   name: string,
-  signal?: AbortSignal,
+  given?: AbortSignal,
   clock: Clock = SYSTEM_CLOCK,
 ): AsyncGenerator<Elected | null, never, undefined> {
-  const prefix = prefixOf('election', name)
-  let shown: number | null = null
-  for (;;) {
-    const all = await nullIfPassing(claimsOf(db, prefix, { keysOnly: false, signal }), clock)
-    if (all === null) continue
-    const [first] = all
-    const token = first?.createRevision ?? 0
-    if (token !== shown) {
-      shown = token
-      yield first === undefined ? null : { value: textOf(first.value), token }
-    }
-    if (first !== undefined) {
-      await deletionUnder(db, { key: first.key }, { from: token + 1, signal, clock })
-    } else {
-      // With the present claims first, none that came since the list is missed.
-      await nullIfPassing(firstOf(db.watch(prefix, { initial: true, signal })), clock)
-    }
+  const prefix = queueNamed('election', name)
+  const stop = linkedSignal(given, db.closed)
+  const { signal } = stop
+  const onFailure = (error: RaftError): void => {
+    // The cluster goes on without this node, and the caller would keep a leader that is none.
+    if (error instanceof LeaderLostError) throw error
   }
-}
-
-async function firstOf(events: AsyncIterable<unknown>): Promise<void> {
-  for await (const _ of events) return
-}
-
-/** A name may contain a slash; the claims of `a/b` must not look like claims of `a`. */
-function prefixOf(kind: string, name: string): string {
-  return `${kind}/${encodeURIComponent(name)}/`
+  const retry = { clock, signal, onFailure }
+  const oldest = async (): Promise<{ readonly first: KvItem | undefined }> => {
+    const [queue] = await queuesUnder(db, prefix, { limit: 1, signal })
+    return { first: queue?.claims[0] }
+  }
+  try {
+    for (let { first } = await retried(oldest, retry); ; ) {
+      const token = first?.createRevision
+      const change =
+        first === undefined
+          ? ({ target: prefix, type: 'put' } as const)
+          : ({ target: { key: first.key }, type: 'delete' } as const)
+      yield first === undefined ? null : { value: textOf(first.value), token: first.createRevision }
+      const look = async () => {
+        const now = await oldest()
+        return now.first?.createRevision === token ? null : now
+      }
+      const next = await retried(() => lookUntil(db, { ...change, signal, clock }, look), retry)
+      first = next.first
+    }
+  } finally {
+    stop.abort()
+  }
 }
 
 /** Waits until this caller holds a place. */
-async function waitForLock(
+export async function waitForLock(
   db: LeaseClient,
   queue: Queue,
-  { ttlMs = LEASE_MS_DEFAULT, waitMs, signal, outlivesProcess = false }: LockOptions,
+  options: LockOptions & Delegation,
   clock: Clock,
 ): Promise<HeldPlace> {
-  const waitedMs = clock.measure()
-  for (;;) {
-    const endsWithProcess = !outlivesProcess
-    const lease = await KeptLease.grant(db, ttlMs, { clock, signal, endsWithProcess })
-    const leftMs = waitMs === undefined ? null : Math.max(0, waitMs - waitedMs())
-    try {
-      const place = await waitForPlace(db, queue, { lease, leftMs, signal, clock })
-      if (place !== null) {
-        const held = { ...place, lease: lease.id, signal: lease.signalWith(signal) }
-        return { held, kept: lease }
-      }
-    } catch (error) {
-      if (lease.isAlive() || signal?.aborted) {
-        await lease.release()
+  const { ttlMs = LEASE_MS_DEFAULT, outlivesProcess = options.isDelegated, signal } = options
+  checkLeaseTime(ttlMs)
+  const { prefix, places } = queue
+  return Wait.during({ db, clock, what: prefix.slice(0, -1) }, options, async (wait) => {
+    for (;;) {
+      const claim = await putClaim(db, { ...queue, ttlMs }, wait)
+      if (claim === null) continue
+      const { lease, token } = claim
+      try {
+        if (!outlivesProcess) await wait.race(db.endLeaseWith(lease.id, []))
+        const isHeld = claim.isHeld || (await isTurn(claim, places, wait))
+        if (isHeld && (await lease.rely(wait, options))) {
+          void watchClaim(claim, clock)
+          const proof = [prefix + lease.id, 'createRevision', '=', token] as const
+          const held = { token, proof, lease: lease.id, signal: lease.signalWith(signal) }
+          return { held, kept: lease }
+        }
+      } catch (error) {
+        await lease.giveUp()
         throw error
       }
+      // The claim has ended during the wait, and the caller queues again at the end.
+      await lease.giveUp()
     }
-    // The lease was lost during the wait, and the place in the queue with it.
-    await lease.release()
-    if (leftMs === 0) throw taken(queue.prefix)
-  }
+  })
 }
 
-/** Returns null when the lease was lost. */
-async function waitForPlace(
-  db: LeaseClient,
-  { prefix, places, value }: Queue,
-  {
-    lease,
-    leftMs,
-    signal,
-    clock,
-  }: { lease: KeptLease; leftMs: number | null; signal: AbortSignal | undefined; clock: Clock },
-): Promise<Pick<Held, 'token' | 'proof'> | null> {
-  const key = prefix + lease.id
-  const { revision: token } = await db.put(key, value, { lease: lease.id, signal })
-  const late = new AbortController()
-  const stop = AbortSignal.any([lease.signalWith(signal), late.signal])
-  if (leftMs !== null) void clock.wait(leftMs, stop).then(() => late.abort())
-  let from = token + 1
+/** False: the claim is gone. */
+async function isTurn(claim: Claim, places: number, wait: Wait): Promise<boolean> {
+  const stop = linkedSignal(wait.signal, claim.lease.signal)
   try {
-    for (;;) {
-      const all = await claimsOf(db, prefix, { keysOnly: true, signal })
-      if (!lease.isAlive()) return null
-      const earlier = all.filter(({ createRevision }) => createRevision < token)
-      if (earlier.length < places) return { token, proof: [key, 'createRevision', '=', token] }
-      if (late.signal.aborted) throw taken(prefix)
-      // One key for each caller of a lock: a holder that leaves wakes only the next one.
-      const last = earlier.at(-1)
-      const watched = places === 1 && last !== undefined ? { key: last.key } : prefix
-      from = await deletionInQueue(db, watched, { from, signal: stop, clock })
-    }
+    return (await claim.settled(places, stop.signal)) === 'held'
+  } catch (error) {
+    if (wait.signal.aborted || !claim.lease.signal.aborted) throw error
+    return false
   } finally {
-    late.abort()
+    stop.abort(NOT_NEEDED)
   }
 }
 
-/** The caller's lease bounds this wait, so it keeps its place while its only node is cut off for a shorter time. */
-async function deletionInQueue(...given: Parameters<typeof deletionUnder>): Promise<number> {
-  for (;;) {
-    try {
-      return await deletionUnder(...given)
-    } catch (error) {
-      if (!(error instanceof LeaderLostError)) throw error
-    }
-  }
-}
-
-/** The oldest first. Pages are read one after the other, but a claim older than the caller's cannot appear between them. */
-async function claimsOf(
-  db: LeaseClient,
-  prefix: string,
-  options: { readonly keysOnly: boolean; readonly signal: AbortSignal | undefined },
-): Promise<KvItem[]> {
-  const found: KvItem[] = []
-  for (;;) {
-    const last = found.at(-1)
-    const page = await db.listBytes(
-      prefix,
-      last === undefined ? options : { ...options, after: last.key },
-    )
-    found.push(...page.items)
-    if (!page.more) return found.sort((a, b) => a.createRevision - b.createRevision)
-  }
-}
-
-function taken(prefix: string): RaftError {
-  const message = `${prefix.slice(0, -1)} is taken`
-  return new RaftError({ code: 'timeout', message, retriable: true, maybeApplied: false })
+/** Tells the holder at once when its lock is broken. If this fails, the next keep-alive tells it. */
+async function watchClaim(claim: Claim, clock: Clock): Promise<void> {
+  const { lease } = claim
+  await clock.wait(UNWATCHED_MS, lease.signal)
+  if (lease.signal.aborted) return
+  const turn = await claim.settled(0, lease.signal).catch(() => null)
+  if (turn === 'gone') lease.lose('has ended: it has expired, or the lock was broken')
 }

@@ -3,19 +3,26 @@
  * `once/KEY/run` is there from the start of a run on and holds its result later, and `once/KEY/runner` lives as long as the lease of the
  * caller that runs. docs/guide/locks.md says what "once" can and cannot mean.
  */
+import { equalBytes } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import { textOf } from '../../protocol/kv/transaction.ts'
-import { type KvItem, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
+import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../protocol/kv/once-results.ts'
+import { type Compare, type PutAttributes, textOf } from '../../protocol/kv/transaction.ts'
 import {
-  type Clock,
-  deletionUnder,
-  KeptLease,
+  KEY_TTL_MS_MAX,
+  type KvItem,
   LEASE_MS_DEFAULT,
-  type LeaseClient,
-  lost,
-  SYSTEM_CLOCK,
-} from './kept-lease.ts'
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+  UNCHANGED,
+} from '../../protocol/protocol.ts'
+import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
+import { type Clock, SYSTEM_CLOCK } from './clock.ts'
+import { briefly, checkLeaseTime, type Delegation, KeptLease, lost } from './kept-lease.ts'
+import type { LeaseClient } from './lease-client.ts'
 import type { Held } from './locks.ts'
+import { lookUntil } from './look-until.ts'
+import { isUnsupported, retried } from './retry.ts'
+import { Wait } from './wait.ts'
 
 export interface OnceOptions {
   /**
@@ -23,24 +30,37 @@ export interface OnceOptions {
    * it never runs again, and all other callers fail with `unfinished`. True: another caller runs it again. Default false.
    */
   readonly retry?: boolean | undefined
-  /** How long the result is kept, 24 hours by default and at most. After that the key is new. `Infinity` keeps it until it is deleted. */
+  /** How long the result is kept, 24 hours by default. After that the key is new. `Infinity` keeps it until it is deleted. */
   readonly keepMs?: number | undefined
   /** How long others wait after the runner has vanished: 10 seconds by default. */
   readonly ttlMs?: number | undefined
+  /** Fails with `timeout` when there is no result by then, and the function has not begun here. Without it the call waits as long as it takes. */
+  readonly waitMs?: number | undefined
   /** Ends the wait, and aborts the signal of the function. */
   readonly signal?: AbortSignal | undefined
 }
 
 const FOREVER = Number.POSITIVE_INFINITY
-const KEEP_MS_DEFAULT = LEASE_TTL_MS_MAX
-const RESULT_BYTES_MAX = 64 * 1024
-/** The function has run, so its result is worth a longer wait than other calls. */
-const FINISH_MS = 5 * 60 * 1000
+const KEEP_MS_DEFAULT = 24 * 60 * 60 * 1000
+/** The function has run, so after the caller's signal its result is still worth this wait. */
+const FINISH_MS = 10_000
 
-const JSON_TYPE = 'application/json'
-const BYTES_TYPE = 'application/octet-stream'
-/** The media type of a run that has no result. */
-const STARTED = ''
+const { json: JSON_TYPE, bytes: BYTES_TYPE, started: STARTED } = ONCE_TYPES
+
+export type Result = Pick<KvItem, 'value' | 'mediaType'>
+
+/** This caller runs the function, under this lease. */
+export interface Run {
+  readonly token: number
+  readonly kept: KeptLease
+  /** The key that lives as long as the lease. */
+  readonly runner: string
+}
+
+interface Keys {
+  readonly run: string
+  readonly runner: string
+}
 
 export async function once<T>(
   db: LeaseClient,
@@ -49,87 +69,254 @@ export async function once<T>(
   options: OnceOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<T> {
-  const { retry = false, keepMs = KEEP_MS_DEFAULT, signal } = options
-  // Said now, and not after the function has run.
-  if (!(keepMs >= LEASE_TTL_MS_MIN) || (keepMs > LEASE_TTL_MS_MAX && keepMs !== FOREVER)) {
-    throw new TypeError(`a result is kept for 1 second to 24 hours, or Infinity, not ${keepMs} ms`)
-  }
-  const prefix = `once/${encodeURIComponent(key)}/`
-  for (;;) {
-    const { items } = await db.listBytes(prefix, { signal })
-    const [run, runner] = ['run', 'runner'].map((name) =>
-      items.find(({ key }) => textOf(key) === prefix + name),
-    )
-    if (run !== undefined && run.mediaType !== STARTED) return resultOf(run) as T
-    if (runner !== undefined) {
-      const { key: target, revision } = runner
-      await deletionUnder(db, { key: target }, { from: revision + 1, signal, clock })
-      continue
-    }
-    if (run !== undefined && !retry) throw unfinished(key, run)
-    const attempt = { prefix, before: run?.revision ?? 0 }
-    const result = await runOnce(db, attempt, work, options, clock)
-    if (result !== null) return resultOf(result) as T
-  }
-}
-
-/** Returns null, without having run anything, when another caller was quicker. */
-async function runOnce(
-  db: LeaseClient,
-  { prefix, before }: { readonly prefix: string; readonly before: number },
-  work: (held: Held) => unknown,
-  { keepMs = KEEP_MS_DEFAULT, ttlMs = LEASE_MS_DEFAULT, signal }: OnceOptions,
-  clock: Clock,
-): Promise<Result | null> {
-  const [run, runner] = [`${prefix}run`, `${prefix}runner`]
-  const lease = await KeptLease.grant(db, ttlMs, { clock, signal })
+  const begun = await beginRun(db, key, options, clock)
+  if (!('kept' in begun)) return resultOf(begun) as T
+  const { token, kept, runner } = begun
   try {
-    const start = db.txn(
-      {
-        if: [
-          [run, 'revision', '=', before],
-          [runner, 'absent'],
-        ],
-        do: [
-          ['put', run, '', { mediaType: STARTED }],
-          ['put', runner, '', { lease: lease.id }],
-        ],
-      },
-      { signal },
-    )
-    const { succeeded, revision: token } = await start.catch((error) => {
-      if (lease.isAlive()) throw error
-      return { succeeded: false, revision: 0 }
-    })
-    if (!succeeded || !lease.isAlive()) return null
     const proof = [runner, 'createRevision', '=', token] as const
-    const held = { token, proof, lease: lease.id, signal: lease.signalWith(signal) }
-    const result = toResult(await work(held))
-    const attributes = { mediaType: result.mediaType, ...(await leaseFor(db, keepMs)) }
-    const end = await db.txn(
-      {
-        if: [[run, 'revision', '=', token]],
-        do: [
-          ['put', run, result.value, attributes],
-          ['delete', runner],
-        ],
-      },
-      { timeoutMs: FINISH_MS },
-    )
-    if (end.succeeded) return result
-    if (attributes.lease !== undefined) await db.revokeLease(attributes.lease).catch(() => {})
-    throw lost('had ended, and another caller ran the function again')
+    const signal = kept.signalWith(options.signal)
+    const result = toResult(await work({ token, proof, lease: kept.id, signal }))
+    await finishRun(db, { key, token, result }, options, clock)
+    return resultOf(result) as T
   } finally {
-    await lease.release()
+    await kept.release()
   }
 }
 
-async function leaseFor(db: LeaseClient, keepMs: number): Promise<{ lease?: number }> {
-  if (keepMs === FOREVER) return {}
-  return db.grantLease(keepMs, { timeoutMs: FINISH_MS })
+/** Waits until there is a result, or until this caller is the one to run the function. */
+export async function beginRun(
+  db: LeaseClient,
+  key: string,
+  options: OnceOptions & Delegation,
+  clock: Clock,
+): Promise<Result | Run> {
+  const { retry = false, ttlMs = LEASE_MS_DEFAULT, isDelegated = false } = options
+  // Said now, and not after the function has run.
+  const keepMs = keepMsOf(options)
+  checkLeaseTime(ttlMs)
+  const keys = keysOf(key)
+  // Without `retry` the mark must stay: it is all that keeps the function from running again.
+  const markMs = retry ? ttlMs + (keepMs === FOREVER ? KEEP_MS_DEFAULT : keepMs) : FOREVER
+  return Wait.during({ db, clock, what: keys.run }, options, async (wait) => {
+    const start = new Start(db, keys, wait)
+    try {
+      for (;;) {
+        const { run, runner } = await wait.retried(() => readKeys(db, keys, wait.signal))
+        if (run !== undefined && run.mediaType !== STARTED) return run
+        if (runner !== undefined) {
+          wait.blocked()
+          await wait.retried(() => untilRunnerGoes(db, keys, runner, wait))
+          continue
+        }
+        if (run !== undefined && !retry && !start.isOwn(run)) throw unfinished(key, run)
+        const begun = await start.attempt(run, { ttlMs, markMs, isDelegated })
+        if (begun !== null) return begun
+      }
+    } catch (error) {
+      await start.takeBack()
+      throw error
+    }
+  })
 }
 
-type Result = Pick<KvItem, 'value' | 'mediaType'>
+/**
+ * One caller's attempts to mark the run as begun. The mark's value is the id of the caller's lease. So a caller whose answer was lost, or whose
+ * lease has ended before the function began, knows its own mark: no function ran under it.
+ */
+class Start {
+  readonly #db: LeaseClient
+  readonly #keys: Keys
+  readonly #wait: Wait
+  readonly #marks: string[] = []
+  #kept: KeptLease | null = null
+  /** No function has ever begun under this key. */
+  #isFirst = true
+
+  constructor(db: LeaseClient, keys: Keys, wait: Wait) {
+    this.#db = db
+    this.#keys = keys
+    this.#wait = wait
+  }
+
+  isOwn(run: KvItem): boolean {
+    return this.#marks.includes(textOf(run.value))
+  }
+
+  /** Null: another caller was quicker, or the lease has ended. */
+  async attempt(
+    before: KvItem | undefined,
+    options: { ttlMs: number; markMs: number; isDelegated: boolean },
+  ): Promise<Run | null> {
+    const [db, wait] = [this.#db, this.#wait]
+    if (before !== undefined && !this.isOwn(before)) this.#isFirst = false
+    const kept = await KeptLease.grant(db, options.ttlMs, wait)
+    this.#kept = kept
+    if (!options.isDelegated) await wait.race(db.endLeaseWith(kept.id, []))
+    this.#marks.push(String(kept.id))
+    const token = await wait.retried(() => this.#mark(kept.id, before, options.markMs))
+    if (token !== null && (await kept.rely(wait, options))) {
+      return { token, kept, runner: this.#keys.runner }
+    }
+    await kept.giveUp()
+    this.#kept = null
+    return null
+  }
+
+  /** The caller gives up, and no function has run under its marks. */
+  async takeBack(): Promise<void> {
+    const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]
+    const retry = { clock: this.#wait.clock, signal: db.closed }
+    const unmark = async (): Promise<void> => {
+      for (const mark of this.#isFirst ? this.#marks : []) {
+        const parts = {
+          if: [[run, 'value', '=', mark]],
+          do: [
+            ['delete', run],
+            ['delete', runner],
+          ],
+        } as const
+        await retried(() => db.txn(parts), retry)
+      }
+    }
+    // The others wait while the lease lives. A mark that is still on its way may come behind the first look, but not behind the lease's end.
+    const released = unmark().finally(() => kept?.release())
+    await briefly(released.then(unmark), this.#wait.clock)
+  }
+
+  /** Returns the token. Safe to repeat. */
+  async #mark(lease: number, before: KvItem | undefined, markMs: number): Promise<number | null> {
+    const [db, { run, runner }, { signal }] = [this.#db, this.#keys, this.#wait]
+    try {
+      const { succeeded, revision, results } = await expiring(db, markMs, (expiry) =>
+        db.txn(
+          {
+            if: [
+              [run, 'revision', '=', before?.revision ?? 0],
+              [runner, 'absent'],
+            ],
+            do: [
+              ['put', run, String(lease), { mediaType: STARTED, ...expiry }],
+              ['put', runner, '', { lease }],
+            ],
+            else: [['get', runner]],
+          },
+          { signal },
+        ),
+      )
+      if (succeeded) return revision
+      return results[0]?.lease === lease ? results[0].createRevision : null
+    } catch (error) {
+      if (error instanceof RaftError && error.code === 'not-found') return null
+      throw error
+    }
+  }
+}
+
+/** Stores the result of the run with this token. Every error says that the function has run. */
+export async function finishRun(
+  db: LeaseClient,
+  { key, token, result }: { readonly key: string; readonly token: number; readonly result: Result },
+  options: OnceOptions & Delegation,
+  clock: Clock,
+): Promise<void> {
+  const keepMs = keepMsOf(options)
+  const keys = keysOf(key)
+  const { run, runner } = keys
+  const stop = linkedSignal(db.closed)
+  const { signal } = stop
+  const cancel = onAbort(options.signal, () => {
+    void clock.wait(FINISH_MS, signal).then(() => stop.abort(options.signal?.reason))
+  })
+  const store = (condition: readonly Compare[]): Promise<{ readonly succeeded: boolean }> =>
+    expiring(db, keepMs, (expiry) => {
+      const put = ['put', run, result.value, { mediaType: result.mediaType, ...expiry }] as const
+      return db.txn({ if: condition, do: [put, ['delete', runner]] }, { signal })
+    })
+  // A delegate does not know what its caller has sent before.
+  let isInDoubt = options.isDelegated === true
+  const attempt = async (): Promise<boolean> => {
+    if ((await store([[run, 'revision', '=', token]])).succeeded) return true
+    const now = await readKeys(db, keys, signal)
+    if (now.run !== undefined) return isInDoubt && isSame(now.run, result)
+    // With `retry` the mark expires, and may do so during a long run.
+    if (options.retry !== true && options.isDelegated !== true) return false
+    const isRunner = [runner, 'createRevision', '=', token] as const
+    return (await store([[run, 'absent'], isRunner])).succeeded
+  }
+  const onFailure = ({ maybeApplied }: RaftError): void => {
+    isInDoubt ||= maybeApplied
+  }
+  try {
+    if (await retried(attempt, { clock, signal, onFailure })) return
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error
+    const why = error.message.replace(`; ${UNCHANGED}`, '')
+    const message = `the function of "${key}" has run, but its result may not be stored: ${why}`
+    const { code, cause } = error
+    throw new RaftError({ code, message, retriable: false, maybeApplied: true, cause })
+  } finally {
+    cancel()
+    stop.abort(NOT_NEEDED)
+  }
+  throw lost('had ended, and another caller ran the function again')
+}
+
+/** Runs a transaction whose put expires after `ttlMs`. Before feature level 2 that takes a lease, and more than its longest time is for ever. */
+async function expiring<Outcome extends { readonly succeeded: boolean }>(
+  db: LeaseClient,
+  ttlMs: number,
+  write: (expiry: Pick<PutAttributes, 'ttlMs' | 'lease'>) => Promise<Outcome>,
+): Promise<Outcome> {
+  if (ttlMs === FOREVER) return write({})
+  try {
+    return await write({ ttlMs: Math.min(Math.ceil(ttlMs), KEY_TTL_MS_MAX) })
+  } catch (error) {
+    if (!isUnsupported(error)) throw error
+  }
+  if (ttlMs > LEASE_TTL_MS_MAX) return write({})
+  const { lease } = await db.grantLease(Math.ceil(ttlMs))
+  const outcome = await write({ lease })
+  if (!outcome.succeeded) await db.revokeLease(lease).catch(() => {})
+  return outcome
+}
+
+function keepMsOf({ keepMs = KEEP_MS_DEFAULT }: OnceOptions): number {
+  if (keepMs >= LEASE_TTL_MS_MIN && (keepMs <= KEY_TTL_MS_MAX || keepMs === FOREVER)) return keepMs
+  throw new TypeError(`a result is kept for 1 second to 100 years, or Infinity, not ${keepMs} ms`)
+}
+
+function keysOf(key: string): Keys {
+  const run = `once/${encodeURIComponent(key)}/run`
+  return { run, runner: `${run}ner` }
+}
+
+async function readKeys(
+  db: LeaseClient,
+  keys: Keys,
+  signal: AbortSignal,
+): Promise<Record<keyof Keys, KvItem | undefined>> {
+  const { items } = await db.listBytes(keys.run, { signal })
+  const [run, runner] = [keys.run, keys.runner].map((name) =>
+    items.find(({ key }) => textOf(key) === name),
+  )
+  return { run, runner }
+}
+
+async function untilRunnerGoes(
+  db: LeaseClient,
+  keys: Keys,
+  { key, revision }: KvItem,
+  { signal, clock }: Wait,
+): Promise<void> {
+  await lookUntil(db, { target: { key }, type: 'delete', signal, clock }, async () => {
+    const { runner } = await readKeys(db, keys, signal)
+    return runner?.revision === revision ? null : true
+  })
+}
+
+function isSame(a: Result, b: Result): boolean {
+  return a.mediaType === b.mediaType && equalBytes(a.value, b.value)
+}
 
 function toResult(value: unknown): Result {
   const isBytes = value instanceof Uint8Array

@@ -3,7 +3,7 @@
  * process is gone (node/gateway/access/lease-holders.ts). Otherwise they end with their time to live.
  */
 import { encodeJson } from '../../protocol/json.ts'
-import { HOLD_LEASES } from '../../protocol/protocol.ts'
+import { HOLD_LEASES, HOLDS_CHANGES } from '../../protocol/protocol.ts'
 
 /** Nodes take no longer list. For further leases the time to live counts. */
 const TOLD_MAX = 1_000
@@ -14,6 +14,10 @@ export class ProcessLeases {
   readonly #send: (name: string, json: Uint8Array) => Promise<unknown>
   /** With the further processes that must be gone. */
   readonly #leases = new Map<number, readonly number[]>()
+  /** The leases that were added or have ended since the node was told. Null: too many. */
+  #changed: Set<number> | null = null
+  /** The node has said that it needs only the changes. */
+  #takesChanges = false
   #connection = 0
   #isSeen = true
   #telling: Promise<void> | null = null
@@ -26,18 +30,24 @@ export class ProcessLeases {
   /** Resolves when the node knows. A process that dies after that is noticed, however soon. */
   add(lease: number, others: readonly number[] = []): Promise<void> {
     this.#leases.set(lease, others)
+    this.#note(lease)
     return this.#tell()
   }
 
   /** Has ended. The node learns it with the next one: to end a lease twice does nothing. */
   delete(lease: number): void {
-    this.#leases.delete(lease)
+    if (this.#leases.delete(lease)) this.#note(lease)
+  }
+
+  #note(lease: number): void {
+    if ((this.#changed?.add(lease).size ?? 0) > TOLD_MAX) this.#changed = null
   }
 
   /** Another connection, maybe to another node. */
   connected(): void {
     this.#connection++
     this.#isSeen = true
+    this.#takesChanges = false
     if (this.#leases.size > 0) void this.#tell()
   }
 
@@ -47,10 +57,16 @@ export class ProcessLeases {
     this.#telling ??= Promise.resolve().then(async () => {
       this.#telling = null
       const connection = this.#connection
-      const leases = [...this.#leases].slice(-TOLD_MAX).map(([lease, others]) => [lease, ...others])
-      const json = encodeJson({ pid: this.#pid, leases })
-      const isSeen = await this.#send(HOLD_LEASES, json).catch(() => true)
-      if (connection === this.#connection) this.#isSeen = isSeen === true
+      const changed = this.#takesChanges && this.#changed !== null ? [...this.#changed] : null
+      this.#changed = new Set()
+      const live = changed?.filter((lease) => this.#leases.has(lease)) ?? [...this.#leases.keys()]
+      const leases = live.slice(-TOLD_MAX).map((one) => [one, ...(this.#leases.get(one) ?? [])])
+      const ended = changed?.filter((lease) => !this.#leases.has(lease)) ?? null
+      const json = encodeJson({ pid: this.#pid, leases, ended })
+      const answer = await this.#send(HOLD_LEASES, json).catch(() => true)
+      if (connection !== this.#connection) return
+      this.#takesChanges = answer === HOLDS_CHANGES
+      this.#isSeen = this.#takesChanges || answer === true
     })
     return this.#telling
   }

@@ -44,6 +44,11 @@ function mayPass(error: unknown): error is RaftError {
   return error.retriable || error.maybeApplied || PASSING.has(error.code)
 }
 
+/** The cluster has a member of 0.1.0, and nothing was changed. */
+export function isUnsupported(error: unknown): boolean {
+  return error instanceof RaftError && error.code === 'unsupported'
+}
+
 export function aborted({ reason: cause }: AbortSignal): RaftError {
   const message = 'the call was aborted'
   return new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })

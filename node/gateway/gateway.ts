@@ -47,6 +47,7 @@ import {
   UPGRADE_SETTINGS,
   useOriginForm,
 } from './http/incoming.ts'
+import type { FindDelegate } from './http/locks.ts'
 import { createDispatch, type Dispatch } from './http/routes.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import {
@@ -67,6 +68,8 @@ export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service
+  /** Waits for the callers of the HTTP routes of locks, elections and `once`. */
+  readonly delegate: FindDelegate
   readonly traces?: Traces | undefined
   /** Ask programs of the node's own user for a token too. */
   readonly requireToken: boolean
@@ -162,6 +165,7 @@ export class Gateway {
     this.#dispatch = createDispatch({
       service,
       store: this.#store,
+      delegate: options.delegate,
       limits,
       keyValue,
       tokens: () => this.#accessOptions,

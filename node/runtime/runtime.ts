@@ -6,7 +6,14 @@
  * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
  */
 
-import { compacted, type ErrorBody, errorBody, type WatchCursor } from '../../protocol/protocol.ts'
+import {
+  compacted,
+  type ErrorBody,
+  errorBody,
+  type Turn,
+  type TurnRequest,
+  type WatchCursor,
+} from '../../protocol/protocol.ts'
 import { AUTOPILOT_ALARMS } from '../members/autopilot.ts'
 import {
   beyondThisBuild,
@@ -22,6 +29,7 @@ import { type PeerIdentity, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import { Replica } from '../replica/replica.ts'
 import type { UrgentEffects } from '../replica/replica-effects.ts'
+import { TurnWaits } from '../replica/turn-waits.ts'
 import { Watches } from '../replica/watch-history.ts'
 import type {
   Alarm,
@@ -37,6 +45,7 @@ import type {
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
 import { SnapshotDriver } from '../snapshots/snapshot-driver.ts'
 import { AppliedState } from '../state/applied-state.ts'
+import type { ChangeHistory } from '../state/machine.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
 import { noteFeatureLevel } from '../storage/identity.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
@@ -83,6 +92,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #requests: OpenRequests
   readonly #outbox: Outbox
   readonly #watches = new Watches()
+  readonly #turns = new TurnWaits()
   #draining = false
   #cancelWake = (): void => {}
   #closed = false
@@ -213,9 +223,10 @@ export class Runtime implements Service, TransportEvents {
     this.#quorum.tick(this.#replica)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
-    this.#contact?.tick(this.#watches.count > 0)
+    this.#turns.tick(elapsedMs)
+    this.#contact?.tick(this.#watches.count + this.#turns.count > 0)
     // No change can come: the clients go to another node.
-    if (this.#contact?.refusal) this.#watches.wakeAll()
+    if (this.#contact?.refusal) this.#wakePolls()
     this.#wake()
   }
 
@@ -337,6 +348,30 @@ export class Runtime implements Service, TransportEvents {
   }
 
   readChanges(cursor: WatchCursor): WatchRead | ErrorBody {
+    const history = this.#history()
+    if ('code' in history) return history
+    const read = this.#watches.read(history, cursor)
+    if (read === null) return compacted(cursor.from, history.firstRevision)
+    return read.isIdle ? (this.#contact?.refusal ?? read) : read
+  }
+
+  awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
+    return this.#watches.wait(cursor, wake)
+  }
+
+  readTurn(request: TurnRequest): Turn | ErrorBody {
+    const history = this.#history()
+    if ('code' in history) return history
+    const turn =
+      history.turnOf?.(request) ?? errorBody('bad-request', 'this state machine has no locks')
+    return turn === 'waiting' ? (this.#contact?.refusal ?? turn) : turn
+  }
+
+  awaitTurn(request: TurnRequest, wake: () => void): (() => void) | null {
+    return this.#turns.wait(request, wake)
+  }
+
+  #history(): ChangeHistory | ErrorBody {
     const replica = this.#replica
     if (this.#closed) return errorBody('closing', 'this node is stopping')
     if (replica === null || replica.committed === null) {
@@ -347,13 +382,12 @@ export class Runtime implements Service, TransportEvents {
     if (comparison.quarantined) {
       return errorBody('no-leader', comparison.alarm ?? 'this node is in quarantine')
     }
-    const read = this.#watches.read(keyHistory, cursor)
-    if (read === null) return compacted(cursor.from, keyHistory.firstRevision)
-    return read.isIdle ? (this.#contact?.refusal ?? read) : read
+    return keyHistory
   }
 
-  awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
-    return this.#watches.wait(cursor, wake)
+  #wakePolls(): void {
+    this.#watches.wakeAll()
+    this.#turns.wakeAll()
   }
 
   status(): NodeStatus {
@@ -438,7 +472,7 @@ export class Runtime implements Service, TransportEvents {
       this.#replica?.close()
       this.#drain()
       this.#closed = true
-      this.#watches.wakeAll()
+      this.#wakePolls()
       this.#cancelWake()
     }
     this.#snapshots?.close()
@@ -485,7 +519,10 @@ export class Runtime implements Service, TransportEvents {
       if (event === 'member.regressed') this.#alarms.regressed(fields)
     }
     this.#requests.answer(answers)
-    if (replica.keyHistory !== null) this.#watches.applied(replica.keyHistory)
+    if (replica.keyHistory !== null) {
+      this.#turns.applied(replica.keyHistory)
+      this.#watches.applied(replica.keyHistory)
+    }
     this.#alarms.show('divergence', replica.comparison.alarm)
     this.#alarms.show('quota', replica.quota.takeAlarm())
     this.#leaderNews.tell(replica)

@@ -2,9 +2,10 @@
  * The contract of a replicated application. Pure and deterministic: the same commands in the same order give the same
  * state, results and hash on every member. No clock, no randomness, no I/O.
  */
+import type { Turn, TurnRequest } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history.ts'
 
-/** What watches read. Nothing may be applied while they do. */
+/** What watches read, and the callers that wait in a queue. Nothing may be applied while they do. */
 export interface ChangeHistory {
   /** Of the last change; each change of the state has a higher one. */
   readonly revision: number
@@ -12,6 +13,10 @@ export interface ChangeHistory {
   readonly firstRevision: number
   /** The changes from this revision on, the oldest first; null: some of them are forgotten. */
   changesFrom(revision: number): Iterable<Change> | null
+  /** @internal Only the key-value machine has claims. */
+  turnOf?(request: TurnRequest): Turn
+  /** @internal Their leases, in order. */
+  oldestClaims?(queue: Uint8Array, countMax: number): number[]
 }
 
 export interface StateMachine {

@@ -59,6 +59,7 @@ export const OPERATIONS = {
     needsTime: true,
   },
   revokeLease: { code: 20, level: 1, stepLevel: null, scope: 'wide', growth: 'none' },
+  claim: { code: 21, level: 2, stepLevel: null, scope: 'wide', growth: 'dense', needsTime: true },
 } as const satisfies Record<string, OperationRow>
 
 /** A query on its own needs no level: one node answers it, and it is in no log. */
@@ -67,6 +68,7 @@ export const QUERIES = {
   list: { code: 2, stepLevel: 1 },
   leases: { code: 3, stepLevel: null },
   ttl: { code: 8, stepLevel: null },
+  queues: { code: 4, stepLevel: null },
 } as const satisfies Record<string, Row>
 
 /** The names of the rows that have these values. */

@@ -9,6 +9,9 @@ export type KvQuery = Readonly<ReturnType<typeof decodeKvQuery>>
 
 export type ItemQuery = Extract<KvQuery, { readonly type: 'get' | 'list' }>
 
+/** The queues (claims.ts) whose names begin with `prefix`, with `limit` claims at most. */
+export type QueuesQuery = Extract<KvQuery, { readonly type: 'queues' }>
+
 export interface KvList {
   /** In the order of the keys. */
   readonly items: readonly KvItem[]
@@ -38,7 +41,8 @@ export function partsOfQuery(query: KvQuery): Part[] {
     case 'get':
     case 'ttl':
       return [{ kind: 'key', bytes: query.key }]
-    case 'list': {
+    case 'list':
+    case 'queues': {
       const { prefix, after } = query
       return (after === null ? [prefix] : [prefix, after]).map((bytes) => ({
         kind: 'bound',
@@ -62,10 +66,12 @@ export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
     case 'ttl':
       return writer.u8(QUERIES[query.type].code).raw(query.key)
     case 'list':
-      writer.u8(QUERIES.list.code).bytes(query.prefix)
+    case 'queues':
+      writer.u8(QUERIES[query.type].code).bytes(query.prefix)
       writer.u8(query.after === null ? 0 : 1)
       if (query.after !== null) writer.bytes(query.after)
-      return writer.u32(query.limit).u8(query.keysOnly ? 1 : 0)
+      writer.u32(query.limit)
+      return query.type === 'list' ? writer.u8(query.keysOnly ? 1 : 0) : writer
     case 'leases':
       return writer.u8(QUERIES.leases.code).u64(query.after).u32(query.limit)
   }
@@ -82,12 +88,13 @@ export function decodeKvQuery(bytes: Uint8Array) {
     // Those with a higher id than `after`.
     return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
   }
-  if (type !== 'list') throw new MalformedError(`unknown query ${code}`)
+  if (type === undefined) throw new MalformedError(`unknown query ${code}`)
   const prefix = reader.bytes()
   /** Exclusive lower bound, or null. */
   const after = reader.flag() ? reader.bytes() : null
   /** The machine may return fewer to bound the size of an answer, and then says `more`. */
   const limit = readLimit(reader)
+  if (type === 'queues') return only(reader, { type, prefix, after, limit } as const)
   return only(reader, { type: 'list', prefix, after, limit, keysOnly: reader.flag() } as const)
 }
 

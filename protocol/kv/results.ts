@@ -3,7 +3,7 @@ import { type ByteReader, MalformedError } from '../bytes.ts'
 
 /**
  * `failed`: the condition did not hold. All after `done` are refusals: nothing changed, whatever the condition. `no-lease`: there is no
- * such lease, or it has ended.
+ * such lease, or it has ended. `claimed`: the key is a claim (claims.ts). Clients of 0.1.0 do not know this one, so nodes send an error instead.
  */
 export const RESULTS = [
   'failed',
@@ -13,6 +13,7 @@ export const RESULTS = [
   'no-lease',
   'too-many',
   'malformed',
+  'claimed',
 ] as const
 
 export type ResultStatus = (typeof RESULTS)[number]

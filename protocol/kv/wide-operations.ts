@@ -3,6 +3,7 @@
  * (operation-table.ts). A transaction holds operations and queries in their own encodings, so what reads either scope is here too. Pure.
  */
 import { ByteReader, ByteWriter, compareBytes, MalformedError, orNull } from '../bytes.ts'
+import { type ClaimOperation, checkedQueue, LEASE_DIGITS_MAX } from './claims.ts'
 import {
   type Comparison,
   partsOfComparison,
@@ -58,7 +59,7 @@ export type LeaseOperation =
   | { readonly type: 'grantLease'; readonly ttlMs: number }
   | { readonly type: 'keepLease' | 'revokeLease'; readonly lease: number }
 
-export type WideOperation = RangeDelete | Transaction | LeaseOperation
+export type WideOperation = RangeDelete | Transaction | LeaseOperation | ClaimOperation
 
 export type Operation = KvOperation | WideOperation
 
@@ -66,6 +67,8 @@ type WideType = OperationTypeWith<{ scope: 'wide' }>
 
 export const LEASE_TTL_MS_MIN = 1000
 export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
+/** Of locks, elections and runs of `once`. */
+export const LEASE_MS_DEFAULT = 10_000
 
 /**
  * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. A step of a transaction that is no query
@@ -87,6 +90,13 @@ export function partsOf(operation: Operation | KvQuery): Part[] {
     case 'keepLease':
     case 'revokeLease':
       return []
+    case 'claim': {
+      const longestKey = new Uint8Array(operation.queue.length + LEASE_DIGITS_MAX)
+      return [
+        { kind: 'key', bytes: longestKey },
+        { kind: 'value', bytes: operation.value },
+      ]
+    }
     default:
       return isQuery(operation) ? partsOfQuery(operation) : partsOfKvOperation(operation)
   }
@@ -111,6 +121,9 @@ export function encodeWideOperation(operation: WideOperation): Uint8Array {
     case 'keepLease':
     case 'revokeLease':
       return writer.u64(operation.lease).finish()
+    case 'claim':
+      writer.u32(operation.ttlMs).u32(operation.places)
+      return writer.bytes(operation.queue).raw(operation.value).finish()
   }
 }
 
@@ -142,19 +155,24 @@ function readWideOperation(reader: ByteReader, type: WideType | undefined): Wide
       const otherSteps = readMany(reader, readStep)
       return { type, if: comparisons, do: apart(steps), else: apart(otherSteps) }
     }
-    case 'grantLease': {
-      const ttlMs = reader.u32()
-      if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
-        throw new MalformedError('a lease lives for 1 second to 24 hours')
-      }
-      return { type, ttlMs }
-    }
+    case 'grantLease':
+      return { type, ttlMs: readLeaseTime(reader) }
     case 'keepLease':
     case 'revokeLease':
       return { type, lease: reader.u64() }
+    case 'claim': {
+      const [ttlMs, places] = [readLeaseTime(reader), reader.u32()]
+      return { type, ttlMs, places, queue: checkedQueue(reader.bytes()), value: reader.rest() }
+    }
     case undefined:
       throw new MalformedError('unknown operation')
   }
+}
+
+function readLeaseTime(reader: ByteReader): number {
+  const ttlMs = reader.u32()
+  if (ttlMs >= LEASE_TTL_MS_MIN && ttlMs <= LEASE_TTL_MS_MAX) return ttlMs
+  throw new MalformedError('a lease lives for 1 second to 24 hours')
 }
 
 /** The feature level from which every member knows the operation; 1 when it is malformed, which changes nothing anywhere. */

@@ -181,9 +181,11 @@ export class Model {
   }
 
   #limit({ payload }: Entry): void {
-    const { settings } = JSON.parse(wordOf(payload)) as {
+    const { settings, featureLevel = 1 } = JSON.parse(wordOf(payload)) as {
       settings: { maxStateBytes?: number }
+      featureLevel?: number
     }
+    this.kv.level = featureLevel
     const share = Math.floor((settings.maxStateBytes ?? SHARE_BYTES_MAX * 8) / 8)
     this.#shareBytes = Math.min(share, SHARE_BYTES_MAX)
     this.#forgetReplies()

@@ -34,6 +34,7 @@ export class RegisterMachine implements StateMachine {
   }
 
   useLevel(level: number): void {
+    this.#items.useLevel(level)
     this.#passenger?.useLevel(level)
   }
 

@@ -33,6 +33,16 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     }),
   }),
   fc.record({ type: fc.constant('unwatch' as const), requestId: u32 }),
+  fc.record({
+    type: fc.constant('turn' as const),
+    requestId: u32,
+    claim: fc.record({
+      queue: fc.uint8Array({ maxLength: 20 }),
+      lease: u32,
+      token: u32,
+      places: u32,
+    }),
+  }),
 )
 
 export const answer: fc.Arbitrary<Answer> = fc.oneof(

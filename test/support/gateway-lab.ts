@@ -1,4 +1,5 @@
 /** A gateway on loopback with a LocalService behind it, and the few ways in which tests talk to it. */
+
 import {
   request as httpRequest,
   type IncomingHttpHeaders,
@@ -6,7 +7,9 @@ import {
 } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
+import { connect as connectClient } from '../../client/client.ts'
 import { Gateway, type GatewayOptions } from '../../node/gateway/gateway.ts'
+import { lazyDelegate } from '../../node/local/delegate.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { type Answer, type Request, readAnswers, writeRequest } from '../../protocol/protocol.ts'
 import { LocalService } from './local-service.ts'
@@ -30,8 +33,11 @@ export async function openLab(
 ): Promise<Lab> {
   const service = new LocalService()
   const logged: Lab['logged'] = []
-  const gateway = new Gateway({
+  const gateway: Gateway = new Gateway({
     service,
+    delegate: lazyDelegate(() =>
+      connectClient('ws://lab', { WebSocket: gateway.localWebSocket() }),
+    ),
     tokens: TOKENS,
     requireToken: false,
     onPeerUpgrade: (_request, socket) => socket.destroy(),

@@ -11,6 +11,7 @@ import {
   COMPARE_TARGETS,
   type Comparison,
   type Condition,
+  decodeClaimResult,
   decodeKvEvent,
   decodeKvGot,
   decodeKvList,
@@ -21,9 +22,12 @@ import {
   decodeLeaseList,
   decodeLeaseResult,
   decodeOperation,
+  decodeQueuePage,
   decodeRangeDeleteResult,
   decodeTransactionResult,
+  decodeTurn,
   decodeWideOperation,
+  encodeClaimResult,
   encodeKvEvent,
   encodeKvGot,
   encodeKvList,
@@ -33,8 +37,10 @@ import {
   encodeKvTtl,
   encodeLeaseList,
   encodeLeaseResult,
+  encodeQueuePage,
   encodeRangeDeleteResult,
   encodeTransactionResult,
+  encodeTurn,
   encodeWideOperation,
   type ItemQuery,
   KEY_TTL_MS_MAX,
@@ -48,6 +54,7 @@ import {
   RESULTS,
   type ResultRefusal,
   type TransactionStep,
+  TURNS,
   type WideOperation,
 } from '../../protocol/protocol.ts'
 import { type Changes, encodeChanges } from '../../protocol/watch-protocol.ts'
@@ -67,6 +74,9 @@ const mediaType = fc.constantFrom('text/plain', 'a/b; c="d"')
 const wholeNumber = fc
   .constantFrom(0, 1, 7, -3, Number.MAX_SAFE_INTEGER, -Number.MAX_SAFE_INTEGER)
   .map((number) => Uint8Array.from(Buffer.from(String(number))))
+const queue = fc
+  .constantFrom('lock/a/', 'lock//', 'election/a/')
+  .map((text) => Uint8Array.from(Buffer.from(text)))
 const limit = fc.integer({ min: 1, max: 0xffff_ffff })
 
 /** On one key, of every type in the table. */
@@ -106,6 +116,12 @@ function queriesByType(key: fc.Arbitrary<Uint8Array>): Arbitraries<QueryType> {
     }),
     ttl: fc.record({ type: fc.constant('ttl' as const), key }),
     leases: fc.record({ type: fc.constant('leases' as const), after: u64, limit }),
+    queues: fc.record({
+      type: fc.constant('queues' as const),
+      prefix: key,
+      after: fc.option(key),
+      limit,
+    }),
   }
 }
 
@@ -137,6 +153,13 @@ export function wideOperations(
     grantLease: fc.record({ type: fc.constant('grantLease' as const), ttlMs }),
     keepLease: fc.record({ type: fc.constant('keepLease' as const), lease }),
     revokeLease: fc.record({ type: fc.constant('revokeLease' as const), lease }),
+    claim: fc.record({
+      type: fc.constant('claim' as const),
+      queue,
+      ttlMs,
+      places: fc.nat(3),
+      value,
+    }),
   }
   const step: fc.Arbitrary<TransactionStep> = fc.oneof(
     { weight: 5, arbitrary: kvOperations({ ...parts, condition: none }) },
@@ -295,6 +318,26 @@ export const KV_CODECS: readonly Codec<never>[] = [
     }),
   ),
   codec(decodeKvTtl, encodeKvTtl, fc.oneof(u64, fc.constantFrom(null, Number.POSITIVE_INFINITY))),
+  codec(
+    decodeClaimResult,
+    encodeClaimResult,
+    answers(
+      { lease: u64, token: u64, isHeld: fc.boolean() },
+      { lease: 0, token: 0, isHeld: false },
+    ),
+  ),
+  codec(decodeTurn, encodeTurn, fc.constantFrom(...TURNS)),
+  codec(
+    decodeQueuePage,
+    encodeQueuePage,
+    fc.record({
+      queues: fc.array(
+        fc.record({ queue, count: u32, claims: fc.array(kvItem, { maxLength: 2 }) }),
+        { maxLength: 3 },
+      ),
+      more: fc.boolean(),
+    }),
+  ),
   codec(decodeKvEvent, encodeKvEvent, kvEvent),
 ]
 

@@ -3,10 +3,13 @@
  * ever. It shares the codec of operations with the machine, and nothing else.
  */
 import {
+  type ClaimOperation,
   type Comparison,
   type Condition,
   decodeKvOperation,
+  decodeLeaseResult,
   decodeWideOperation,
+  encodeClaimResult,
   encodeKvGot,
   encodeKvList,
   encodeKvResult,
@@ -22,9 +25,13 @@ import {
   type KvResult,
   type LeaseOperation,
   MALFORMED_RESULT,
+  type QueuePage,
+  type QueuesQuery,
   type ResultRefusal,
   type Transaction,
   type TransactionStep,
+  type Turn,
+  type TurnRequest,
 } from '../../protocol/protocol.ts'
 
 const NOTHING = new Uint8Array(0)
@@ -51,6 +58,8 @@ export class KvModel {
   readonly events: KvEvent[]
   revision = 0
   timeMs = 0
+  /** The feature level in force. */
+  level = 1
   #lastLease = 0
 
   constructor(from?: KvModel) {
@@ -60,6 +69,7 @@ export class KvModel {
     if (from === undefined) return
     this.revision = from.revision
     this.timeMs = from.timeMs
+    this.level = from.level
     this.#lastLease = from.#lastLease
   }
 
@@ -69,6 +79,7 @@ export class KvModel {
       if (!hasWideCode(operation)) return this.#one(decodeKvOperation(operation))
       const wide = decodeWideOperation(operation)
       if (wide.type === 'deleteRange') return this.#deleteRange(wide, this.revision + 1)
+      if (wide.type === 'claim') return this.#claim(wide)
       return wide.type === 'transaction' ? this.#transact(wide) : this.#lease(wide)
     } catch {
       return MALFORMED_RESULT
@@ -97,6 +108,62 @@ export class KvModel {
     })
   }
 
+  /** The oldest first. */
+  claimsIn(queue: string): KvItem[] {
+    return [...this.items.values()]
+      .filter((item) => isClaim(item) && wordOf(item.key).startsWith(queue))
+      .sort((a, b) => a.createRevision - b.createRevision || a.lease - b.lease)
+  }
+
+  turnOf({ queue, lease, token, places }: TurnRequest): Turn {
+    if (this.revision < token) return 'waiting'
+    const claims = this.claimsIn(wordOf(queue))
+    const at = claims.findIndex((one) => one.lease === lease && one.createRevision === token)
+    return at < 0 ? 'gone' : at < places ? 'held' : 'waiting'
+  }
+
+  queues({ prefix, after, limit }: QueuesQuery): QueuePage {
+    const all = this.claimsIn(wordOf(prefix)).map(({ key }) => wordOf(key).replace(/\d+$/, ''))
+    const names = [...new Set(all)]
+      .sort()
+      .filter((name) => name.startsWith(wordOf(prefix)) && (after === null || name > wordOf(after)))
+    const queues = []
+    let total = 0
+    for (const name of names) {
+      const claims = this.claimsIn(name)
+      total += claims.length
+      if (queues.length > 0 && total > limit) return { queues, more: true }
+      queues.push({ queue: bytesOf(name), count: claims.length, claims: claims.slice(0, limit) })
+    }
+    return { queues, more: false }
+  }
+
+  #isProtected(word: string): boolean {
+    return this.level >= 2 && isClaim(this.items.get(word))
+  }
+
+  #claim({ queue, ttlMs, places, value }: ClaimOperation): Uint8Array {
+    const { lease } = decodeLeaseResult(this.#lease({ type: 'grantLease', ttlMs }))
+    const word = wordOf(queue) + lease
+    if (this.items.has(word)) {
+      this.#end(lease)
+      return encodeClaimResult({ refused: 'no-lease', lease, token: 0, isHeld: false })
+    }
+    const put = {
+      type: 'put',
+      key: bytesOf(word),
+      value,
+      lease,
+      condition: { type: 'none' },
+    } as const
+    const { revision: token } = this.#write(put, this.revision + 1)
+    return encodeClaimResult({
+      lease,
+      token,
+      isHeld: this.turnOf({ queue, lease, token, places }) === 'held',
+    })
+  }
+
   #sorted(): KvItem[] {
     return [...this.items].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, item]) => item)
   }
@@ -113,6 +180,7 @@ export class KvModel {
 
   #refusal(step: TransactionStep): ResultRefusal | null {
     const value = 'key' in step ? wordOf(this.items.get(wordOf(step.key))?.value ?? NOTHING) : ''
+    if ('condition' in step && this.#isProtected(wordOf(step.key))) return 'claimed'
     switch (step.type) {
       case 'put': {
         if (step.lease === undefined || this.leases.has(step.lease)) return null
@@ -152,7 +220,7 @@ export class KvModel {
     const value = values[operation.type]()
     const { lease = 0, mediaType = '' } = operation.type === 'put' ? operation : (present ?? {})
     const ttlMs = operation.type === 'put' ? operation.ttlMs : undefined
-    const item: KvItem = {
+    let item: KvItem = {
       key: bytesOf(word),
       value: bytesOf(value),
       revision,
@@ -161,6 +229,7 @@ export class KvModel {
       lease: ttlMs ? SHARED + Math.ceil((this.timeMs + ttlMs + 100) / 500) * 500 : lease,
       mediaType,
     }
+    if (this.level >= 2 && isClaim(item)) item = { ...item, createRevision: revision, version: 1 }
     this.items.set(word, item)
     this.#changed({ type: 'put', item, previous: present ?? null })
     const count = operation.type === 'increment' ? { count: Number(value) } : {}
@@ -181,7 +250,7 @@ export class KvModel {
   }
 
   #deleteRange({ from, to }: KeyRange, revision: number): Uint8Array {
-    const all = [...this.items.keys()].sort()
+    const all = [...this.items.keys()].sort().filter((word) => !this.#isProtected(word))
     const words = all.filter((word) => word >= wordOf(from) && (to === null || word < wordOf(to)))
     for (const word of words) this.#delete(word, revision)
     const deleted = words.length
@@ -232,6 +301,11 @@ export class KvModel {
     for (const { key, lease } of this.#sorted())
       if (lease === id) this.#delete(wordOf(key), revision)
   }
+}
+
+function isClaim(item: KvItem | undefined): boolean {
+  const id = /^(?:lock|election)\/[^/]*\/([1-9]\d*)$/.exec(wordOf(item?.key ?? NOTHING))?.[1]
+  return id !== undefined && id === String(item?.lease) && Number(id) < SHARED
 }
 
 function holds(condition: Condition, present: KvItem | undefined): boolean {

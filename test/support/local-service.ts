@@ -3,6 +3,7 @@
  * meet (no leader, slow answers) is set by hand.
  */
 
+import { TurnWaits } from '../../node/replica/turn-waits.ts'
 import { Watches } from '../../node/replica/watch-history.ts'
 import type {
   Backup,
@@ -22,6 +23,8 @@ import {
   decodeCommand,
   type ErrorBody,
   errorBody,
+  type Turn,
+  type TurnRequest,
   type WatchCursor,
 } from '../../protocol/protocol.ts'
 
@@ -30,6 +33,7 @@ export class LocalService implements Service {
   sessions = new Sessions()
   readonly keys = new IdempotencyKeys()
   readonly watches = new Watches()
+  readonly turns = new TurnWaits()
   moves = 0
   index = 0
   /** Every request that was not cancelled before it ran. */
@@ -128,6 +132,7 @@ export class LocalService implements Service {
         ? this.keys.apply(command.operation, this.moves >= command.sequence + 2, run)
         : this.sessions.apply(command, run)
     this.watches.applied(this.machine)
+    this.turns.applied(this.machine)
     return { ok: true, index, body }
   }
 
@@ -139,6 +144,14 @@ export class LocalService implements Service {
 
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
     return this.watches.wait(cursor, wake)
+  }
+
+  readTurn(request: TurnRequest): Turn | ErrorBody {
+    return this.failure ?? this.machine.turnOf(request)
+  }
+
+  awaitTurn(request: TurnRequest, wake: () => void): (() => void) | null {
+    return this.turns.wait(request, wake)
   }
 
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {

@@ -4,10 +4,11 @@
  */
 
 import type { CallOptions, Client, ListOptions, PutOptions } from '../../client/client.ts'
-import type { Clock, LeaseClient } from '../../client/coordination/kept-lease.ts'
+import type { Clock } from '../../client/coordination/clock.ts'
+import type { LeaseClient } from '../../client/coordination/lease-client.ts'
 import type { WatchEvent, WatchOptions, WatchTarget } from '../../client/watch.ts'
 import { encodeBriefly } from '../../protocol/bytes.ts'
-import { RaftError } from '../../protocol/errors.ts'
+import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import {
   bytesOf,
   resultsFrom,
@@ -16,13 +17,20 @@ import {
   toTransaction,
 } from '../../protocol/kv/transaction.ts'
 import {
+  type ClaimOperation,
+  decodeClaimResult,
   decodeKvList,
   decodeKvResult,
   decodeLeaseResult,
+  decodeOperation,
   decodeTransactionResult,
   encodeWideOperation,
+  errorBody,
   errorOfRefusal,
   type LeaseOperation,
+  levelOfKvOperation,
+  type QueuesQuery,
+  type TurnRequest,
   writeKvOperation,
 } from '../../protocol/protocol.ts'
 import { KvModel, wordOf } from './kv-model.ts'
@@ -43,8 +51,15 @@ export class SimulatedWorld {
   readonly timers = new Set<Timer>()
   /** The history forgets the revisions below it. */
   firstRevision = 0
+  /** No quorum: calls fail at once, and leases do not age. */
+  isDown = false
+  /** Writes that grow the state fail with `quota`. */
+  isFull = false
+  #downMs = 0
 
-  constructor() {
+  /** At level 1 it is a cluster of 0.1.0. */
+  constructor(level = 2) {
+    this.model.level = level
     this.model.advance(this.nowMs)
   }
 
@@ -64,10 +79,12 @@ export class SimulatedWorld {
       await settled()
       const due = [...this.timers].filter(({ process }) => !process.isFrozen)
       const next = due.sort((a, b) => a.dueMs - b.dueMs)[0]
-      const leaseMs = Math.min(...[...this.model.leases.values()].map(({ endsMs }) => endsMs))
+      const ends = this.isDown ? [] : [...this.model.leases.values()]
+      const leaseMs = Math.min(...ends.map(({ endsMs }) => endsMs + this.#downMs))
       const stepMs = Math.min(next?.dueMs ?? endMs, leaseMs, endMs)
+      if (this.isDown) this.#downMs += Math.max(0, stepMs - this.nowMs)
       this.nowMs = Math.max(this.nowMs, stepMs)
-      this.model.advance(this.nowMs)
+      this.model.advance(this.nowMs - this.#downMs)
       this.wake()
       if (next !== undefined && next.dueMs <= this.nowMs) {
         this.timers.delete(next)
@@ -86,6 +103,10 @@ export class SimulatedProcess implements Clock {
   /** It does nothing, and learns nothing, until it is thawed. */
   isFrozen = false
   isCutOff = false
+  /** Called for each write that was applied. True: its answer is lost, and the call fails with `maybeApplied`. */
+  losesAnswer = (_operation: Uint8Array): boolean => false
+  /** How many reads it has made. */
+  reads = 0
   readonly db: LeaseClient
   /** Abort it to close the client. */
   readonly closing = new AbortController()
@@ -109,6 +130,7 @@ export class SimulatedProcess implements Clock {
       },
       listBytes: async (prefix: string, options: ListOptions) => {
         await this.#reach(options)
+        this.reads++
         const list = decodeKvList(world.model.answer(toList(prefix, options) as never))
         await this.#thawed()
         return list
@@ -119,6 +141,29 @@ export class SimulatedProcess implements Clock {
         this.#lease({ type: 'keepLease', lease }, options),
       revokeLease: (lease: number, options?: CallOptions) =>
         this.#lease({ type: 'revokeLease', lease }, options),
+      endLeaseWith: async () => {},
+      claim: async (operation: ClaimOperation, signal: AbortSignal) => {
+        const result = decodeClaimResult(
+          await this.#apply(encodeWideOperation(operation), { signal }),
+        )
+        if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
+        return result
+      },
+      turn: async (request: TurnRequest, signal: AbortSignal) => {
+        this.reads++
+        for (;;) {
+          await this.#reach({ signal })
+          const turn = world.model.turnOf(request)
+          if (turn !== 'waiting') return turn
+          await this.#woken(signal)
+        }
+      },
+      queuePage: async (query: QueuesQuery, options: CallOptions) => {
+        await this.#reach(options)
+        if (world.model.level < 2) throw failure('unsupported')
+        this.reads++
+        return world.model.queues(query)
+      },
       watch: (target: WatchTarget, options: WatchOptions) => this.#watch(target, options),
     }
     this.db = client as LeaseClient
@@ -160,9 +205,14 @@ export class SimulatedProcess implements Clock {
 
   async #apply(operation: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     await this.#reach(options)
-    const answer = this.#world.model.apply(operation)
+    const { model, isFull } = this.#world
+    if (levelOfKvOperation(operation) > model.level) throw failure('unsupported')
+    if (isFull && grows(operation)) throw failure('quota')
+    const answer = model.apply(operation)
     this.#world.wake()
+    const isLost = this.losesAnswer(operation)
     await this.#thawed()
+    if (isLost) throw new RaftError(errorBody('no-leader', 'no quorum', true))
     return answer
   }
 
@@ -170,7 +220,10 @@ export class SimulatedProcess implements Clock {
   async #reach({ timeoutMs = CALL_MS, signal }: CallOptions = {}): Promise<void> {
     const elapsedMs = this.measure()
     await this.#thawed()
-    while (this.isCutOff && !signal?.aborted) {
+    const { isDown } = this.#world
+    if (this.closing.signal.aborted) throw failure('aborted')
+    if (isDown && Number.isFinite(timeoutMs)) throw failure('no-leader')
+    while ((this.isCutOff || (isDown && this.#world.isDown)) && !signal?.aborted) {
       if (elapsedMs() >= timeoutMs) throw failure('timeout')
       await this.wait(Math.min(100, timeoutMs - elapsedMs()), signal)
     }
@@ -194,7 +247,7 @@ export class SimulatedProcess implements Clock {
 
   async *#watch(
     target: WatchTarget,
-    { from, initial = false, signal }: WatchOptions,
+    { from, initial = false, signal, onStart }: WatchOptions,
   ): AsyncGenerator<WatchEvent> {
     const isKey = typeof target === 'object' && 'key' in target
     const word = wordOf(bytesOf(isKey ? target.key : target))
@@ -203,6 +256,7 @@ export class SimulatedProcess implements Clock {
     await this.#reach({ signal })
     const { model } = this.#world
     let next = Number(from ?? model.revision + 1)
+    onStart?.()
     const present = initial ? [...model.items.values()].filter(({ key }) => matches(key)) : []
     for (const item of present)
       yield { ...item, type: 'put', previous: null, isInitial: true, cursor: null }
@@ -221,7 +275,13 @@ export class SimulatedProcess implements Clock {
   }
 }
 
-function failure(code: 'timeout' | 'aborted' | 'compacted'): RaftError {
-  const retriable = code === 'timeout'
+function grows(operation: Uint8Array): boolean {
+  const decoded = decodeOperation(operation)
+  const steps = decoded.type === 'transaction' ? [...decoded.do, ...decoded.else] : [decoded]
+  return steps.some(({ type }) => ['put', 'grantLease', 'claim'].includes(type))
+}
+
+function failure(code: RaftErrorCode): RaftError {
+  const retriable = code === 'timeout' || code === 'no-leader'
   return new RaftError({ code, message: code, retriable, maybeApplied: false })
 }

@@ -275,6 +275,7 @@ export class StandInNode {
       // Watches are tested against the real gateway.
       case 'watch':
       case 'unwatch':
+      case 'turn':
         return refusal(request, 'bad-request')
     }
   }

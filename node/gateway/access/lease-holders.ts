@@ -20,6 +20,14 @@ export interface HeldLease {
   readonly others: readonly number[]
 }
 
+/** What a client says. */
+export interface Told {
+  readonly pid: number
+  readonly held: readonly HeldLease[]
+  /** With a list, `held` is added to what was said before, and these leases have ended. Otherwise it takes its place. A client of 0.1.0 leaves it out. */
+  readonly ended: readonly number[] | null | undefined
+}
+
 export interface LeaseHoldersParts {
   readonly findPeerSocket: FindPeerSocket
   readonly processes: Processes
@@ -27,7 +35,9 @@ export interface LeaseHoldersParts {
   readonly revoke: (lease: number) => void
 }
 
+/** In one request, and for one connection. */
 const LEASES_MAX = 1_000
+const HELD_MAX = 1_000
 const OTHERS_MAX = 16
 /**
  * A process closes its connections shortly before it is gone. It may also live on, frozen or connected to another node now. So the node
@@ -87,7 +97,7 @@ export class LeaseHolder {
   /** The process at the other end: asked once, for the first pid that the client names. */
   #owner: Promise<ProcessIdentity | null> | null = null
   #others = new Map<number, ProcessIdentity>()
-  #held: readonly Bound[] = []
+  readonly #held = new Map<number, Bound>()
   /** What the client said is taken in order. */
   #telling: Promise<boolean> = Promise.resolve(true)
 
@@ -101,20 +111,26 @@ export class LeaseHolder {
     this.#watch = watch
   }
 
-  /** Takes the place of what was said before. False: this node cannot see the process, and only the time to live counts. */
-  tell(pid: number, held: readonly HeldLease[]): Promise<boolean> {
+  /** False: this node cannot see the process, and only the time to live counts. */
+  tell({ pid, held, ended }: Told): Promise<boolean> {
     this.#owner ??= this.#findOwner(pid)
     const owner = this.#owner
     this.#telling = this.#telling.then(async () => {
       const own = await owner
       if (own === null || own.pid !== pid) return false
       await this.#meet(held.flatMap(({ others }) => others))
-      this.#held = held.flatMap(({ lease, others }) => {
+      if (!ended) this.#held.clear()
+      for (const lease of ended ?? []) this.#held.delete(lease)
+      for (const { lease, others } of held) {
         const found = others.map((one) => this.#others.get(one))
         const known = found.filter((one) => one !== undefined)
+        this.#held.delete(lease)
         // Without the identity of a process the node could not tell when it is gone.
-        return known.length < found.length ? [] : [{ lease, processes: [own, ...known] }]
-      })
+        if (known.length === found.length)
+          this.#held.set(lease, { lease, processes: [own, ...known] })
+      }
+      // The oldest are kept: they hold the locks.
+      for (const { lease } of held) if (this.#held.size > HELD_MAX) this.#held.delete(lease)
       return true
     })
     return this.#telling
@@ -122,7 +138,7 @@ export class LeaseHolder {
 
   /** The connection has ended, and every request that came through it was given to the service. */
   closed(): void {
-    void this.#telling.then(() => this.#watch(this.#held))
+    void this.#telling.then(() => this.#watch([...this.#held.values()]))
   }
 
   async #findOwner(pid: number): Promise<ProcessIdentity | null> {
@@ -147,11 +163,11 @@ export class LeaseHolder {
   }
 }
 
-/** `{ pid, leases: [[lease, ...others], ...] }`. Null when it is malformed or too long. */
-export function readHeldLeases(
-  args: unknown,
-): { readonly pid: number; readonly held: readonly HeldLease[] } | null {
-  const { pid, leases } = (args ?? {}) as { readonly pid?: unknown; readonly leases?: unknown }
+/** `{ pid, leases: [[lease, ...others], ...], ended?: [lease, ...] | null }`. Null when it is malformed or too long. */
+export function readHeldLeases(args: unknown): Told | null {
+  const { pid, leases, ended } = (args ?? {}) as Readonly<Record<string, unknown>>
+  const isEnded = Array.isArray(ended) && ended.length <= LEASES_MAX && ended.every(isCount)
+  if (ended !== null && ended !== undefined && !isEnded) return null
   if (!isCount(pid) || !Array.isArray(leases) || leases.length > LEASES_MAX) return null
   const held: HeldLease[] = []
   for (const row of leases as unknown[]) {
@@ -160,7 +176,7 @@ export function readHeldLeases(
     if (lease === undefined) return null
     held.push({ lease, others })
   }
-  return { pid, held }
+  return { pid, held, ended: ended as Told['ended'] }
 }
 
 function isCount(value: unknown): value is number {

@@ -113,7 +113,7 @@ function keyOf({ limits }: Store, exchange: Exchange): Uint8Array {
   return key
 }
 
-function pageOf(exchange: Exchange): PageRequest {
+export function pageOf(exchange: Exchange): PageRequest {
   return { limit: numberOf(exchange.target, 'limit'), consistency: consistencyOf(exchange) }
 }
 
@@ -133,7 +133,7 @@ function consistencyOf(exchange: Exchange): Consistency {
   throw refuse('bad-request', 'consistency is linearizable or stale')
 }
 
-function printPage<Page>(
+export function printPage<Page>(
   exchange: Exchange,
   piecesOf: (page: Page, revision: number) => Iterable<string>,
 ): PrintPage<Page> {

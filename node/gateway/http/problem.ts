@@ -16,6 +16,8 @@ export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
   'not-found': { status: 404, title: 'Not found' },
   unsupported: { status: 501, title: 'Not every member runs a version that can do this' },
   unsafe: { status: 409, title: 'It would cost the cluster its quorum' },
+  unfinished: { status: 409, title: 'The job was started, and did not finish' },
+  'lock-lost': { status: 409, title: 'The lease had ended' },
   'session-expired': { status: 409, title: 'The session has expired' },
   compacted: { status: 410, title: 'The revision is compacted away' },
   'compare-failed': { status: 412, title: 'The condition does not hold' },

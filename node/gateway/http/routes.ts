@@ -21,9 +21,11 @@ import { sendDashboard } from './dashboard.ts'
 import { requireDeclared } from './declared-inputs.ts'
 import type { Exchange, Method } from './exchange.ts'
 import { KEY_PATH, KEY_ROUTE } from './kv.ts'
+import type { FindDelegate } from './locks.ts'
 import { openApiOf, operationsWith, type RouteRow } from './openapi.ts'
 import type { Operation } from './openapi-parts.ts'
 import { parseTarget } from './request-target.ts'
+import type { StoreRoute } from './route-parts.ts'
 import { STORE_ROUTES } from './store-routes.ts'
 import { sendTicket, TICKET_PATH, type TicketParts, ticketHolderOf } from './watch-tickets.ts'
 
@@ -47,6 +49,7 @@ export type Dispatch = (exchange: Exchange) => Promise<void>
 
 export interface RouteParts extends AdminParts, TicketParts {
   readonly access: Access
+  readonly delegate: FindDelegate
   /** The state machine knows keys; without it there are no endpoints for them. */
   readonly keyValue: boolean
   /** The caller may do what it asks for. False: there are too many clients. */
@@ -101,8 +104,12 @@ export function createDispatch(parts: RouteParts): Dispatch {
   })
   show('/v1/snapshot', 'admin', (exchange) => sendBackup(service, exchange))
   if (parts.keyValue) {
-    for (const { method, hasHead, path, role, run } of Object.values(STORE_ROUTES)) {
-      const route: Route = { role, isData: true, run: (exchange) => run(parts.store, exchange) }
+    for (const { method, hasHead, path, role, run } of Object.values<StoreRoute>(STORE_ROUTES)) {
+      const route: Route = {
+        role,
+        isData: true,
+        run: (exchange) => run(parts.store, exchange, parts.delegate),
+      }
       add(hasHead ? [method, 'HEAD'] : [method], path, route)
     }
     const run: Route['run'] = (exchange) => sendTicket(parts, exchange)

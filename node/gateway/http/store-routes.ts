@@ -7,14 +7,12 @@ import {
   type ErrorCode,
   KEY_TTL_MS_MAX,
   type KvOperation,
-  LEASE_TTL_MS_MAX,
-  LEASE_TTL_MS_MIN,
   type LeaseOperation,
 } from '../../../protocol/protocol.ts'
 import type { GatewayLimits } from '../limits.ts'
-import type { Store } from '../requests/store.ts'
-import type { Exchange, Method } from './exchange.ts'
+import type { Method } from './exchange.ts'
 import { getKey, getTtl, KEY_ROUTE, listKeys, listLeases, writeKey } from './kv.ts'
+import { LOCK_ROUTES } from './lock-routes.ts'
 import {
   ANY_WHOLE,
   bytes,
@@ -34,32 +32,17 @@ import {
   TEXT,
   WHOLE,
 } from './openapi-parts.ts'
+import { CONSISTENCY, LEASE_TIME, limitOf, type StoreRoute, WRITE_ERRORS } from './route-parts.ts'
 import { watchKeys } from './watch-stream.ts'
 import { TICKET } from './watch-tickets.ts'
 import { changeLease, deleteKeys, runTransaction } from './wide-operations.ts'
 
-interface StoreRoute {
-  readonly method: Method
-  /** HEAD is answered too. */
-  readonly hasHead?: true
-  readonly path: string
-  readonly role: 'read' | 'write'
-  /** Parses the request, calls the store, and prints the result. `Store.writeWide` takes any operation on several keys. */
-  readonly run: (store: Store, exchange: Exchange) => Promise<void>
-  readonly describe: (limits: GatewayLimits) => Operation
-}
-
 /** `step`: the fields that it has as a step of a transaction. */
-type StoreRoutes = {
+type StoreRoutes = typeof LOCK_ROUTES & {
   readonly [Type in OperationType | QueryType | 'watch']: StoreRoute &
     (Type extends StepType ? { readonly step: Json } : unknown)
 }
 
-const CONSISTENCY = inQuery(
-  'consistency',
-  { ...oneOfWords('linearizable', 'stale'), default: 'linearizable' },
-  'stale reads what this node has, also without a leader',
-)
 const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
 /** A revision, or the cursor of a watch. */
 const PLACE = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
@@ -73,12 +56,8 @@ const NONE_MATCH = inHeader(
 const BYTES = { '*/*': {} }
 const REVISION = { revision: WHOLE }
 const ITEMS = object({ items: list(ref('Item')), revision: WHOLE, more: FLAG })
-const LEASE_TIME = { type: 'integer', minimum: LEASE_TTL_MS_MIN, maximum: LEASE_TTL_MS_MAX }
 const KEY_TIME = { ...COUNT, maximum: KEY_TTL_MS_MAX }
 const GRANTED_TIME = { ...WHOLE, description: 'as in the answer of the grant: it cannot change' }
-const WRITE_ERRORS: readonly ErrorCode[] = [
-  ...(['session-expired', 'too-large', 'disk-full', 'quota'] as const),
-]
 
 const KEY_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, 'compare-failed', 'not-found']
 
@@ -259,6 +238,7 @@ export const STORE_ROUTES: StoreRoutes = {
     }),
     step: { ...bytes('key'), by: ANY_WHOLE },
   },
+  ...LOCK_ROUTES,
 }
 
 /** `own`: how its description differs from that of other writes on a key. */
@@ -301,11 +281,6 @@ function leaseRoute(
       errors: [...WRITE_ERRORS, 'not-found'],
     }),
   }
-}
-
-function limitOf({ listItemsDefault, listItemsMax }: GatewayLimits): Json {
-  const schema = { ...COUNT, default: listItemsDefault }
-  return inQuery('limit', schema, `a page has at most ${listItemsMax}`)
 }
 
 function transactionFields({ stepsMax }: GatewayLimits): Json {

@@ -10,12 +10,14 @@ import {
   decodeKvQuery,
   decodeOperation,
   type ErrorBody,
+  errorOfRefusal,
   isSharedLease,
   KEYED_HEADER_BYTES,
   type KvQuery,
   type Operation,
   operationOf,
   partsOf,
+  RESULTS,
 } from '../../../protocol/protocol.ts'
 import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
@@ -31,15 +33,29 @@ const REQUEST_HASH_START = 32
 export interface Checks {
   readonly command: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | Command
   readonly query: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | null
+  /** The error that a client gets in place of this outcome of its command; null: none. */
+  readonly outcome: (bytes: Uint8Array) => ErrorBody | null
 }
 
 /** Of the key-value machine. */
-export const KEY_VALUE_CHECKS: Checks = { command: checkCommand, query: checkQuery }
+export const KEY_VALUE_CHECKS: Checks = {
+  command: checkCommand,
+  query: checkQuery,
+  outcome: checkOutcome,
+}
+
+const CLAIMED = RESULTS.indexOf('claimed')
+
+/** An outcome is a status and the result, which begins with its own status. */
+function checkOutcome(bytes: Uint8Array): ErrorBody | null {
+  return bytes[1] === CLAIMED ? errorOfRefusal('claimed') : null
+}
 
 /** For the state machine of an embedding program. Only that machine knows what its bytes mean, so the gateway checks their size alone. */
 export const OPAQUE_CHECKS: Checks = {
   command: (bytes, limits) => checkCommand(bytes, limits, requireOpaque),
   query: (bytes, limits) => refusalOf(() => requireSize('a query', bytes, limits.valueBytesMax)),
+  outcome: () => null,
 }
 
 /** The decoded command, when it may go on. */

@@ -13,6 +13,7 @@ import {
   decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
+  decodeQueuePage,
   decodeRangeDeleteResult,
   decodeTransactionResult,
   encodeKvOperation,
@@ -28,6 +29,7 @@ import {
   LEASE_TTL_MS_MAX,
   type LeaseList,
   type LeaseResult,
+  type QueuePage,
   type RangeDeleteResult,
   type ResultRefusal,
   type Transaction,
@@ -184,6 +186,16 @@ export class Store {
     const { after, consistency } = request
     const query: KvQuery = { type: 'leases', after, limit: this.#limitOf(request) }
     return this.#readPage(call, { query, consistency, decode: decodeLeaseList }, print)
+  }
+
+  async listQueues(
+    call: Call,
+    request: PageRequest & { readonly prefix: Uint8Array; readonly after: Uint8Array | null },
+    print: PrintPage<QueuePage>,
+  ): Promise<void> {
+    const { prefix, after, consistency } = request
+    const query: KvQuery = { type: 'queues', prefix, after, limit: this.#limitOf(request) }
+    return this.#readPage(call, { query, consistency, decode: decodeQueuePage }, print)
   }
 
   async watch(call: Call, request: WatchRequest, print: PrintChanges): Promise<Watch> {

@@ -7,7 +7,9 @@ import { decodeJson, encodeJson } from '../../../protocol/json.ts'
 import {
   type Answer,
   type ErrorBody,
+  encodeTurn,
   HOLD_LEASES,
+  HOLDS_CHANGES,
   type Request,
   readRequests,
 } from '../../../protocol/protocol.ts'
@@ -25,6 +27,7 @@ import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
 import { type Checks, refusalOf, requireBound, requireSize } from '../requests/request-checks.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
+import { answerTurn } from '../requests/turn-answers.ts'
 import { answerWatch } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
 import { type ClientSocket, Outbox } from './outbox.ts'
@@ -80,8 +83,10 @@ export class ClientConnection {
   readonly #runs: Runs
   readonly #openings: SessionOpenings
   readonly #pending = new Set<Pending>()
-  /** Those of `#pending` that watch, by their ids. */
+  /** Those of `#pending` that watch or wait for a turn, by their ids. */
   readonly #watches = new Map<number, Pending>()
+  /** The ids of those that wait for a turn. They have a limit of their own. */
+  readonly #turns = new Set<number>()
   readonly #backup: ClientBackup
   #ended = false
 
@@ -215,6 +220,8 @@ export class ClientConnection {
         return this.#admin(request)
       case 'watch':
         return this.#watch(request)
+      case 'turn':
+        return this.#turn(request)
       default:
         request satisfies never
     }
@@ -251,6 +258,7 @@ export class ClientConnection {
   #forgetRequests(): void {
     this.#pending.clear()
     this.#watches.clear()
+    this.#turns.clear()
     this.#runs.forget()
   }
 
@@ -268,18 +276,42 @@ export class ClientConnection {
     const { watchesMax } = limits
     const error = refusalOf(() => {
       requireBound(cursor.target, limits)
-      if (this.#watches.size >= watchesMax) {
+      if (this.#watches.size - this.#turns.size >= watchesMax) {
         throw refuse('too-large', `a client has at most ${watchesMax} watches`)
       }
-      if (this.#watches.has(requestId)) throw refuse('bad-request', 'this id is in use')
     })
     if (error !== null) return this.send(errorAnswer(requestId, error))
+    const parts = { service, reader: this.#reader, timeoutMs: limits.requestTimeoutMs }
+    this.#poll(requestId, (answer) => answerWatch(parts, cursor, answer))
+  }
+
+  #turn({ requestId, claim }: Request & { type: 'turn' }): void {
+    const { service, limits } = this.#parts
+    const error = refusalOf(() => requireBound(claim.queue, limits))
+    if (error !== null) return this.send(errorAnswer(requestId, error))
+    // Holders, who ask with 0 places, leave room for the waiters.
+    const mayWait = this.#turns.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
+    this.#poll(requestId, (answer) => {
+      this.#turns.add(requestId)
+      return answerTurn(service, { request: claim, mayWait }, (given) =>
+        answer(typeof given === 'string' ? { body: encodeTurn(given) } : given),
+      )
+    })
+  }
+
+  /** `start` answers once, now or later, and returns a function that cancels. */
+  #poll(
+    requestId: number,
+    start: (answer: (given: { readonly body: Uint8Array } | ErrorBody) => void) => () => void,
+  ): void {
+    if (this.#watches.has(requestId)) {
+      return this.send(errorAnswer(requestId, errorBody('bad-request', 'this id is in use')))
+    }
     let cancel = (): void => {}
     const pending: Pending = { requestId, isWrite: false, cancel: () => cancel() }
     this.#pending.add(pending)
     this.#watches.set(requestId, pending)
-    const parts = { service, reader: this.#reader, timeoutMs: limits.requestTimeoutMs }
-    cancel = answerWatch(parts, cursor, (given) => {
+    cancel = start((given) => {
       if ('code' in given) return this.#endWatch(requestId, given)
       this.#forgetWatch(pending)
       this.send({ type: 'result', requestId, index: 0, body: given.body })
@@ -297,6 +329,7 @@ export class ClientConnection {
 
   #forgetWatch(pending: Pending): void {
     this.#watches.delete(pending.requestId)
+    this.#turns.delete(pending.requestId)
     this.#pending.delete(pending)
   }
 
@@ -322,6 +355,8 @@ export class ClientConnection {
       return
     }
     const { index, body } = answer
+    const refusal = isWrite ? this.#parts.checks.outcome(body) : null
+    if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
     // Reads have waited for room, so this answer is very large, or a state machine answered a write with much data. The client may ask again.
     if (
       body.length > 256 &&
@@ -375,10 +410,14 @@ export class ClientConnection {
     }
     const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
     this.#pending.add(pending)
-    const told = this.#leaseHolder?.tell(read.pid, read.held) ?? Promise.resolve(false)
+    const told = this.#leaseHolder?.tell(read) ?? Promise.resolve(false)
     void told.then((isSeen) => {
       if (!this.#pending.delete(pending)) return
-      this.send({ type: 'json', requestId, json: encodeJson(isSeen) })
+      this.send({
+        type: 'json',
+        requestId,
+        json: encodeJson(isSeen && (read.ended === undefined || HOLDS_CHANGES)),
+      })
       this.#closeIfExpired()
     })
   }

@@ -42,6 +42,7 @@ export function valueAfter(
   present: KvItem | null,
   attached: Map<number, number> | null = null,
 ): After {
+  if (keyspace.isProtected(present)) return 'claimed'
   switch (operation.type) {
     case 'put': {
       const { lease = 0 } = operation
@@ -75,9 +76,11 @@ export function writeKey(
     return { succeeded: true, revision: existed ? revision : 0, existed }
   }
   const { lease, mediaType } = attributesOf(keyspace, operation, present)
-  const createRevision = existed ? present.createRevision : revision
-  const version = existed ? present.version + 1 : 1
   const { key } = place
+  // A key that becomes a claim is the newest of its queue.
+  const isNew = !existed || (lease > 0 && keyspace.isProtected({ key, lease }))
+  const createRevision = isNew ? revision : present.createRevision
+  const version = isNew ? 1 : present.version + 1
   keyspace.put(place, { key, value: after, revision, createRevision, version, lease, mediaType })
   const result = { succeeded: true, revision, existed }
   return operation.type === 'increment'

@@ -1,8 +1,9 @@
 /**
- * The data of the key-value machine: items, leases, history and revision. Operations change items only through `put` and `delete`, which
- * keep the four in step. Pure.
+ * The data of the key-value machine: items, leases, claims, history and revision. Operations change items only through `put` and `delete`, which
+ * keep them in step. Pure.
  */
-import type { KvItem } from '../../../protocol/protocol.ts'
+import { isClaim, type KvItem, OPERATIONS } from '../../../protocol/protocol.ts'
+import { Claims } from './claims.ts'
 import { History } from './history.ts'
 import { Leases } from './leases.ts'
 import { PackedItems, type Place } from './packed-items.ts'
@@ -15,6 +16,7 @@ export class Keyspace {
   revision: number
   readonly history: History
   leases: Leases
+  readonly claims: Claims
   /** The feature level in force. It is stored with the applied state, not here. */
   level: number
 
@@ -24,14 +26,16 @@ export class Keyspace {
     this.revision = from?.revision ?? 0
     this.history = new History(from?.history)
     this.leases = new Leases(from?.leases)
+    this.claims = new Claims(from?.claims)
     this.level = from?.level ?? 1
   }
 
   put(place: Place, item: KvItem): void {
     const before = place.item?.lease ?? 0
     if (before !== item.lease) {
-      if (before > 0) this.leases.detach(before, item.key)
+      if (before > 0) this.#detach(place.item as KvItem)
       if (item.lease > 0) this.leases.attach(item.lease, item.key)
+      this.claims.add(item)
     }
     this.revision = item.revision
     this.items.set(place, this.history.append('put', item, place.item))
@@ -39,12 +43,21 @@ export class Keyspace {
 
   delete(place: Place, revision: number): void {
     if (place.item === null) return
-    const { lease } = place.item
-    if (lease > 0) this.leases.detach(lease, place.key)
+    if (place.item.lease > 0) this.#detach(place.item)
     this.revision = revision
     const numbers = { revision, createRevision: 0, version: 0, lease: 0, mediaType: '' }
     this.history.append('delete', { key: place.key, value: NOTHING, ...numbers }, place.item)
     this.items.delete(place)
+  }
+
+  /** Only the end of its lease changes it. */
+  isProtected(item: Pick<KvItem, 'key' | 'lease'> | null): boolean {
+    return this.level >= OPERATIONS.claim.level && isClaim(item)
+  }
+
+  #detach(item: KvItem): void {
+    this.leases.detach(item.lease, item.key)
+    this.claims.remove(item)
   }
 
   endLease(id: number): void {

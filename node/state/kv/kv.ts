@@ -15,11 +15,14 @@ import {
   encodeKvResult,
   encodeKvTtl,
   encodeLeaseList,
+  encodeQueuePage,
   hasWideCode,
   levelOfKvOperation,
   MALFORMED_RESULT,
   mayTakeLong,
   needsLogTime,
+  type Turn,
+  type TurnRequest,
 } from '../../../protocol/protocol.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, StateMachine } from '../machine.ts'
@@ -28,6 +31,7 @@ import type { Change } from './history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
 import { answer } from './queries.ts'
+import { queuesOf, turnOf } from './queues.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
 import { runWide } from './wide-operations.ts'
@@ -72,6 +76,14 @@ export class KvMachine implements StateMachine, ChangeHistory {
   /** The changes from this revision on; null: some of them are forgotten. The machine must not change while they are read. */
   changesFrom(revision: number): Iterable<Change> | null {
     return this.#keyspace.history.from(revision)
+  }
+
+  turnOf(request: TurnRequest): Turn {
+    return turnOf(this.#keyspace, request)
+  }
+
+  oldestClaims(queue: Uint8Array, countMax: number): number[] {
+    return this.#keyspace.claims.oldest(queue, countMax)
   }
 
   configure({ historyBytes }: Readonly<Record<string, unknown>>): void {
@@ -151,6 +163,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       const { item } = this.#keyspace.items.find(decoded.key)
       return encodeKvTtl(item && this.#keyspace.leases.remainingMs(item.lease, logTimeMs))
     }
+    if (decoded.type === 'queues') return encodeQueuePage(queuesOf(this.#keyspace, decoded))
     if (decoded.type !== 'leases') return answer(this.#keyspace, decoded)
     return encodeLeaseList(this.#keyspace.leases.list(decoded.after, decoded.limit, logTimeMs))
   }

@@ -80,6 +80,7 @@ export function pieceWriter(
       }
       keyspace.revision = Math.max(keyspace.revision, item.revision)
       if (isShared ? isKept : item.lease > 0) keyspace.leases.attach(item.lease, item.key)
+      if (isKept) keyspace.claims.add(item)
       const lanes = hashViewed(view, start, reader.at)
       if (isKept) keyspace.items.set(keyspace.items.find(item.key), { encoded, lanes })
       else keyspace.items.countOnly({ encoded, lanes })

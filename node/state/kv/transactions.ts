@@ -15,7 +15,7 @@ import {
 import { valueAfter, writeKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
 import { answer, listOf } from './queries.ts'
-import { runWide } from './wide-operations.ts'
+import { deletableIn, runWide } from './wide-operations.ts'
 
 /** Finds out what each step would do before the first one runs, so that a refused step leaves no half of a transaction behind. */
 export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Array {
@@ -27,7 +27,7 @@ export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Arr
   let deletable = DELETED_KEYS_MAX
   const attached = new Map<number, number>()
   for (const step of succeeded ? transaction.do : transaction.else) {
-    if (step.type === 'deleteRange') deletable -= keyspace.items.count(step, deletable)
+    if (step.type === 'deleteRange') deletable -= deletableIn(keyspace, step, deletable)
     const plan = deletable < 0 ? 'too-many' : planOf(keyspace, step, revision, attached)
     if (typeof plan === 'string') return refusedTransaction(plan)
     if (typeof plan !== 'function') answerBytes += plan.length

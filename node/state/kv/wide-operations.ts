@@ -5,6 +5,7 @@
 import { compareBytes } from '../../../protocol/bytes.ts'
 import {
   DELETED_KEYS_MAX,
+  encodeClaimResult,
   encodeLeaseResult,
   encodeRangeDeleteResult,
   isSharedLease,
@@ -16,6 +17,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import type { Keyspace } from './keyspace.ts'
 import { LEASE_BYTES } from './leases.ts'
+import { claim, growthOfClaim } from './queues.ts'
 
 type Wide = Exclude<WideOperation, Transaction>
 
@@ -28,6 +30,8 @@ export function runWide(keyspace: Keyspace, operation: Wide, revision: number): 
     case 'keepLease':
     case 'revokeLease':
       return runLease(keyspace, operation)
+    case 'claim':
+      return encodeClaimResult(claim(keyspace, operation))
   }
 }
 
@@ -36,6 +40,8 @@ export function growthOfWide(_keyspace: Keyspace, operation: Wide): number {
   switch (operation.type) {
     case 'grantLease':
       return LEASE_BYTES
+    case 'claim':
+      return growthOfClaim(operation)
     case 'deleteRange':
     case 'keepLease':
     case 'revokeLease':
@@ -44,14 +50,15 @@ export function growthOfWide(_keyspace: Keyspace, operation: Wide): number {
 }
 
 /** How long it would take now beyond its own bytes, counted in writes of one key. */
-export function extraWorkOfWide({ items, leases }: Keyspace, operation: Wide): number {
+export function extraWorkOfWide({ items, leases, claims }: Keyspace, operation: Wide): number {
   switch (operation.type) {
     case 'deleteRange':
-      return items.count(operation, DELETED_KEYS_MAX)
+      return items.count(operation, DELETED_KEYS_MAX + claims.size)
     case 'revokeLease':
       return leases.keysOf(operation.lease)
     case 'grantLease':
     case 'keepLease':
+    case 'claim':
       return 0
   }
 }
@@ -80,12 +87,19 @@ function deleteRange(keyspace: Keyspace, range: KeyRange, revision: number): Ran
   return { revision: keys.length === 0 ? 0 : revision, deleted: keys.length, more }
 }
 
-/** Copies of the first keys. */
+/** How many keys a range delete would take; one more than `countMax` at most. */
+export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: number): number {
+  const count = keyspace.items.count(range, countMax)
+  return keyspace.claims.size === 0 ? count : keysIn(keyspace, range, countMax + 1).length
+}
+
+/** Copies of the first keys, without the claims. */
 function keysIn(keyspace: Keyspace, { from, to }: KeyRange, countMax: number): Uint8Array[] {
   const keys: Uint8Array[] = []
-  for (const { key } of keyspace.items.entries(from)) {
+  for (const item of keyspace.items.entries(from)) {
+    const { key } = item
     if (keys.length >= countMax || (to !== null && compareBytes(key, to) >= 0)) break
-    keys.push(key.slice())
+    if (!keyspace.isProtected(item)) keys.push(key.slice())
   }
   return keys
 }

@@ -96,7 +96,11 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
 const WIRE: readonly AnyRow[] = [
   row<Uint8Array, Request[]>({
     name: 'requests',
-    covers: [`${PROTOCOL}#readRequests`, 'protocol/watch-protocol.ts#readWatchCursor'],
+    covers: [
+      `${PROTOCOL}#readRequests`,
+      'protocol/watch-protocol.ts#readWatchCursor',
+      'protocol/kv/claims.ts#readTurnRequest',
+    ],
     kind: 'bytes',
     values: fc.array(request, { maxLength: 6 }),
     encode: (all) => frameOf(all, writeRequest),

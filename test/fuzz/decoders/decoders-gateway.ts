@@ -417,9 +417,14 @@ const CLIENTS: readonly AnyRow[] = [
     name: 'leases that end with a process',
     covers: ['node/gateway/access/lease-holders.ts#readHeldLeases'],
     kind: 'json',
-    values: fc.record({ pid: count, held: fc.array(heldLease, { maxLength: 3 }) }),
-    encode: ({ pid, held }) => ({
+    values: fc.record({
+      pid: count,
+      held: fc.array(heldLease, { maxLength: 3 }),
+      ended: fc.option(fc.array(count, { maxLength: 3 })),
+    }),
+    encode: ({ pid, held, ended }) => ({
       pid,
+      ended,
       leases: held.map(({ lease, others }) => [lease, ...others]),
     }),
     decode: orNull(readHeldLeases),

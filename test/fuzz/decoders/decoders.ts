@@ -75,6 +75,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'protocol/kv/comparisons.ts#readComparison': 'a part of decodeWideOperation, which has a row',
   'protocol/kv/expiry.ts#isSharedLease': 'compares a number that was read before',
   'protocol/kv/kv-operations.ts#isPutWithTtl': 'looks at two bytes',
+  'client/coordination/retry.ts#isUnsupported': 'compares the code of an error',
+  'protocol/kv/claims.ts#isClaim': 'compares a key with a pattern; the model of claims judges it',
   'protocol/kv/items.ts#isMediaType': 'compares one text with a pattern',
   'protocol/kv/items.ts#readAscii': 'a part of decodeKvOperation and decodeKvGot, which have rows',
   'protocol/kv/results.ts#readStatus': 'a part of the decoders of results, which have rows',

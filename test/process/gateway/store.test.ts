@@ -98,6 +98,73 @@ store('the routes of transactions and leases', async () => {
   await node.call('POST /v1/leases/revoke', 404, { body: { lease } })
 })
 
+store('the routes of locks and elections', async () => {
+  const post = async (path: string, status: number, body: object, isWrong = false) =>
+    Object(await node.call(`POST /v1/${path}`, status, { body, isWrong }))
+  const first = await post('locks/acquire', 200, { name: 'a/b', ttlMs: 60_000, caller: 'me' })
+  await post('locks/acquire', 504, { name: 'a/b', waitMs: 0 })
+  for (const wrong of [
+    { name: '' },
+    { name: 'a', ttlMs: 1 },
+    { name: 'a', wait: 1 },
+    { name: 'a', places: '2' },
+  ]) {
+    await post('locks/acquire', 400, wrong, true)
+  }
+  await post('locks/acquire', 413, { name: 'n'.repeat(2000) })
+  await node.call('DELETE /v1/kv/{key}', 400, { path: { key: first.key } })
+  const listed = Object(await node.call('GET /v1/locks', 200, { query: { name: 'a/b' } }))
+  const holders = [{ token: first.token, lease: first.lease, value: 'me' }]
+  assert.equal(listed.queues, [{ kind: 'lock', name: 'a/b', holders, waiters: [], count: 1 }])
+  const next = client.lock('a/b', ({ token }) => token)
+  await post('locks/release', 200, { lease: first.lease })
+  assert.ok((await next) > first.token)
+  await post('locks/release', 404, { lease: first.lease })
+  const { lease } = await post('elections/campaign', 200, { name: 'boss', value: 'n1' })
+  const { queues } = Object(await node.call('GET /v1/elections', 200))
+  assert.is(queues[0].holders[0].value, 'n1')
+  await post('elections/resign', 200, { lease })
+})
+
+store('the routes of once share their jobs with the library', async () => {
+  const begin = async (status: number, body: object) =>
+    Object(await node.call('POST /v1/once/begin', status, { body }))
+  const finish = (
+    status: number,
+    name: string,
+    run: { lease: number; token: number },
+    body: string,
+    type = 'application/json',
+  ) => {
+    const query = { name, lease: `${run.lease}`, token: `${run.token}` }
+    return node.call('POST /v1/once/finish', status, {
+      query,
+      body,
+      headers: { 'content-type': type },
+    })
+  }
+  const run = await begin(200, { name: 'mail/7' })
+  assert.is(run.run, true)
+  const waiting = client.once('mail/7', () => 'again')
+  await finish(400, 'mail/7', run, 'no JSON')
+  await finish(200, 'mail/7', run, '{"id":9007199254740993}')
+  await finish(200, 'mail/7', run, '{"id":9007199254740993}')
+  await finish(409, 'mail/7', run, '"another"')
+  assert.equal(Object.keys(await waiting), ['id'])
+  const again = await fetch(new URL('/v1/once/begin', node.url), {
+    method: 'POST',
+    body: '{"name":"mail/7"}',
+  })
+  assert.is(await again.text(), '{"run":false,"result":{"id":9007199254740993}}\n')
+  await finish(200, 'bytes', await begin(200, { name: 'bytes' }), 'hi', 'application/octet-stream')
+  assert.equal(await begin(200, { name: 'bytes' }), { run: false, resultBase64: 'aGk=' })
+  await client.once('nothing', () => {})
+  assert.equal(await begin(200, { name: 'nothing' }), { run: false })
+  await client.revokeLease((await begin(200, { name: 'failed' })).lease)
+  assert.is((await begin(409, { name: 'failed' })).code, 'unfinished')
+  assert.is((await begin(200, { name: 'failed', retry: true, keepMs: 'forever' })).run, true)
+})
+
 /** Returns what it prints with `--json`. */
 async function command(args: readonly string[], input = '') {
   const { code, stdout, stderr } = await raft([...args, '--json', '--connect', node.url], { input })
@@ -168,6 +235,15 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
     command: (lease) => command(['lease', 'revoke', `${lease}`]),
     keys: { 'x/1': 'one' },
     leases: [],
+  },
+  claim: {
+    library: () => client.lock('x', ({ token }) => ({ token })),
+    route: async () => {
+      const held = await node.call('POST /v1/locks/acquire', 200, { body: { name: 'x' } })
+      return node.call('POST /v1/locks/release', 200, { body: { lease: Object(held).lease } })
+    },
+    command: () => raft(['lock', 'x', '--connect', node.url, '--', 'true']),
+    keys: UNCHANGED,
   },
 }
 

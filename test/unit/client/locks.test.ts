@@ -2,7 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { LockOptions } from '../../../client/client.ts'
-import type { Clock, LeaseClient } from '../../../client/coordination/kept-lease.ts'
+import type { Clock } from '../../../client/coordination/clock.ts'
+import type { LeaseClient } from '../../../client/coordination/lease-client.ts'
 import { elect, elected, type Held, withPlace } from '../../../client/coordination/locks.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../../support/simulated-callers.ts'
 
@@ -24,10 +25,15 @@ function codeOf(call: Promise<unknown>): Promise<unknown> {
   )
 }
 
-const test = suite('locks')
+const all = suite('locks')
 
-test('one caller at a time, in the order in which they came, with rising tokens', async () => {
-  const world = new SimulatedWorld()
+/** Against a cluster of 0.1.0 and against a present one. */
+function test(name: string, run: (level: number) => Promise<void>): void {
+  for (const level of [1, 2]) all(`${name} (level ${level})`, () => run(level))
+}
+
+test('one caller at a time, in the order in which they came, with rising tokens', async (level) => {
+  const world = new SimulatedWorld(level)
   const seen: string[] = []
   const tokens: number[] = []
   const calls = [1, 2, 3].map((number) => {
@@ -55,8 +61,8 @@ test('one caller at a time, in the order in which they came, with rising tokens'
   assert.is(world.model.leases.size, 0)
 })
 
-test('it is free at once when the work throws, and the caller gets the error', async () => {
-  const world = new SimulatedWorld()
+test('it is free at once when the work throws, and the caller gets the error', async (level) => {
+  const world = new SimulatedWorld(level)
   const failed = codeOf(
     lock(world.process(), () => {
       throw new Error('the work failed')
@@ -69,8 +75,8 @@ test('it is free at once when the work throws, and the caller gets the error', a
   assert.is(await next, startMs)
 })
 
-test('a holder that is cut off stops before its lease ends, and fails with lock-lost', async () => {
-  const world = new SimulatedWorld()
+test('a holder that is cut off stops before its lease ends, and fails with lock-lost', async (level) => {
+  const world = new SimulatedWorld(level)
   const [holder, other] = [world.process(), world.process()]
   let leases = 0
   const call = codeOf(
@@ -94,8 +100,8 @@ test('a holder that is cut off stops before its lease ends, and fails with lock-
   assert.is(await Promise.race([call, world.run(TTL_MS)]), 'lock-lost')
 })
 
-test('a short outage costs nothing', async () => {
-  const world = new SimulatedWorld()
+test('a short outage costs nothing', async (level) => {
+  const world = new SimulatedWorld(level)
   const holder = world.process()
   const call = lock(holder, async ({ signal }) => {
     await holder.wait(60_000, signal)
@@ -111,8 +117,8 @@ test('a short outage costs nothing', async () => {
   assert.is(await call, false)
 })
 
-test('a holder that was frozen finds its signal aborted, and another has a higher token', async () => {
-  const world = new SimulatedWorld()
+test('a holder that was frozen finds its signal aborted, and another has a higher token', async (level) => {
+  const world = new SimulatedWorld(level)
   const [holder, other] = [world.process(), world.process()]
   const held: Held[] = []
   const work = (process: SimulatedProcess) => async (one: Held) => {
@@ -137,8 +143,8 @@ test('a holder that was frozen finds its signal aborted, and another has a highe
   assert.is(await second, 'ok')
 })
 
-test('a holder of a long lease hears soon that its machine has slept', async () => {
-  const world = new SimulatedWorld()
+test('a holder of a long lease hears soon that its machine has slept', async (level) => {
+  const world = new SimulatedWorld(level)
   const process = world.process()
   let sleptMs = 0
   // Timers stand still while a machine sleeps, and the time of day goes on.
@@ -160,8 +166,8 @@ test('a holder of a long lease hears soon that its machine has slept', async () 
   assert.is(await Promise.race([call, world.run(1_000)]), 'lock-lost')
 })
 
-test('a transaction with the proof of an old holder changes nothing', async () => {
-  const world = new SimulatedWorld()
+test('a transaction with the proof of an old holder changes nothing', async (level) => {
+  const world = new SimulatedWorld(level)
   const [holder, other] = [world.process(), world.process()]
   const write = async (process: SimulatedProcess, { proof }: Held, value: string) => {
     const { succeeded } = await process.db.txn({ if: [proof], do: [['put', 'stock', value]] })
@@ -185,8 +191,8 @@ test('a transaction with the proof of an old holder changes nothing', async () =
   assert.equal(results, [true, true, false])
 })
 
-test('work that ends in the moment after the thaw has lost the lock too', async () => {
-  const world = new SimulatedWorld()
+test('work that ends in the moment after the thaw has lost the lock too', async (level) => {
+  const world = new SimulatedWorld(level)
   const holder = world.process()
   let end = () => {}
   const call = codeOf(
@@ -205,8 +211,8 @@ test('work that ends in the moment after the thaw has lost the lock too', async 
   assert.is(await call, 'lock-lost')
 })
 
-test('a wait ends after its time or with the signal, and leaves nothing behind', async () => {
-  const world = new SimulatedWorld()
+test('a wait ends after its time or with the signal, and leaves nothing behind', async (level) => {
+  const world = new SimulatedWorld(level)
   const holder = world.process()
   void lock(holder, () => holder.wait(60_000))
   await world.run(0)
@@ -226,8 +232,8 @@ test('a wait ends after its time or with the signal, and leaves nothing behind',
   assert.is(world.model.leases.size, 1)
 })
 
-test('a wait ends after its time, although each lease ends before its claim is written', async () => {
-  const world = new SimulatedWorld()
+test('a wait ends after its time, although each lease is too old when its claim is written', async (level) => {
+  const world = new SimulatedWorld(level)
   const process = world.process()
   const { db } = process
   const slowly = <Given extends unknown[], T>(call: (...given: Given) => Promise<T>) => {
@@ -236,22 +242,27 @@ test('a wait ends after its time, although each lease ends before its claim is w
       return call(...given)
     }
   }
-  const slow: LeaseClient = { ...db, put: slowly(db.put), keepLease: slowly(db.keepLease) }
+  const slow: LeaseClient = {
+    ...db,
+    claim: slowly(db.claim),
+    txn: slowly(db.txn) as LeaseClient['txn'],
+    keepLease: slowly(db.keepLease),
+  }
   const queue = { name: 'job', places: 1 }
   const options = { ttlMs: 1_000, waitMs: 5_000 }
   const call = codeOf(withPlace(slow, queue, () => {}, options, process))
   assert.is(await Promise.race([call, world.run(10_000)]), 'timeout')
 })
 
-test('a free lock is had with waitMs 0', async () => {
-  const world = new SimulatedWorld()
+test('a free lock is had with waitMs 0', async (level) => {
+  const world = new SimulatedWorld(level)
   const call = lock(world.process(), () => 'had', { waitMs: 0 })
   await world.run(1)
   assert.is(await call, 'had')
 })
 
-test("the caller's signal aborts that of the work, and the result still counts", async () => {
-  const world = new SimulatedWorld()
+test("the caller's signal aborts that of the work, and the result still counts", async (level) => {
+  const world = new SimulatedWorld(level)
   const process = world.process()
   const stop = new AbortController()
   const call = lock(
@@ -268,8 +279,8 @@ test("the caller's signal aborts that of the work, and the result still counts",
   assert.is(await call, true)
 })
 
-test('a caller that lost its place while it waited queues again', async () => {
-  const world = new SimulatedWorld()
+test('a caller that lost its place while it waited queues again', async (level) => {
+  const world = new SimulatedWorld(level)
   const [holder, frozen, other] = [world.process(), world.process(), world.process()]
   const order: string[] = []
   void lock(holder, () => holder.wait(30_000))
@@ -286,8 +297,8 @@ test('a caller that lost its place while it waited queues again', async () => {
   assert.equal(order, ['other', 'frozen'])
 })
 
-test('a wait outlasts the history', async () => {
-  const world = new SimulatedWorld()
+test('a wait outlasts the history', async (level) => {
+  const world = new SimulatedWorld(level)
   const [holder, other] = [world.process(), world.process()]
   void lock(holder, () => holder.wait(30_000))
   await world.run(0)
@@ -297,8 +308,8 @@ test('a wait outlasts the history', async () => {
   assert.is(await next, 'had')
 })
 
-test('names with a slash are locks of their own', async () => {
-  const world = new SimulatedWorld()
+test('names with a slash are locks of their own', async (level) => {
+  const world = new SimulatedWorld(level)
   const process = world.process()
   void lock(process, () => process.wait(60_000), { name: 'a/b' })
   const call = lock(world.process(), () => 'free', { name: 'a', waitMs: 0 })
@@ -306,8 +317,8 @@ test('names with a slash are locks of their own', async () => {
   assert.is(await call, 'free')
 })
 
-test('a semaphore lets so many in, and the next one as soon as any of them leaves', async () => {
-  const world = new SimulatedWorld()
+test('a semaphore lets so many in, and the next one as soon as any of them leaves', async (level) => {
+  const world = new SimulatedWorld(level)
   const startMs = world.nowMs
   const entered: number[] = []
   for (const [at, seconds] of [50, 10, 10, 10].entries()) {
@@ -327,8 +338,8 @@ test('a semaphore lets so many in, and the next one as soon as any of them leave
   )
 })
 
-test('observers see who is elected, and when no one is', async () => {
-  const world = new SimulatedWorld()
+test('observers see who is elected, and when no one is', async (level) => {
+  const world = new SimulatedWorld(level)
   const [a, b, observer] = [world.process(), world.process(), world.process()]
   const seen: (string | null)[] = []
   const stop = new AbortController()
@@ -369,8 +380,8 @@ test('observers see who is elected, and when no one is', async () => {
   assert.is(await watched, 'aborted')
 })
 
-test("an office ends with the caller's signal", async () => {
-  const world = new SimulatedWorld()
+test("an office ends with the caller's signal", async (level) => {
+  const world = new SimulatedWorld(level)
   const [a, b] = [world.process(), world.process()]
   const stop = new AbortController()
   const office = await elect(a.db, 'boss', 'a', { signal: stop.signal }, a)
@@ -386,4 +397,161 @@ test("an office ends with the caller's signal", async () => {
   assert.ok(next > office.token)
 })
 
-test.run()
+for (const places of [1, 2]) {
+  test(`callers of ${places} places keep waiting, in their order, through an outage`, async (level) => {
+    const world = new SimulatedWorld(level)
+    const holder = world.process()
+    const order: number[] = []
+    for (let left = places; left > 0; left--)
+      void codeOf(lock(holder, () => holder.wait(20_000), { places }))
+    await world.run(0)
+    const calls: Promise<unknown>[] = []
+    for (const number of [1, 2, 3, 4]) {
+      world.isDown = number === 4
+      calls.push(lock(world.process(), () => order.push(number), { places }))
+      await world.run(500)
+    }
+    await world.run(60_000)
+    assert.equal(order, [])
+    world.isDown = false
+    await world.run(2_000)
+    assert.equal(order, [1, 2, 3, 4])
+    await Promise.all(calls)
+    assert.is(world.model.leases.size, 0)
+  })
+}
+
+test('a caller waits for room when the state is full, and its timeout names the cause', async (level) => {
+  const world = new SimulatedWorld(level)
+  world.isFull = true
+  const patient = lock(world.process(), () => 'had')
+  const brief = lock(world.process(), () => 'had', { waitMs: 5_000 }).catch((error) => error)
+  await world.run(60_000)
+  assert.equal([(await brief).code, (await brief).cause.code], ['timeout', 'quota'])
+  world.isFull = false
+  await world.run(1_000)
+  assert.is(await patient, 'had')
+})
+
+test('waitMs ends a call that gets no answer', async (level) => {
+  for (const [waitMs, isQueued, endsMs] of [
+    [1_000, false, 1_000],
+    [1_000, true, 1_150],
+    [1, false, 500],
+    [0, false, 3_000],
+  ] as const) {
+    const world = new SimulatedWorld(level)
+    const [holder, other] = [world.process(), world.process()]
+    void lock(holder, () => holder.wait(60_000))
+    await world.run(0)
+    other.isCutOff = !isQueued
+    const elapsedMs = other.measure()
+    const call = codeOf(lock(other, () => {}, { waitMs })).then((code) => [code, elapsedMs()])
+    await world.run(0)
+    other.isCutOff = true
+    await world.run(4_000)
+    assert.equal(await call, ['timeout', endsMs])
+    other.isCutOff = false
+    await world.run(1_000)
+    assert.is(world.model.leases.size, 1)
+  }
+})
+
+test('a wait may be longer than a timer', async (level) => {
+  const world = new SimulatedWorld(level)
+  const process = world.process()
+  const waits: number[] = []
+  const clock: Clock = {
+    now: () => process.now(),
+    measure: () => process.measure(),
+    wait: (ms, signal) => process.wait(waits[waits.push(ms) - 1] ?? 0, signal),
+  }
+  const options = { waitMs: Number.POSITIVE_INFINITY }
+  await withPlace(process.db, { name: 'job', places: 1 }, () => {}, options, clock)
+  assert.ok(Math.max(...waits) < 2 ** 31)
+})
+
+test('close() ends a wait, also in an outage', async (level) => {
+  const world = new SimulatedWorld(level)
+  const [holder, other] = [world.process(), world.process()]
+  void codeOf(lock(holder, () => holder.wait(60_000)))
+  await world.run(0)
+  const call = codeOf(lock(other, () => {}))
+  await world.run(0)
+  world.isDown = true
+  await world.run(5_000)
+  other.closing.abort()
+  await world.run(0)
+  assert.is(await call, 'aborted')
+  assert.not([...world.timers].some(({ process }) => process === other))
+})
+
+test("a user's keys under the prefix block nothing, and are not overwritten", async (level) => {
+  const world = new SimulatedWorld(level)
+  const process = world.process()
+  const { lease } = await process.db.grantLease(60_000)
+  await process.db.put('lock/job/state', 'open', { lease })
+  for (const key of ['lock/job/', 'lock/job/2', 'lock/job/3', 'election/job/01'])
+    await process.db.put(key, 'mine')
+  const call = lock(process, () => 'had', { waitMs: 0 })
+  await world.run(0)
+  assert.is(await call, 'had')
+  assert.is(world.model.items.size, 5)
+  assert.is((await elected(process.db, 'job', undefined, process).next()).value, null)
+})
+
+test('a range delete lets no second caller in', async (level) => {
+  const world = new SimulatedWorld(level)
+  const holders = new Set<AbortSignal>()
+  const calls = [1, 2, 3, 4, 5].map(() => {
+    const process = world.process()
+    return codeOf(
+      lock(process, async ({ signal }) => {
+        holders.add(signal)
+        await process.wait(5_000, signal)
+      }),
+    )
+  })
+  await world.run(1_000)
+  await world.process().db.txn({ do: [['deleteRange', { prefix: 'lo' }]] })
+  for (let second = 0; second < 30; second++) {
+    await world.run(1_000)
+    assert.ok([...holders].filter(({ aborted }) => !aborted).length <= 1)
+  }
+  // A cluster of 0.1.0 deletes the claims. The holder is told, and the others queue again.
+  assert.equal(await Promise.all(calls), [level === 1 ? 'lock-lost' : 'ok', 'ok', 'ok', 'ok', 'ok'])
+})
+
+test('a holder hears at once that its lock is broken', async (level) => {
+  const world = new SimulatedWorld(level)
+  const holder = world.process()
+  let lease = 0
+  const call = codeOf(
+    lock(
+      holder,
+      (held) => {
+        lease = held.lease
+        return holder.wait(3_600_000, held.signal)
+      },
+      { ttlMs: 3_600_000 },
+    ),
+  )
+  await world.run(1_000)
+  await world.process().db.revokeLease(lease)
+  assert.is(await Promise.race([call, world.run(0)]), 'lock-lost')
+})
+
+all('the reads of a semaphore grow with its callers, not with their square', async () => {
+  const world = new SimulatedWorld()
+  const process = world.process()
+  const calls = Array.from({ length: 200 }, () =>
+    lock(process, () => process.wait(10), { places: 3 }),
+  )
+  await world.run(0)
+  assert.is(process.reads, 4, 'only the oldest waiters of a client ask')
+  await world.run(1_000)
+  await Promise.all(calls)
+  assert.is(process.reads, 197)
+})
+
+all.run()

@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert'
 import type { OnceOptions } from '../../../client/client.ts'
 import type { Held } from '../../../client/coordination/locks.ts'
 import { once } from '../../../client/coordination/once.ts'
+import { OPERATIONS } from '../../../protocol/protocol.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../../support/simulated-callers.ts'
 
 const DAY_MS = 24 * 60 * 60 * 1000
@@ -23,10 +24,15 @@ function codeOf(call: Promise<unknown>): Promise<unknown> {
   )
 }
 
-const test = suite('once')
+const all = suite('once')
 
-test('it runs on one caller, and all get the result', async () => {
-  const world = new SimulatedWorld()
+/** Against a cluster of 0.1.0 and against a present one. */
+function test(name: string, run: (level: number) => Promise<void>): void {
+  for (const level of [1, 2]) all(`${name} (level ${level})`, () => run(level))
+}
+
+test('it runs on one caller, and all get the result', async (level) => {
+  const world = new SimulatedWorld(level)
   let runs = 0
   const call = () => {
     const process = world.process()
@@ -48,9 +54,9 @@ test('it runs on one caller, and all get the result', async () => {
   assert.is(runs, 1)
 })
 
-test('a result is JSON, bytes or nothing, and is kept for its time', async () => {
+test('a result is JSON, bytes or nothing, and is kept for its time', async (level) => {
   for (const value of [null, 'text', [1], Uint8Array.of(0, 255), undefined]) {
-    const world = new SimulatedWorld()
+    const world = new SimulatedWorld(level)
     const first = run(world.process(), () => value, { keepMs: 60_000 })
     await world.run(0)
     const second = run(world.process(), () => value, { keepMs: 60_000 })
@@ -60,11 +66,11 @@ test('a result is JSON, bytes or nothing, and is kept for its time', async () =>
     await world.run(61_000)
     assert.is(world.model.items.size, 0)
   }
-  const world = new SimulatedWorld()
+  const world = new SimulatedWorld(level)
   const kept = run(world.process(), () => 1, { keepMs: Number.POSITIVE_INFINITY })
   await world.run(2 * DAY_MS)
   assert.equal([await kept, world.model.items.size, world.model.leases.size], [1, 1, 0])
-  for (const keepMs of [0, DAY_MS + 1, Number.NaN]) {
+  for (const keepMs of [0, 40_000 * DAY_MS, Number.NaN]) {
     const wrong = run(world.process(), () => assert.unreachable(), { keepMs })
     await wrong.then(
       () => assert.unreachable(),
@@ -73,8 +79,8 @@ test('a result is JSON, bytes or nothing, and is kept for its time', async () =>
   }
 })
 
-test('a function that throws does not run again, unless the caller wants it', async () => {
-  const world = new SimulatedWorld()
+test('a function that throws does not run again, unless the caller wants it', async (level) => {
+  const world = new SimulatedWorld(level)
   const fail = () => {
     throw new Error('no mail')
   }
@@ -87,9 +93,9 @@ test('a function that throws does not run again, unless the caller wants it', as
   assert.is(await again, 'sent')
 })
 
-test('when the runner dies, the others fail or run it again, after its lease', async () => {
+test('when the runner dies, the others fail or run it again, after its lease', async (level) => {
   for (const retry of [false, true]) {
-    const world = new SimulatedWorld()
+    const world = new SimulatedWorld(level)
     const [runner, other] = [world.process(), world.process()]
     void run(runner, () => runner.wait(60_000))
     await world.run(0)
@@ -106,8 +112,8 @@ test('when the runner dies, the others fail or run it again, after its lease', a
   }
 })
 
-test('a frozen runner that another caller replaced fails, and its result is dropped', async () => {
-  const world = new SimulatedWorld()
+test('a frozen runner that another caller replaced fails, and its result is dropped', async (level) => {
+  const world = new SimulatedWorld(level)
   const [runner, other] = [world.process(), world.process()]
   const tokens: number[] = []
   const work = (process: SimulatedProcess, result: string) => async (held: Held) => {
@@ -124,14 +130,14 @@ test('a frozen runner that another caller replaced fails, and its result is drop
   await world.run(0)
   assert.equal([await first, await second], ['lock-lost', 'new'])
   assert.ok((tokens[1] ?? 0) > (tokens[0] ?? 0))
-  assert.is(world.model.leases.size, 1, 'only the result that is kept has a lease')
+  if (level === 2) assert.is(world.model.leases.size, 0, 'a result takes no lease')
   const late = run(world.process(), () => 'newer')
   await world.run(0)
   assert.is(await late, 'new')
 })
 
-test('a run that is deleted while it goes on is followed by the next one, and overlaps with none', async () => {
-  const world = new SimulatedWorld()
+test('a run that is deleted while it goes on is followed by the next one, and overlaps with none', async (level) => {
+  const world = new SimulatedWorld(level)
   const [first, second] = [world.process(), world.process()]
   let running = 0
   const work = (process: SimulatedProcess, result: string) => async () => {
@@ -148,8 +154,8 @@ test('a run that is deleted while it goes on is followed by the next one, and ov
   assert.equal([await old, await next], ['lock-lost', 'new'])
 })
 
-test('a result that is too large counts as a run that did not finish', async () => {
-  const world = new SimulatedWorld()
+test('a result that is too large counts as a run that did not finish', async (level) => {
+  const world = new SimulatedWorld(level)
   const first = codeOf(run(world.process(), () => 'x'.repeat(70_000)))
   await world.run(0)
   const second = codeOf(run(world.process(), () => 'small'))
@@ -157,4 +163,128 @@ test('a result that is too large counts as a run that did not finish', async () 
   assert.equal([await first, await second], ['too-large', 'unfinished'])
 })
 
-test.run()
+/** The next transaction of the process is applied, and then `fault` happens instead of its answer. */
+function loseAnswer(process: SimulatedProcess, fault = () => {}): void {
+  process.losesAnswer = (operation) => {
+    if (operation[0] !== OPERATIONS.transaction.code) return false
+    process.losesAnswer = () => false
+    fault()
+    return true
+  }
+}
+
+test('an outage just as the key is taken delays the run', async (level) => {
+  for (const [fault, ms] of [
+    ['isDown', 5_000],
+    ['isDown', 60_000],
+    ['isCutOff', 60_000],
+  ] as const) {
+    const world = new SimulatedWorld(level)
+    const process = world.process()
+    const set = (isOn: boolean) =>
+      Object.assign(fault === 'isDown' ? world : process, { [fault]: isOn })
+    loseAnswer(process, () => set(true))
+    let runs = 0
+    const call = run(process, () => ++runs)
+    await world.run(ms)
+    assert.is(runs, 0)
+    set(false)
+    await world.run(2_000)
+    assert.equal([await call, await run(world.process(), () => ++runs)], [1, 1])
+  }
+})
+
+test('a caller that gives up before its function began leaves the job to the others', async (level) => {
+  const world = new SimulatedWorld(level)
+  const process = world.process()
+  loseAnswer(process, () => Object.assign(world, { isDown: true }))
+  const first = codeOf(run(process, () => assert.unreachable(), { waitMs: 1_000 }))
+  await world.run(1_150)
+  assert.is(await first, 'timeout')
+  const second = run(world.process(), () => 'ran')
+  await world.run(5_000)
+  world.isDown = false
+  await world.run(3_000)
+  assert.is(await second, 'ran')
+})
+
+test('giving up does not reopen a job that another caller left unfinished', async (level) => {
+  const world = new SimulatedWorld(level)
+  await codeOf(run(world.process(), () => Promise.reject(new Error('no mail'))))
+  const process = world.process()
+  loseAnswer(process, () => Object.assign(world, { isDown: true }))
+  void codeOf(run(process, () => assert.unreachable(), { waitMs: 1_000, retry: true }))
+  await world.run(2_000)
+  world.isDown = false
+  await world.run(3_000)
+  assert.is(await codeOf(run(world.process(), () => assert.unreachable())), 'unfinished')
+})
+
+test('a result is stored although its answer is lost, or the state is full for ten minutes', async (level) => {
+  for (const isFull of [false, true]) {
+    const world = new SimulatedWorld(level)
+    const process = world.process()
+    const first = run(process, () => {
+      if (!isFull) loseAnswer(process)
+      world.isFull = isFull
+      return 'sent'
+    })
+    await world.run(0)
+    const second = run(world.process(), () => 'again')
+    await world.run(isFull ? 600_000 : 0)
+    world.isFull = false
+    await world.run(2_000)
+    assert.equal(await Promise.all([first, second]), ['sent', 'sent'])
+  }
+})
+
+test('an error behind the run says that the function has run', async (level) => {
+  const world = new SimulatedWorld(level)
+  const stop = new AbortController()
+  const work = () => {
+    world.isFull = true
+    stop.abort()
+  }
+  const call = run(world.process(), work, { signal: stop.signal }).catch((error) => error)
+  await world.run(11_000)
+  const { message, maybeApplied, retriable } = await call
+  assert.match(message, 'has run')
+  assert.equal([maybeApplied, retriable], [true, false])
+})
+
+test('a killed run with retry leaves nothing for ever, and a long one keeps its result', async (level) => {
+  for (const isKilled of [true, false]) {
+    const world = new SimulatedWorld(level)
+    const process = world.process()
+    const call = codeOf(run(process, () => process.wait(60_000), { retry: true, keepMs: 5_000 }))
+    await world.run(0)
+    process.isFrozen = isKilled
+    await world.run(61_000)
+    if (!isKilled) assert.is(await call, 'ok')
+    assert.is(world.model.items.size, isKilled ? 0 : 1)
+  }
+})
+
+test('a caller that waits for a run older than the history does not poll', async (level) => {
+  const world = new SimulatedWorld(level)
+  const [runner, other] = [world.process(), world.process()]
+  void run(runner, () => runner.wait(120_000).then(() => 'sent'))
+  await world.run(0)
+  await runner.db.put('other', '')
+  world.firstRevision = world.model.revision + 1
+  const call = run(other, () => 'again')
+  await world.run(120_000)
+  assert.is(await call, 'sent')
+  assert.is(other.reads, 4)
+})
+
+test('a result may be kept for longer than a day', async (level) => {
+  const world = new SimulatedWorld(level)
+  await run(world.process(), () => 1, { keepMs: 7 * DAY_MS })
+  await world.run(7 * DAY_MS)
+  assert.is(world.model.items.size, 1)
+  await world.run(1_000)
+  assert.is(world.model.items.size, level === 1 ? 1 : 0)
+})
+
+all.run()

@@ -405,6 +405,7 @@ kv(
 kv('a port in use is told as it is, and another may be tried', async () => {
   const first = await openLab()
   const second = new Gateway({
+    delegate: () => Promise.reject(new Error('no route needs it')),
     service: first.service,
     tokens: TOKENS,
     requireToken: false,

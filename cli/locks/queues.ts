@@ -1,0 +1,70 @@
+/** `lock list` and `lock break`, of the command line and the shell. */
+import type { Claimant, Queue } from '../../client/client.ts'
+import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { jsonLine, success } from '../keys/keys.ts'
+import { tableText } from '../output/tables.ts'
+import type { ShellClient, View, Work } from '../output/types.ts'
+import { harmless, wholeNumber } from '../output/words.ts'
+
+/** Reads the words behind `lock`. Throws UsageError. */
+export function queueCommand([verb = '', name, token, ...more]: readonly string[]): Work {
+  if (verb.toLowerCase() === 'list' && token === undefined) {
+    return (client, view) => list(client, name, view)
+  }
+  if (verb.toLowerCase() === 'break' && name !== undefined && more.length === 0) {
+    const wanted = token === undefined ? null : wholeNumber(token, 'the token')
+    return (client, view) => breakLock(client, { name, token: wanted }, view)
+  }
+  throw new UsageError('lock takes list [name], or break <name> [token]')
+}
+
+async function list(client: ShellClient, name: string | undefined, view: View): Promise<number> {
+  const queues = await client.queues({ name, signal: view.signal })
+  const head = ['KIND', 'NAME', 'STATE', 'TOKEN', 'LEASE', 'CALLER OR VALUE']
+  await view.print(view.json ? jsonLine(queues) : tableText(view, head, queues.flatMap(rowsOf)))
+  return EXIT.ok
+}
+
+function rowsOf({ kind, name, holders, waiters, count }: Queue): string[][] {
+  const row = (...cells: readonly unknown[]) =>
+    [kind, name, ...cells].map((one) => harmless(`${one}`))
+  const rowOf = (state: string) => (one: Claimant) => row(state, one.token, one.lease, one.value)
+  const unseen = count - holders.length - waiters.length
+  return [
+    ...holders.map(rowOf('holds')),
+    ...waiters.map(rowOf('waits')),
+    ...(unseen > 0 ? [row(`${unseen} more`, '', '', '')] : []),
+  ]
+}
+
+/** By its lease, so a holder that has come since the look is not hit. */
+async function breakLock(
+  client: ShellClient,
+  { name, token }: { readonly name: string; readonly token: number | null },
+  view: View,
+): Promise<number> {
+  const { signal } = view
+  const queues = await client.queues({ name, signal })
+  const found = queues.flatMap(({ holders, waiters }) =>
+    token === null ? holders : [...holders, ...waiters].filter((one) => one.token === token),
+  )
+  const shown = `"${harmless(name)}"`
+  const [claimant, ...others] = found
+  if (claimant === undefined) {
+    const what = token === null ? 'holder' : `caller with the token ${token}`
+    throw new CommandError('not-found', `${shown} has no ${what}`)
+  }
+  if (others.length > 0) {
+    const tokens = found.slice(0, 10).map((one) => one.token)
+    throw new UsageError(`${shown} has ${found.length} holders: add a token (${tokens.join(', ')})`)
+  }
+  await client.revokeLease(claimant.lease, { signal }).catch((error) => {
+    if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
+    throw new CommandError('not-found', `the holder of ${shown} has left by itself`)
+  })
+  const sentence = `The caller with the token ${claimant.token} has lost ${shown}`
+  if (view.json) await view.print(jsonLine({ name, ...claimant }))
+  else await view.print(view.isShell ? success(view, sentence) : `OK ${sentence}\n`)
+  return EXIT.ok
+}

@@ -1,0 +1,146 @@
+/**
+ * One caller's claim in a queue (protocol/kv/claims.ts): how it is put, and how the caller learns of its turn. From feature level 2 the
+ * cluster does both. Before, the library puts the same key itself, and lists the queue.
+ */
+import { RaftError } from '../../protocol/errors.ts'
+import { bytesOf } from '../../protocol/kv/transaction.ts'
+import { errorOfRefusal, PLACES_MAX, type Turn, type TurnRequest } from '../../protocol/protocol.ts'
+import { KeptLease, revoke } from './kept-lease.ts'
+import type { LeaseClient } from './lease-client.ts'
+import { amongOldest } from './local-queues.ts'
+import { lookUntil } from './look-until.ts'
+import { listedClaims } from './queues.ts'
+import { isUnsupported } from './retry.ts'
+import type { Wait } from './wait.ts'
+
+/** A node that has no room for a long poll answers at once. The next one follows no sooner. */
+const POLL_MS_MIN = 1_000
+
+export interface WantedClaim {
+  /** What all claims of the queue begin with. */
+  readonly prefix: string
+  /** So many of the oldest claims are holders. */
+  readonly places: number
+  readonly value: string
+  readonly ttlMs: number
+}
+
+export interface Claim {
+  readonly lease: KeptLease
+  readonly token: number
+  /** The answer that came with it said so. */
+  readonly isHeld: boolean
+  /** Waits until it is among the `places` oldest, or gone. Abort the signal afterwards. */
+  settled(places: number, signal: AbortSignal): Promise<Exclude<Turn, 'waiting'>>
+}
+
+/** Null: it was not put, and the caller tries again. */
+export async function putClaim(
+  db: LeaseClient,
+  wanted: WantedClaim,
+  wait: Wait,
+): Promise<Claim | null> {
+  try {
+    return await claimAtOnce(db, wanted, wait).catch((error) => {
+      if (!isUnsupported(error)) throw error
+      return claimInSteps(db, wanted, wait)
+    })
+  } catch (error) {
+    if (error instanceof RaftError && error.code === 'not-found') return null
+    throw error
+  }
+}
+
+async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Promise<Claim> {
+  const { clock } = wait
+  const { prefix, ttlMs } = wanted
+  const [queue, value] = [bytesOf(prefix), bytesOf(wanted.value)]
+  const places = Math.min(wanted.places, PLACES_MAX)
+  const { id, token, isHeld, elapsedMs } = await wait.retried(async () => {
+    const elapsedMs = clock.measure()
+    const asked = db.claim({ type: 'claim', queue, ttlMs, places, value }, wait.signal)
+    // Only the answer names the lease. Without it the claim would block its queue for `ttlMs`.
+    const answer = await wait.race(asked, (late) => void revoke(db, late.lease, { clock }))
+    return { ...answer, id: answer.lease, elapsedMs }
+  })
+  const poll = async (request: TurnRequest, signal: AbortSignal) => {
+    for (;;) {
+      const pollMs = clock.measure()
+      const turn = await wait.retried(() => db.turn(request, signal), signal)
+      if (turn !== 'waiting') return turn
+      if (pollMs() < POLL_MS_MIN) await clock.wait(POLL_MS_MIN - pollMs(), signal)
+    }
+  }
+  return {
+    lease: new KeptLease(db, { id, ttlMs, elapsedMs, clock }),
+    token,
+    isHeld,
+    async settled(places, signal) {
+      if (places > 0) {
+        wait.blocked()
+        await amongOldest(db, { prefix, places, token }, signal)
+      }
+      return poll({ queue, lease: id, token, places: Math.min(places, PLACES_MAX) }, signal)
+    },
+  }
+}
+
+async function claimInSteps(db: LeaseClient, wanted: WantedClaim, wait: Wait): Promise<Claim> {
+  const { prefix, value, ttlMs } = wanted
+  const lease = await KeptLease.grant(db, ttlMs, wait)
+  const key = prefix + lease.id
+  try {
+    const token = await wait.retried(async () => {
+      const { succeeded, revision, results } = await db.txn(
+        {
+          if: [[key, 'absent']],
+          do: [['put', key, value, { lease: lease.id }]],
+          else: [['list', key, { limit: 1, keysOnly: true }]],
+        },
+        { signal: wait.signal },
+      )
+      if (succeeded) return revision
+      // The answer to the attempt before was lost. Or a user's key has this very name.
+      const [present] = results[0].items
+      if (present?.lease === lease.id) return present.createRevision
+      throw new RaftError(errorOfRefusal('no-lease'))
+    })
+    const settled: Claim['settled'] = (places, signal) =>
+      wait.retried(() => listUntilSettled(db, { key, prefix, token, places }, wait, signal), signal)
+    return { lease, token, isHeld: false, settled }
+  } catch (error) {
+    await lease.giveUp()
+    throw error
+  }
+}
+
+async function listUntilSettled(
+  db: LeaseClient,
+  { key, prefix, token, places }: { key: string; prefix: string; token: number; places: number },
+  wait: Wait,
+  signal: AbortSignal,
+): Promise<Exclude<Turn, 'waiting'>> {
+  const looking = { type: 'delete', signal, clock: wait.clock } as const
+  const untilGone = (key: Uint8Array, revision: number) =>
+    lookUntil(db, { ...looking, target: { key } }, async () => {
+      const { items } = await db.listBytes(key, { limit: 1, keysOnly: true, signal })
+      return items[0]?.createRevision === revision ? null : ('gone' as const)
+    })
+  if (places === 0) return untilGone(bytesOf(key), token)
+  const look = async () => {
+    const claims = await listedClaims(db, prefix, { keysOnly: true, signal })
+    const at = claims.findIndex(({ createRevision }) => createRevision === token)
+    const turn = at < 0 ? ('gone' as const) : at < places ? ('held' as const) : null
+    return { turn, before: claims[at - 1] }
+  }
+  for (;;) {
+    const { turn, before } = await look()
+    if (turn !== null) return turn
+    wait.blocked()
+    if (places > 1 || before === undefined) {
+      return lookUntil(db, { ...looking, target: prefix }, async () => (await look()).turn)
+    }
+    // One key for each caller of a lock: a holder that leaves wakes only the next one.
+    await untilGone(before.key, before.createRevision)
+  }
+}

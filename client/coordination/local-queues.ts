@@ -1,0 +1,45 @@
+/**
+ * The callers of one client that wait in one queue. None can hold before the older ones do, so only the oldest few ask the node for their
+ * turn: ten thousand calls of one semaphore need no ten thousand long polls.
+ */
+import { onAbort } from '../signals.ts'
+import type { LeaseClient } from './lease-client.ts'
+
+/** One more than the places, so that the next caller is at the node already when its turn comes; and no more than this. */
+const ASKING_MAX = 64
+
+interface Waiter {
+  readonly token: number
+  readonly wake: () => void
+}
+
+/** The oldest first. */
+const WAITERS = new WeakMap<LeaseClient, Map<string, Waiter[]>>()
+
+/** Resolves when this caller is to ask, or when the signal aborts. The caller stays among the waiters until the signal aborts. */
+export function amongOldest(
+  db: LeaseClient,
+  { prefix, places, token }: { prefix: string; places: number; token: number },
+  signal: AbortSignal,
+): Promise<void> {
+  const queues = WAITERS.get(db) ?? new Map<string, Waiter[]>()
+  WAITERS.set(db, queues)
+  const name = prefix + places
+  const waiters = queues.get(name) ?? []
+  queues.set(name, waiters)
+  const asking = Math.min(places + 1, ASKING_MAX)
+  return new Promise((wake) => {
+    const waiter = { token, wake }
+    // After a failover the answers may come in another order than the claims.
+    let at = waiters.length
+    while ((waiters[at - 1]?.token ?? 0) > token) at--
+    waiters.splice(at, 0, waiter)
+    if (at < asking) wake()
+    onAbort(signal, () => {
+      wake()
+      waiters.splice(waiters.indexOf(waiter), 1)
+      waiters[asking - 1]?.wake()
+      if (waiters.length === 0) queues.delete(name)
+    })
+  })
+}

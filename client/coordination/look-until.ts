@@ -1,0 +1,53 @@
+/** Waits for a state of some keys, however old their last change is. */
+import { RaftError } from '../../protocol/errors.ts'
+import { linkedSignal, NOT_NEEDED } from '../signals.ts'
+import type { WatchEvent, WatchTarget } from '../watch.ts'
+import type { Clock } from './clock.ts'
+import type { LeaseClient } from './lease-client.ts'
+
+/** Between two looks of a client that may open no further watch. */
+const UNWATCHED_MS = 1_000
+
+interface Looking {
+  readonly target: WatchTarget
+  /** The changes after which it looks again. */
+  readonly type: WatchEvent['type']
+  readonly signal: AbortSignal
+  readonly clock: Clock
+}
+
+/** Calls `look` until it has a result. The watch begins before the first look, so no change is missed, and no history is needed. */
+export async function lookUntil<T>(
+  db: LeaseClient,
+  { target, type, signal, clock }: Looking,
+  look: () => Promise<T | null>,
+): Promise<T> {
+  const stop = linkedSignal(signal)
+  let onStart = (): void => {}
+  const started = new Promise<void>((resolve) => {
+    onStart = resolve
+  })
+  const events = db.watch(target, { signal: stop.signal, onStart })
+  let isWatched = true
+  const nextChange = async (): Promise<void> => {
+    try {
+      while (isWatched) if ((await events.next()).value.type === type) return
+    } catch (error) {
+      if (!(error instanceof RaftError) || error.code !== 'too-large') throw error
+      isWatched = false
+    }
+    await clock.wait(UNWATCHED_MS, stop.signal)
+  }
+  try {
+    for (;;) {
+      const changed = nextChange()
+      // The race also takes the error with which the watch ends behind the last look.
+      await Promise.race([started, changed])
+      const found = await look()
+      if (found !== null) return found
+      await changed
+    }
+  } finally {
+    stop.abort(NOT_NEEDED)
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * The callers that wait at this node for their turn in a queue. A change of a queue wakes only those that hold now, and those whose claim
+ * is gone. Pure.
+ */
+import { queueLengthOf, type TurnRequest } from '../../protocol/protocol.ts'
+import type { ChangeHistory } from '../state/machine.ts'
+import { packBytes, unpackBytes } from '../state/sessions/kept-reply.ts'
+
+/** Then the caller is told that it still waits, and sees that the node lives. */
+const WAIT_MS = 20_000
+const SWEEP_MS = 1000
+/** All clients together. */
+const WAITS_MAX = 200_000
+
+interface Waiting {
+  readonly request: TurnRequest
+  readonly sinceMs: number
+  readonly wake: () => void
+}
+
+interface WaitedQueue {
+  readonly byLease: Map<number, Set<Waiting>>
+  /** No waiter has asked for more. */
+  placesMax: number
+}
+
+export class TurnWaits {
+  readonly #queues = new Map<string, WaitedQueue>()
+  #count = 0
+  /** The changes up to it have been looked at. */
+  #revision = 0
+  #nowMs = 0
+  #sweptMs = 0
+
+  get count(): number {
+    return this.#count
+  }
+
+  /** Calls `wake` once, when it is time to ask again. Returns a function that cancels; null: too many wait. */
+  wait(request: TurnRequest, wake: () => void): (() => void) | null {
+    if (this.#count >= WAITS_MAX) return null
+    const name = packBytes(request.queue)
+    const queue = this.#queues.get(name) ?? { byLease: new Map(), placesMax: 0 }
+    this.#queues.set(name, queue)
+    queue.placesMax = Math.max(queue.placesMax, request.places)
+    const waiting = { request, sinceMs: this.#nowMs, wake }
+    queue.byLease.set(request.lease, (queue.byLease.get(request.lease) ?? new Set()).add(waiting))
+    this.#count++
+    return () => void this.#remove(waiting)
+  }
+
+  /** Call after each turn in which something may have been applied. */
+  applied(history: ChangeHistory): void {
+    const first = this.#revision + 1
+    this.#revision = history.revision
+    if (history.revision < first || this.#count === 0) return
+    const isDue = ({ request }: Waiting): boolean => history.turnOf?.(request) !== 'waiting'
+    const changes = history.changesFrom(first)
+    // A snapshot has replaced the state, or the history is shorter than this turn.
+    if (changes === null) return this.#wake(this.#all().filter(isDue))
+    /** The leases whose claims have come or gone. */
+    const changed = new Map<string, number[]>()
+    for (const { key } of changes) {
+      const length = queueLengthOf(key)
+      const name = packBytes(key.subarray(0, length))
+      if (!this.#queues.has(name)) continue
+      const leases = changed.get(name) ?? []
+      changed.set(name, leases)
+      leases.push(Number(packBytes(key.subarray(length))))
+    }
+    const due = [...changed].flatMap(([name, leases]) => {
+      const { byLease, placesMax } = this.#queues.get(name) as WaitedQueue
+      const concerned = leases.concat(history.oldestClaims?.(unpackBytes(name), placesMax) ?? [])
+      return concerned.flatMap((lease) => [...(byLease.get(lease) ?? [])]).filter(isDue)
+    })
+    this.#wake(due)
+  }
+
+  tick(elapsedMs: number): void {
+    this.#nowMs += elapsedMs
+    if (this.#nowMs - this.#sweptMs < SWEEP_MS) return
+    this.#sweptMs = this.#nowMs
+    this.#wake(this.#all().filter(({ sinceMs }) => sinceMs + WAIT_MS <= this.#nowMs))
+  }
+
+  wakeAll(): void {
+    this.#wake(this.#all())
+  }
+
+  #all(): Waiting[] {
+    const all: Waiting[] = []
+    for (const { byLease } of this.#queues.values()) {
+      for (const ofLease of byLease.values()) for (const waiting of ofLease) all.push(waiting)
+    }
+    return all
+  }
+
+  #wake(due: readonly Waiting[]): void {
+    for (const waiting of due) if (this.#remove(waiting)) waiting.wake()
+  }
+
+  /** False: it was removed before. */
+  #remove(waiting: Waiting): boolean {
+    const { queue, lease } = waiting.request
+    const name = packBytes(queue)
+    const byLease = this.#queues.get(name)?.byLease
+    const ofLease = byLease?.get(lease)
+    if (byLease === undefined || ofLease?.delete(waiting) !== true) return false
+    this.#count--
+    if (ofLease.size === 0) byLease.delete(lease)
+    if (byLease.size === 0) this.#queues.delete(name)
+    return true
+  }
+}

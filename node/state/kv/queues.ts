@@ -1,0 +1,78 @@
+/** What the queues of locks and elections do and answer: a new claim, whose turn it is, and their list. Pure. */
+import { compareBytes, equalBytes, startsWith } from '../../../protocol/bytes.ts'
+import {
+  type ClaimOperation,
+  type ClaimResult,
+  claimKeyOf,
+  ITEM_HEADER_BYTES,
+  isClaim,
+  type KvItem,
+  type KvQuery,
+  LEASE_DIGITS_MAX,
+  type ListedQueue,
+  type QueuePage,
+  type Turn,
+  type TurnRequest,
+} from '../../../protocol/protocol.ts'
+import { ITEM_OVERHEAD_BYTES } from './key-operations.ts'
+import type { Keyspace } from './keyspace.ts'
+import { LEASE_BYTES, leasedKeyBytes } from './leases.ts'
+import { LIST_BYTES_MAX } from './queries.ts'
+
+export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResult {
+  const { queue, ttlMs, places, value } = operation
+  const lease = keyspace.leases.grant(ttlMs)
+  if (lease === null) return { refused: 'too-many', lease: 0, token: 0, isHeld: false }
+  const place = keyspace.items.find(claimKeyOf(queue, lease))
+  // A user's key has this very name. It is not overwritten, and the caller asks again.
+  if (place.item !== null) {
+    keyspace.endLease(lease)
+    return { refused: 'no-lease', lease, token: 0, isHeld: false }
+  }
+  const token = keyspace.revision + 1
+  const numbers = { revision: token, createRevision: token, version: 1 }
+  keyspace.put(place, { key: place.key, value, ...numbers, lease, mediaType: '' })
+  return { lease, token, isHeld: keyspace.claims.countIn(queue) <= places }
+}
+
+export function growthOfClaim({ queue, value }: ClaimOperation): number {
+  const keyBytes = queue.length + LEASE_DIGITS_MAX
+  const leaseBytes = LEASE_BYTES + leasedKeyBytes(queue) + LEASE_DIGITS_MAX
+  return leaseBytes + ITEM_OVERHEAD_BYTES + keyBytes + value.length
+}
+
+/** Once a claim is held it stays so until it is gone. So a node that lags behind is late, but never wrong. */
+export function turnOf(keyspace: Keyspace, request: TurnRequest): Turn {
+  const { queue, lease, token } = request
+  if (keyspace.revision < token) return 'waiting'
+  const { item } = keyspace.items.find(claimKeyOf(queue, lease))
+  if (!isClaim(item) || item?.createRevision !== token) return 'gone'
+  return keyspace.claims.holds(queue, request) ? 'held' : 'waiting'
+}
+
+/** A page has `limit` claims at most. Only its first queue may be cut. */
+export function queuesOf(
+  keyspace: Keyspace,
+  { prefix, after, limit }: KvQuery & { readonly type: 'queues' },
+): QueuePage {
+  const { claims, items } = keyspace
+  const queues: ListedQueue[] = []
+  let [left, bytes] = [limit, 0]
+  const from = after !== null && compareBytes(prefix, after) < 0 ? after : prefix
+  for (const queue of claims.queues(from)) {
+    if (after !== null && equalBytes(queue, after)) continue
+    if (!startsWith(queue, prefix)) break
+    const count = claims.countIn(queue)
+    const shown: KvItem[] = []
+    for (const lease of claims.oldest(queue, left)) {
+      if (bytes >= LIST_BYTES_MAX) break
+      const item = items.find(claimKeyOf(queue, lease)).item as KvItem
+      bytes += ITEM_HEADER_BYTES + item.key.length + item.value.length
+      shown.push(item)
+    }
+    if (queues.length > 0 && shown.length < count) return { queues, more: true }
+    queues.push({ queue, count, claims: shown })
+    left -= shown.length
+  }
+  return { queues, more: false }
+}

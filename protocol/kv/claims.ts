@@ -1,0 +1,162 @@
+/**
+ * Claims: the keys by which callers queue for a lock, a semaphore or an election. A claim is a key `lock/NAME/ID` or `election/NAME/ID`
+ * whose lease is ID. Its `createRevision` is its place in the queue and its fencing token. Pure.
+ */
+import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { isSharedLease } from './expiry.ts'
+import { itemFrom, type KvItem, writeItem } from './items.ts'
+import { MALFORMED_RESULT, only, RESULTS, readStatus, UNCONDITIONAL } from './results.ts'
+
+export const CLAIM_KINDS = ['election', 'lock'] as const
+export type ClaimKind = (typeof CLAIM_KINDS)[number]
+
+/** Of the id at the end of a claim's key. */
+export const LEASE_DIGITS_MAX = 16
+/** More than there can be leases. */
+export const PLACES_MAX = 0xffff_ffff
+
+const SLASH = 0x2f
+const KIND_PREFIXES = CLAIM_KINDS.map((kind) => asciiOf(`${kind}/`))
+
+/** Grants a lease and puts its claim, at one revision. */
+export interface ClaimOperation {
+  readonly type: 'claim'
+  /** What all claims of the queue begin with: `lock/NAME/`. */
+  readonly queue: Uint8Array
+  readonly ttlMs: number
+  /** So many of the oldest claims are holders. It decides only the answer. */
+  readonly places: number
+  readonly value: Uint8Array
+}
+
+/** Asks whether the claim of this lease is among the `places` oldest. With 0 places it waits until the claim is gone. */
+export interface TurnRequest {
+  readonly queue: Uint8Array
+  readonly lease: number
+  /** Tells a node that has not applied the claim yet from one that has seen its end. */
+  readonly token: number
+  readonly places: number
+}
+
+export const TURNS = ['waiting', 'held', 'gone'] as const
+export type Turn = (typeof TURNS)[number]
+
+export interface QueuePage {
+  /** In the order of their names. */
+  readonly queues: readonly ListedQueue[]
+  readonly more: boolean
+}
+
+export interface ListedQueue {
+  readonly queue: Uint8Array
+  /** Of all its claims. */
+  readonly count: number
+  /** The oldest ones, in order. */
+  readonly claims: readonly KvItem[]
+}
+
+/** A name may contain a slash; the claims of `a/b` must not look like claims of `a`. */
+export function queueNamed(kind: ClaimKind, name: string): string {
+  return `${kind}/${encodeURIComponent(name)}/`
+}
+
+/** The length of the `lock/NAME/` that the key begins with; 0: it begins otherwise. */
+export function queueLengthOf(key: Uint8Array): number {
+  for (const prefix of KIND_PREFIXES) {
+    if (key[0] !== prefix[0] || prefix.some((byte, at) => key[at] !== byte)) continue
+    return key.indexOf(SLASH, prefix.length) + 1
+  }
+  return 0
+}
+
+export function isClaim(item: Pick<KvItem, 'key' | 'lease'> | null): boolean {
+  if (item === null || item.lease === 0 || isSharedLease(item.lease)) return false
+  const { key, lease } = item
+  const length = queueLengthOf(key)
+  if (length === 0) return false
+  const id = String(lease)
+  return key.length === length + id.length && asciiOf(id).every((c, at) => key[length + at] === c)
+}
+
+export function claimKeyOf(queue: Uint8Array, lease: number): Uint8Array {
+  return new ByteWriter(queue.length + LEASE_DIGITS_MAX)
+    .raw(queue)
+    .raw(asciiOf(String(lease)))
+    .finish()
+}
+
+function asciiOf(text: string): Uint8Array {
+  return Uint8Array.from(text, (character) => character.charCodeAt(0))
+}
+
+/** Throws MalformedError. */
+export function checkedQueue(queue: Uint8Array): Uint8Array {
+  if (queue.length > 0 && queueLengthOf(queue) === queue.length) return queue
+  throw new MalformedError('a queue is lock/NAME/ or election/NAME/')
+}
+
+// --- encodings ------------------------------------------------------------------------------------------------------
+
+export function writeTurnRequest(writer: ByteWriter, request: TurnRequest): ByteWriter {
+  return writer.u64(request.lease).u64(request.token).u32(request.places).raw(request.queue)
+}
+
+/** The queue is a copy, because the wait outlives its frame. Throws MalformedError. */
+export function readTurnRequest(reader: ByteReader): TurnRequest {
+  const [lease, token, places] = [reader.u64(), reader.u64(), reader.u32()]
+  return { queue: reader.rest().slice(), lease, token, places }
+}
+
+export function encodeTurn(turn: Turn): Uint8Array {
+  return Uint8Array.of(TURNS.indexOf(turn))
+}
+
+export function decodeTurn(bytes: Uint8Array): Turn {
+  const turn = bytes.length === 1 ? TURNS[bytes[0] as number] : undefined
+  if (turn === undefined) throw new MalformedError('unknown turn')
+  return turn
+}
+
+export type ClaimResult = Readonly<ReturnType<typeof decodeClaimResult>>
+
+export function encodeClaimResult({ refused, lease, token, isHeld }: ClaimResult): Uint8Array {
+  if (refused === 'malformed') return MALFORMED_RESULT
+  const writer = new ByteWriter(18).u8(RESULTS.indexOf(refused ?? 'done')).u64(lease)
+  return writer
+    .u64(token)
+    .u8(isHeld ? 1 : 0)
+    .finish()
+}
+
+export function decodeClaimResult(bytes: Uint8Array) {
+  const reader = new ByteReader(bytes)
+  const { status, reason } = readStatus(reader, UNCONDITIONAL)
+  const result =
+    status === 'malformed'
+      ? { lease: 0, token: 0, isHeld: false }
+      : { lease: reader.u64(), token: reader.u64(), isHeld: reader.flag() }
+  return only(reader, { ...result, ...reason })
+}
+
+export function encodeQueuePage({ queues, more }: QueuePage): Uint8Array {
+  const writer = new ByteWriter(256).u8(more ? 1 : 0).u32(queues.length)
+  for (const { queue, count, claims } of queues) {
+    writer.bytes(queue).u32(count).u32(claims.length)
+    for (const claim of claims) writeItem(writer, claim)
+  }
+  return writer.finish()
+}
+
+/** All bytes are views of the input. Throws MalformedError. */
+export function decodeQueuePage(bytes: Uint8Array): QueuePage {
+  const reader = new ByteReader(bytes)
+  const more = reader.flag()
+  const queues: ListedQueue[] = []
+  for (let left = reader.u32(); left > 0; left--) {
+    const [queue, count] = [reader.bytes(), reader.u32()]
+    const claims: KvItem[] = []
+    for (let shown = reader.u32(); shown > 0; shown--) claims.push(itemFrom(reader))
+    queues.push({ queue, count, claims })
+  }
+  return only(reader, { queues, more })
+}

@@ -1,0 +1,64 @@
+/** The queues of locks and elections as people see them: who holds, and who waits. Pure. */
+import { decodeJsonObject } from '../json.ts'
+import type { ClaimKind, ListedQueue } from './claims.ts'
+import type { KvItem } from './items.ts'
+import { textOf } from './transaction.ts'
+
+/** A lock, semaphore or election that has at least one caller. */
+export interface Queue {
+  /** A semaphore is a `lock`. */
+  readonly kind: ClaimKind
+  /** As its callers gave it. */
+  readonly name: string
+  /** One, except for a semaphore. */
+  readonly holders: readonly Claimant[]
+  /** The next one first. A long queue shows only its first thousand claims. */
+  readonly waiters: readonly Claimant[]
+  /** How many callers hold or wait. */
+  readonly count: number
+}
+
+/** One caller in a queue. */
+export interface Claimant {
+  /** Its fencing token. */
+  readonly token: number
+  /** To revoke it removes the caller from the queue. */
+  readonly lease: number
+  /** Of a lock the name of the caller, which may be empty. Of an election the candidate's value. */
+  readonly value: string
+}
+
+/** The value of a lock's claim. Only listings read it. */
+export function lockNoteOf(places: number, caller: string | undefined): string {
+  return places === 1 && caller === undefined ? '' : JSON.stringify({ caller, places })
+}
+
+export function describeQueue({ queue, count, claims }: ListedQueue): Queue {
+  const [kind, encoded] = textOf(queue).split('/') as [ClaimKind, string]
+  const holders: Claimant[] = []
+  const waiters: Claimant[] = []
+  for (const [position, claim] of claims.entries()) {
+    const { places, value } = noteOf(kind, claim)
+    const among = position < places ? holders : waiters
+    among.push({ token: claim.createRevision, lease: claim.lease, value })
+  }
+  return { kind, name: nameOf(encoded), holders, waiters, count }
+}
+
+function noteOf(kind: ClaimKind, { value }: KvItem): { places: number; value: string } {
+  if (kind === 'election') return { places: 1, value: textOf(value) }
+  const { places, caller } = decodeJsonObject(value) ?? {}
+  return {
+    places: typeof places === 'number' ? places : 1,
+    value: typeof caller === 'string' ? caller : '',
+  }
+}
+
+function nameOf(encoded: string): string {
+  try {
+    return decodeURIComponent(encoded)
+  } catch {
+    // A client with a recipe of its own has put this key.
+    return encoded
+  }
+}

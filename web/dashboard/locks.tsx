@@ -1,17 +1,19 @@
 /** Locks, semaphores and elections with their queues (client/coordination/locks.ts), and the leases. */
-import type { KvItem } from '../../client/client.ts'
-import { decodeJsonObject } from '../../protocol/json.ts'
-import { bytesOf, textOf } from '../../protocol/kv/transaction.ts'
+import type { Claimant, Queue } from '../../client/client.ts'
+import { bytesOf } from '../../protocol/kv/transaction.ts'
 import { Card, Command, numberText, Problem, Table } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import { labelOf, previewOf } from './values.ts'
 
 const LIMIT = 1000
+/** Of one queue. */
+const WAITERS_SHOWN = 10
 
 export function Locks({ store }: { store: Store }) {
   const { value, problem } = useReading(store, (options) =>
     store.client.leases({ ...options, limit: LIMIT }),
   )
+  const queues = useReading(store, (options) => store.client.queues(options))
   const rows = value?.leases.map(({ lease, ttlMs, remainingMs, keys }) => [
     lease,
     numberText(remainingMs / 1000, 's'),
@@ -20,8 +22,18 @@ export function Locks({ store }: { store: Store }) {
   ])
   return (
     <>
-      <Claims store={store} kind="lock" title="Locks" example="raft-p2p lock backup -- sleep 60" />
-      <Claims store={store} kind="election" title="Elections" example="raft-p2p elect billing me" />
+      <Queues
+        reading={queues}
+        kind="lock"
+        title="Locks"
+        example="raft-p2p lock backup -- sleep 60"
+      />
+      <Queues
+        reading={queues}
+        kind="election"
+        title="Elections"
+        example="raft-p2p elect billing me"
+      />
       <Card title="Leases" aside={value?.more && `only the first ${numberText(LIMIT)}`}>
         <Problem text={problem} />
         <Table heads={['Lease', 'Ends in', 'Granted for', 'Keys']} rows={rows} empty="None." />
@@ -30,42 +42,38 @@ export function Locks({ store }: { store: Store }) {
   )
 }
 
-function Claims(props: {
-  store: Store
-  kind: 'lock' | 'election'
+function Queues(props: {
+  reading: ReturnType<typeof useReading<Queue[]>>
+  kind: Queue['kind']
   title: string
   example: string
 }) {
-  const { store, kind } = props
-  const { value, problem } = useReading(store, (options) =>
-    store.client.listBytes(`${kind}/`, { ...options, limit: LIMIT }),
-  )
-  const queues = [...queuesOf(value?.items ?? [])]
-  const rows = queues.flatMap(([name, claims], at) =>
-    claims.map((claim, position) => {
-      const note = kind === 'lock' ? decodeJsonObject(claim.value) : null
-      const places = typeof note?.places === 'number' ? note.places : 1
-      const caller = typeof note?.caller === 'string' ? note.caller : '–'
-      // The page may end within the last queue, before its oldest claim.
-      const isCut = value?.more === true && at === queues.length - 1
-      const state = isCut ? 'unknown' : position < places ? 'holds' : 'waits'
-      return [
-        <code key="name">{nameOf(name)}</code>,
-        <span key="state" class={state === 'holds' ? 'tag good' : 'tag muted'}>
-          {state}
-        </span>,
-        previewOf(kind === 'lock' ? bytesOf(caller) : claim.value),
-        claim.createRevision,
-        claim.lease,
-      ]
-    }),
-  )
+  const { reading, kind } = props
+  const queues = reading.value?.filter((queue) => queue.kind === kind)
+  const rows = queues?.slice(0, LIMIT).flatMap((queue) => {
+    const { holders, waiters, count } = queue
+    const name = <code key="name">{labelOf(bytesOf(queue.name))}</code>
+    const rowOf = (state: 'holds' | 'waits') => (claimant: Claimant) => [
+      name,
+      <span key="state" class={state === 'holds' ? 'tag good' : 'tag muted'}>
+        {state}
+      </span>,
+      previewOf(bytesOf(claimant.value || '–')),
+      claimant.token,
+      claimant.lease,
+    ]
+    const next = waiters.slice(0, WAITERS_SHOWN)
+    const unseen = count - holders.length - next.length
+    const rest = unseen > 0 ? [[name, `${numberText(unseen)} more`, '', '', '']] : []
+    return [...holders.map(rowOf('holds')), ...next.map(rowOf('waits')), ...rest]
+  })
+  const isCut = (queues?.length ?? 0) > LIMIT
   return (
-    <Card title={props.title} aside={value?.more && `only the first ${rows.length} claims`}>
-      <Problem text={problem} />
+    <Card title={props.title} aside={isCut && `only the first ${numberText(LIMIT)}`}>
+      <Problem text={reading.problem} />
       <Table
         heads={['Name', 'State', kind === 'lock' ? 'Caller' : 'Value', 'Fencing token', 'Lease']}
-        rows={value && rows}
+        rows={rows}
         empty={
           <>
             None. Try <Command text={props.example} />
@@ -74,24 +82,4 @@ function Claims(props: {
       />
     </Card>
   )
-}
-
-/** By the name in their keys, the oldest claim first. */
-function queuesOf(claims: readonly KvItem[]): Map<string, KvItem[]> {
-  const queues = new Map<string, KvItem[]>()
-  for (const claim of claims) {
-    const [, name = '', lease] = textOf(claim.key).split('/')
-    if (lease !== undefined) queues.set(name, [...(queues.get(name) ?? []), claim])
-  }
-  for (const queue of queues.values()) queue.sort((a, b) => a.createRevision - b.createRevision)
-  return queues
-}
-
-function nameOf(encoded: string): string {
-  try {
-    return labelOf(bytesOf(decodeURIComponent(encoded)))
-  } catch {
-    // A client has put this key by hand.
-    return labelOf(bytesOf(encoded))
-  }
 }

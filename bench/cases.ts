@@ -1,6 +1,6 @@
 /** The cases of a run: how they are written, what they are in words, and the sets that have a name. */
 
-export type Operation = 'put' | 'get' | 'stale' | 'mix' | 'txn' | 'watch'
+export type Operation = 'put' | 'get' | 'stale' | 'mix' | 'txn' | 'watch' | 'lock'
 
 export interface Case {
   readonly operation: Operation
@@ -18,6 +18,7 @@ const WORDS: Readonly<Record<Operation, string>> = {
   mix: '90% gets, 10% puts',
   txn: 'transaction of two puts',
   watch: 'watch fan-out',
+  lock: 'hand-overs of one lock',
 }
 const FORM = /^(\w+):(\d+)\/(\d+)(?:@(\d+))?(?:#(\d+))?$/
 export const VALUE_BYTES = 256
@@ -35,6 +36,7 @@ export const SETS: Readonly<Record<string, readonly string[]>> = {
   ],
   quick: ['put:64/8', 'put:1000/100', 'get:256/32'],
   mix: sizesOf('mix'),
+  locks: ['lock:1000/100#1', 'lock:100/100#1', 'lock:1/1#1'],
   // Few keys for large values: the state has a quota.
   values: [
     'put:256/32@16',
@@ -67,6 +69,6 @@ export function describeCase(text: string): string {
     WORDS[operation],
     count(clients, 'client'),
     ...(valueBytes === VALUE_BYTES ? [] : [`${valueBytes.toLocaleString('en-US')} B`]),
-    ...(keys === KEYS ? [] : [count(keys, 'key')]),
+    ...(keys === KEYS || operation === 'lock' ? [] : [count(keys, 'key')]),
   ].join(', ')
 }

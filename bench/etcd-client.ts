@@ -18,6 +18,13 @@ const PUT = '/etcdserverpb.KV/Put'
 const RANGE = '/etcdserverpb.KV/Range'
 const TXN = '/etcdserverpb.KV/Txn'
 const WATCH = '/etcdserverpb.Watch/Watch'
+const GRANT = '/etcdserverpb.Lease/LeaseGrant'
+const LOCK = '/v3lockpb.Lock/Lock'
+const UNLOCK = '/v3lockpb.Lock/Unlock'
+/** Longer than a run, so that etcd has no keep-alives to serve. */
+const LEASE_SECONDS = 3600
+/** By contender. They are granted once for all connections. */
+const LEASES = new Map<number, Promise<void>>()
 const CANCEL = 8
 /** Of a comparison. */
 const VERSION_0 = Buffer.of(4 << 3, 0)
@@ -119,6 +126,17 @@ export class EtcdConnection {
       code.writeUInt32BE(CANCEL)
       this.#write(frame(TYPE.reset, 0, stream, code))
     }
+  }
+
+  /** Through etcd's Lock service. Each contender keeps its lease for all its turns, as a session of etcd's own client does. */
+  async lock(name: string, contender: number): Promise<void> {
+    const lease = contender + 1
+    if (!LEASES.has(lease)) {
+      LEASES.set(lease, this.#call(GRANT, [numberField(1, LEASE_SECONDS), numberField(2, lease)]))
+    }
+    await LEASES.get(lease)
+    await this.#call(LOCK, [field(1, Buffer.from(name)), numberField(2, lease)])
+    await this.#call(UNLOCK, [field(1, Buffer.from(`${name}/${lease.toString(16)}`))])
   }
 
   close(): void {
@@ -271,8 +289,16 @@ function putOf(key: string, value: Uint8Array): Buffer[] {
 
 /** A field of bytes, as protocol buffers write it. */
 function field(number: number, bytes: Uint8Array): Buffer {
-  const head = [(number << 3) | 2]
-  let length = bytes.length
-  for (; length > 127; length >>>= 7) head.push((length & 127) | 128)
-  return Buffer.concat([Buffer.from([...head, length]), bytes])
+  return Buffer.concat([Buffer.from([(number << 3) | 2, ...varint(bytes.length)]), bytes])
+}
+
+function numberField(number: number, value: number): Buffer {
+  return Buffer.from([number << 3, ...varint(value)])
+}
+
+function varint(value: number): number[] {
+  const bytes: number[] = []
+  let rest = value
+  for (; rest > 127; rest >>>= 7) bytes.push((rest & 127) | 128)
+  return [...bytes, rest]
 }

@@ -40,6 +40,8 @@ interface Connection {
   get(key: string, isStale: boolean): Promise<unknown>
   /** Two puts, if the first key exists. */
   txn(keys: readonly [string, string], value: Uint8Array): Promise<unknown>
+  /** Takes the lock and frees it. `client` tells the contenders apart. */
+  lock?(name: string, client: number): Promise<unknown>
   /** Calls `seen` once when the watch has begun, and at each change. Returns how to end it. */
   watch(key: string, seen: () => void): () => void
 }
@@ -65,6 +67,7 @@ async function open(): Promise<Connection> {
           ['put', second, value],
         ],
       }),
+    lock: (name) => client.lock(name, () => {}),
     watch(key, seen) {
       const { signal, abort } = newAbort()
       const run = async () => {
@@ -112,7 +115,7 @@ class Run {
     const loops =
       operation === 'watch'
         ? [this.#tellAll(await this.#watchAll())]
-        : Array.from({ length: clients }, (_, at) => this.#client(this.#connection(at)))
+        : Array.from({ length: clients }, (_, at) => this.#client(at))
     await sleep(warmUpMs)
     this.#isCounting = true
     const fromMs = performance.now()
@@ -148,11 +151,12 @@ class Run {
     return connection
   }
 
-  async #client(connection: Connection): Promise<void> {
+  async #client(client: number): Promise<void> {
+    const connection = this.#connection(client)
     while (!this.#isOver) {
       const begunMs = performance.now()
       try {
-        await this.#request(connection)
+        await this.#request(connection, client)
         if (this.#isCounting) this.#latencies.push(performance.now() - begunMs)
       } catch (error) {
         if (this.#isCounting) this.#failures++
@@ -198,8 +202,9 @@ class Run {
     for (const end of this.#ends) end()
   }
 
-  #request(connection: Connection): Promise<unknown> {
+  #request(connection: Connection, client: number): Promise<unknown> | undefined {
     const { operation, keys } = this.#load
+    if (operation === 'lock') return connection.lock?.('contended', client)
     const number = Math.floor(Math.random() * keys)
     const key = keyOf(number)
     if (operation === 'txn') return connection.txn([key, keyOf((number + 1) % keys)], this.#value)

@@ -21,7 +21,7 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
   --quick               the same as --set quick --seconds 1, without etcd, and the baseline only once
   --set NAME            ${Object.keys(SETS).join(', ')} (default: ${STANDARD_SET})
   --cases LIST          in place of a set: OPERATION:CLIENTS/CONNECTIONS[@VALUE_BYTES][#KEYS],... with the operations put,
-                        get (linearizable), stale, mix (90% gets, 10% puts), txn and watch (fan-out)
+                        get (linearizable), stale, mix (90% gets, 10% puts), txn, watch (fan-out) and lock (hand-overs)
   --with LIST           raft-p2p, base, etcd, baseline (default: all that are here)
   --etcd FILE           the etcd program (default: etcd on the PATH)
   --base DIR            another checkout of this project, which is built, takes its turns as "base": did a change help?

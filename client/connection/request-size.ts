@@ -16,6 +16,8 @@ export function sizeOfRequest(request: CallRequest): number {
       return HEADER_BYTES + request.query.length
     case 'watch':
       return HEADER_BYTES + request.cursor.target.length
+    case 'turn':
+      return HEADER_BYTES + request.claim.queue.length
     case 'admin':
       return HEADER_BYTES + request.name.length + request.json.length
     case 'status':

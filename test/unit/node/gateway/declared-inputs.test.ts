@@ -19,7 +19,7 @@ const GUARDS = {
 
 interface Declared {
   readonly parameters: readonly { readonly name?: string }[]
-  readonly requestBody?: { readonly content: object }
+  readonly requestBody?: { readonly content: Record<string, { readonly schema?: object }> }
 }
 
 function post(lab: Lab, path: string, body: object) {
@@ -54,8 +54,9 @@ inputs('every write refuses by name what it does not declare, and changes nothin
       await refuses(`"${name}"`, '', { headers: { [name]: value } })
     }
     const body = '{"onlyIf": 1}'
+    const schema = requestBody?.content['application/json']?.schema ?? {}
     if (requestBody === undefined) await refuses('no body', '', { body })
-    else if ('application/json' in requestBody.content) await refuses('"onlyIf"', '', { body })
+    else if ('properties' in schema) await refuses('"onlyIf"', '', { body })
   }
   assert.equal([lab.service.index, verbs], [0, 0])
 })

@@ -23,7 +23,7 @@ documented('each request exists, and needs the role that the page names', async 
     const statusWith = async (token: string | null): Promise<number> => {
       const headers = token === null ? {} : { authorization: `Bearer ${token}` }
       // A watch that begins has no end.
-      const asked = path.replace('{key}', 'a').replace('/watch', '/watch?from=none')
+      const asked = path.replace('{key}', 'a').replace(/\/watch$/, '/watch?from=none')
       const answer = await http(lab, asked, { method, headers })
       if (answer.status === 404) assert.is(answer.json.detail, 'no such key', `${method} ${path}`)
       return answer.status

@@ -21,6 +21,7 @@ import {
   checkRuntime,
   checkUdp,
 } from './machine-checks.ts'
+import { checkProxies } from './proxy-check.ts'
 import { type Look, paintOf, stepLines, wrapped } from './status-screen.ts'
 
 const MARKS = {
@@ -56,8 +57,12 @@ export const doctor: Run = async (invocation) => {
   for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
     checks.push(await checkRoom(directory), await checkFsync(directory))
   }
-  const asked = await askNodes(invocation, nodes)
-  checks.push(...asked.map((one) => one.check))
+  // Side by side: a node that does not answer makes each wait for the timeout.
+  const [asked, proxies] = await Promise.all([
+    askNodes(invocation, nodes),
+    checkProxies(nodes, timeoutOf(invocation)),
+  ])
+  checks.push(...proxies, ...asked.map((one) => one.check))
   const statuses = asked.flatMap(({ status }) => status ?? [])
   const byCluster = new Map(statuses.map((one) => [`${one.topic} ${one.clusterId}`, one]))
   for (const status of byCluster.values()) checks.push(...clusterChecks(status))

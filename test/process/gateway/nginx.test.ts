@@ -1,13 +1,31 @@
 // timeout: 120 s
 // packed
-/** A real reverse proxy on the node's own machine opens nothing: whoever comes through it needs a token. */
+// long
+/** Real reverse proxies on the node's own machine: which of them let callers in without a token, and the examples of the docs. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, NodeProcess, put, raft, temporaryDirectory } from '../harness.ts'
+import type { Check } from '../../../cli/cluster/machine-checks.ts'
+import {
+  cleanUp,
+  eventually,
+  http,
+  NodeProcess,
+  put,
+  ROOT,
+  Running,
+  raft,
+  TOPIC,
+  temporaryDirectory,
+} from '../harness.ts'
 import {
   type Call,
+  eventsThrough,
   type Nginx,
   nginxInstalled,
+  nginxVersion,
   startNginx,
   through,
   upgradeThrough,
@@ -15,6 +33,7 @@ import {
 
 const isRoot = process.geteuid?.() === 0
 const isInstalled = nginxInstalled()
+const AS_NODE_USER = isRoot ? 'user root;' : ''
 
 const CALLS: readonly (readonly [string, string, Call?])[] = [
   ['a key', '/v1/kv/pizzatoppings'],
@@ -30,15 +49,15 @@ const CALLS: readonly (readonly [string, string, Call?])[] = [
   ['a caller that names the node', '/v1/kv?prefix=', { headers: { host: '127.0.0.1' } }],
 ]
 
+let node: NodeProcess
 let url = ''
 let token = ''
 const proxies: Nginx[] = []
 
-const proxy = suite('behind nginx')
+const proxy = suite('behind a proxy')
 
 proxy.before(async () => {
-  if (!isInstalled) return
-  const node = new NodeProcess({ data: temporaryDirectory(), args: ['--expect', '1'] })
+  node = new NodeProcess({ data: temporaryDirectory(), args: ['--expect', '1'] })
   url = await node.ready()
   assert.is((await put(url, 'pizzatoppings', 'pepperoni')).status, 200)
   const args = ['token', '--role', 'write', '--data', String(node.options.data)]
@@ -67,7 +86,7 @@ async function start(main: string): Promise<Nginx> {
   return nginx
 }
 
-async function assertClosed(nginx: Nginx, server: string): Promise<void> {
+async function assertClosed(nginx: Pick<Nginx, 'socketOf'>, server: string): Promise<void> {
   const socket = nginx.socketOf(server)
   assert.is(await through(socket, '/healthz'), 200, `${server} reaches the node`)
   for (const [what, path, call] of CALLS) {
@@ -79,27 +98,122 @@ async function assertClosed(nginx: Nginx, server: string): Promise<void> {
   assert.is(await through(socket, '/v1/kv/pizzatoppings'), 401, `${server}, after a token`)
 }
 
+/** The example of the docs in this language, in front of the node at `to`. */
+function exampleOf(language: string, to: string): string {
+  const page = readFileSync(join(ROOT, 'docs/operating/proxies.md'), 'utf8')
+  const [example = ''] = page.split(`\`\`\`${language}\n`)[1]?.split('```') ?? []
+  return example.replace('127.0.0.1:7700', to)
+}
+
+async function assertServes(socket: string): Promise<void> {
+  assert.equal(
+    [await upgradeThrough(socket, null), await upgradeThrough(socket, token)],
+    [401, 101],
+  )
+  const body = `{"else": [{"op": "put", "key": "a", "value": "${'x'.repeat(1024 * 1024)}"}]}`
+  const headers = { authorization: `Bearer ${token}` }
+  assert.is(await through(socket, '/v1/txn', { method: 'POST', headers, body }), 200)
+  await assertStreams(socket)
+}
+
+async function assertStreams(socket: string): Promise<void> {
+  const { ticket } = JSON.parse((await http(url, '/v1/watch/ticket', { method: 'POST' })).text)
+  const path = `/v1/watch?key=pizzatoppings&from=1&ticket=${ticket}`
+  assert.match((await eventsThrough(socket, path, 'pepperoni')).text, 'pepperoni')
+}
+
+/** The proxy reaches no node. */
+async function assertKeepsEventSources(socket: string): Promise<void> {
+  assert.is(await through(socket, '/healthz'), 502)
+  const { status, headers } = await eventsThrough(socket, '/v1/watch', 'nothing')
+  assert.equal(
+    [status, headers['content-type'], headers['access-control-allow-origin']],
+    [200, 'text/event-stream', 'https://app.example'],
+  )
+}
+
+async function proxyCheckOf({ options }: NodeProcess): Promise<Check | undefined> {
+  const { stdout } = await raft(['doctor', '--json', '--data', String(options.data)])
+  return JSON.parse(stdout).checks.find(({ name }: Check) => name === 'proxy')
+}
+
 if (!isInstalled) {
   console.log('SKIP nginx is not installed here')
   proxy.skip('callers without a token')
 } else {
-  proxy('nobody gets in without a token, however it passes requests on', async () => {
-    // Started by root it has a default user of its own for its workers; else they run as the same user as the node.
-    const nginx = await start('')
-    await assertClosed(nginx, 'default')
-    if (!isRoot) return
-    await assertClosed(nginx, 'pool')
-    await assertClosed(nginx, 'webSocket')
-    assert.is(await upgradeThrough(nginx.socketOf('webSocket'), null), 401)
-    assert.is(await upgradeThrough(nginx.socketOf('webSocket'), token), 101)
+  if (isRoot) {
+    proxy('as another user it lets nobody in, however it passes requests on', async () => {
+      const nginx = await start('user daemon;')
+      for (const server of ['default', 'pool', 'webSocket']) await assertClosed(nginx, server)
+      assert.is(await upgradeThrough(nginx.socketOf('webSocket'), null), 401)
+      assert.is(await upgradeThrough(nginx.socketOf('webSocket'), token), 101)
+      assert.is((await proxyCheckOf(node))?.result, 'ok')
+    })
+  }
+
+  proxy(
+    "as the node's user it lets callers in once it speaks HTTP/1.1, and doctor warns",
+    async () => {
+      const nginx = await start(AS_NODE_USER)
+      const isOpenByDefault =
+        (nginxVersion() ?? '').localeCompare('1.29.7', 'en', { numeric: true }) >= 0
+      assert.is(await through(nginx.socketOf('default'), '/v1/status'), isOpenByDefault ? 200 : 401)
+      assert.is(await through(nginx.socketOf('pool'), '/v1/status'), 200)
+      await assertStreams(nginx.socketOf('default'))
+      const found = await proxyCheckOf(node)
+      assert.match(`${found?.result}: ${found?.detail}`, /^warning: nginx .*nginx 1\.29\.7/)
+    },
+  )
+
+  proxy('--require-token closes that', async () => {
+    const args = ['--expect', '1', '--require-token']
+    const strict = new NodeProcess({ topic: `${TOPIC}-strict`, data: temporaryDirectory(), args })
+    const servers = { strict: `proxy_pass ${await strict.ready()}; proxy_http_version 1.1;` }
+    const nginx = await startNginx({ main: AS_NODE_USER, servers })
+    proxies.push(nginx)
+    assert.is(await through(nginx.socketOf('strict'), '/v1/status'), 401)
+    assert.is((await proxyCheckOf(strict))?.detail, 'every caller needs a token')
   })
 
   proxy(
-    'with its default settings not even when it runs as the same user as the node',
+    "the example of the docs is safe as the node's user, and passes everything on",
     async () => {
-      await assertClosed(await start(isRoot ? 'user root;' : ''), 'default')
+      const up = exampleOf('nginx', new URL(url).host)
+      const down = exampleOf('nginx', `unix:${temporaryDirectory()}/absent.sock`)
+      const nginx = await startNginx({ main: AS_NODE_USER, servers: { up, down } })
+      proxies.push(nginx)
+      await assertClosed(nginx, 'up')
+      await assertServes(nginx.socketOf('up'))
+      await assertKeepsEventSources(nginx.socketOf('down'))
     },
   )
+}
+
+if (spawnSync('caddy', ['version']).status !== 0) {
+  console.log('SKIP caddy is not installed here')
+  proxy.skip('the example for Caddy')
+} else {
+  proxy('so is the example for Caddy', async () => {
+    const home = temporaryDirectory()
+    const socketOf = (server: string): string => join(home, `${server}.sock`)
+    // Without a host name, Caddy asks nobody for a certificate.
+    const site = (server: string, port: number, to: string): string =>
+      exampleOf('caddyfile', to).replace(/^.*\{/, `:${port} {\nbind unix/${socketOf(server)}`)
+    const sites = [
+      site('up', 81, new URL(url).host),
+      site('down', 82, `unix/${socketOf('absent')}`),
+    ]
+    writeFileSync(join(home, 'Caddyfile'), `{\nadmin off\nauto_https off\n}\n${sites.join('')}`)
+    const env = { HOME: home, XDG_CONFIG_HOME: home, XDG_DATA_HOME: home }
+    const caddy = new Running({ command: ['caddy', 'run'], cwd: home, env })
+    await eventually(
+      () => `Caddy listens\n${caddy.tail()}`,
+      () => ['up', 'down'].every((server) => existsSync(socketOf(server))),
+    )
+    await assertClosed({ socketOf }, 'up')
+    await assertServes(socketOf('up'))
+    await assertKeepsEventSources(socketOf('down'))
+  })
 }
 
 proxy.run()

@@ -2,9 +2,9 @@
  * A real nginx with a configuration of its own, that listens on unix sockets: it takes no port and needs no rights. It is never a
  * service of the system.
  */
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
-import { request } from 'node:http'
+import { type IncomingHttpHeaders, request } from 'node:http'
 import { join } from 'node:path'
 import { WebSocket } from 'ws'
 import { DEADLINE_MS, eventually, Running, temporaryDirectory } from '../harness.ts'
@@ -14,12 +14,13 @@ const PATH = `${process.env.PATH}:/usr/sbin:/usr/local/sbin`
 
 /** Print `SKIP nginx is not installed here` and skip when this is false. */
 export function nginxInstalled(): boolean {
-  try {
-    execFileSync('nginx', ['-v'], { env: { PATH }, stdio: 'ignore' })
-    return true
-  } catch {
-    return false
-  }
+  return nginxVersion() !== null
+}
+
+/** Such as `1.22.1`. */
+export function nginxVersion(): string | null {
+  const { stderr } = spawnSync('nginx', ['-v'], { env: { PATH }, encoding: 'utf8' })
+  return /nginx\/([\d.]+)/.exec(stderr ?? '')?.[1] ?? null
 }
 
 export interface Nginx {
@@ -28,7 +29,7 @@ export interface Nginx {
   stop(): Promise<void>
 }
 
-/** `servers`: by name, the directives of its one location. `main`: directives of the top, such as `user`. */
+/** `servers`: by name, its locations, or the directives of its one location. `main`: directives of the top, such as `user`. */
 export async function startNginx(options: {
   readonly servers: Readonly<Record<string, string>>
   /** Directives of the `http` block, such as an `upstream`. */
@@ -43,10 +44,10 @@ export async function startNginx(options: {
     return `${name}_temp_path ${join(place, name)};`
   })
   const socketOf = (server: string): string => join(place, `${server}.sock`)
-  const servers = Object.entries(options.servers).map(
-    ([name, directives]) =>
-      `server { listen unix:${socketOf(name)}; location / { ${directives} } }`,
-  )
+  const servers = Object.entries(options.servers).map(([name, text]) => {
+    const locations = text.startsWith('location') ? text : `location / { ${text} }`
+    return `server { listen unix:${socketOf(name)}; ${locations} }`
+  })
   const configuration = join(place, 'nginx.conf')
   writeFileSync(
     configuration,
@@ -113,5 +114,28 @@ export function upgradeThrough(socketPath: string, token: string | null): Promis
     socket.on('open', () => done(101))
     socket.on('unexpected-response', (_request, response) => done(response.statusCode ?? 0))
     socket.on('error', reject)
+  })
+}
+
+/** The answer to an EventSource, as soon as it holds `wanted` or has ended. */
+export function eventsThrough(
+  socketPath: string,
+  path: string,
+  wanted: string,
+): Promise<{ status: number | undefined; headers: IncomingHttpHeaders; text: string }> {
+  const headers = { accept: 'text/event-stream', origin: 'https://app.example' }
+  return new Promise((resolve, reject) => {
+    const options = { socketPath, path, headers, agent: false, timeout: DEADLINE_MS }
+    const sent = request(options, async (response) => {
+      let text = ''
+      for await (const part of response) {
+        text += part
+        if (text.includes(wanted)) break
+      }
+      resolve({ status: response.statusCode, headers: response.headers, text })
+    })
+    sent.on('timeout', () => sent.destroy(new Error(`no events of ${path}`)))
+    sent.on('error', reject)
+    sent.end()
   })
 }

@@ -182,18 +182,3 @@ export function lost(why: string): RaftError {
   const message = `the lease ${why}`
   return new RaftError({ code: 'lock-lost', message, retriable: true, maybeApplied: true })
 }
-
-export { type Clock, SYSTEM_CLOCK } from './clock.ts'
-export type { LeaseClient } from './lease-client.ts'
-
-/** Null, after a short pause, when the call failed in a way that may pass. */
-export async function nullIfPassing<T>(call: Promise<T>, clock: Clock): Promise<T | null> {
-  try {
-    return await call
-  } catch (error) {
-    if (!(error instanceof RaftError) || error.code === 'aborted') throw error
-    if (!error.retriable && !error.maybeApplied) throw error
-    await clock.wait(250)
-    return null
-  }
-}

@@ -96,6 +96,8 @@ export interface AppOptions {
   readonly hasShortHistory: boolean
   /** The gateways have so little room for open requests that the applications must share it. */
   readonly isCrowded: boolean
+  /** The state may be full, also at the end. */
+  readonly hasQuota: boolean
 }
 
 /** Somebody who changes the members. */
@@ -307,6 +309,7 @@ function withApps(options: SimOptions, seed: number): SimOptions {
     hasSoundClocks: options.clockPpmSpread <= SOUND_PPM_MAX,
     hasShortHistory: options.clients.valueBytesMax > 0,
     isCrowded: dice.below(4) === 0,
+    hasQuota: options.maxStateBytes !== null,
   }
   return { ...options, apps }
 }

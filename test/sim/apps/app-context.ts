@@ -1,7 +1,9 @@
 /** What the work of an application gets of its world. */
 import type { Client } from '../../../client/client.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
+import { RaftError } from '../../../protocol/errors.ts'
 import type { KvModel } from '../../support/kv-model.ts'
+import { SimFailure } from '../failure.ts'
 import type { App } from './app.ts'
 
 export interface AppContext {
@@ -12,7 +14,24 @@ export interface AppContext {
   readonly model: KvModel
   /** Aborts when the world becomes kind. */
   readonly stopped: AbortSignal
+  /** For calls that wait for room. Only where the state may stay full: elsewhere they must end by themselves. */
+  readonly givenUp: AbortSignal | undefined
   readonly count: (what: string, by?: number) => void
+}
+
+/** Only `waitMs`, a signal and `close()` end a wait. Throws again what the call may fail with. */
+export function failOnlyWith(
+  codes: readonly (string | false)[],
+  app: App,
+): (error: unknown) => never {
+  return (error) => {
+    if (!(error instanceof RaftError) || codes.includes(error.code)) throw error
+    throw new SimFailure(
+      'liveness',
+      'waits',
+      `the wait of ${app.name} ends with ${error.code}: ${error.message}`,
+    )
+  }
 }
 
 /** In the time of the application. */

@@ -2,13 +2,13 @@
  * Applications that hold locks, places of a semaphore and offices, and what docs/guide/locks.md promises them. Some go on after their signal has
  * aborted, as code does that is at work already. Their writes carry the proof.
  */
-import type { Client, Held } from '../../../client/client.ts'
+import type { Client, Held, LockOptions } from '../../../client/client.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
 import { RaftError } from '../../../protocol/errors.ts'
 import { type KvModel, wordOf } from '../../support/kv-model.ts'
 import { wrong } from '../failure.ts'
 import type { App } from './app.ts'
-import { type AppContext, pause } from './app-context.ts'
+import { type AppContext, failOnlyWith, pause } from './app-context.ts'
 
 interface Holding {
   readonly app: App
@@ -40,10 +40,33 @@ export class LockJudge {
   }
 
   async hold(context: AppContext): Promise<void> {
-    const { dice, db, stopped } = context
+    const { dice, app, givenUp } = context
     const ttlMs = 1000 * dice.between(1, 5)
     const waitMs = dice.below(4) === 0 ? dice.below(3000) : undefined
-    const options = { ttlMs, waitMs }
+    const codes = ['lock-lost', 'aborted', waitMs !== undefined && 'timeout']
+    await this.#hold(context, { ttlMs, waitMs, signal: givenUp }).catch(failOnlyWith(codes, app))
+  }
+
+  /** A program that knows nothing of locks writes and deletes among their keys. */
+  async meddle({ db, dice, model, app, count }: AppContext): Promise<void> {
+    if (model.level < 2) return
+    count('app: stray writes')
+    const kind = dice.pick(['lock/job/', 'lock/pool/', `election/${ELECTION}/`])
+    const [claim] = model.claimsIn(kind)
+    const roll = dice.below(4)
+    if (roll === 0) await db.deleteRange({ prefix: kind.slice(0, 2) })
+    else if (roll === 1 || claim === undefined) await db.put(`${kind}state`, app.name)
+    else {
+      // It is refused, or the claim has ended by now.
+      await db.delete(claim.key).catch((error) => {
+        if (!(error instanceof RaftError) || error.code !== 'bad-request') throw error
+        count('app: a claim is protected')
+      })
+    }
+  }
+
+  async #hold(context: AppContext, options: LockOptions): Promise<void> {
+    const { dice, db, stopped } = context
     const kind = dice.below(4)
     if (kind === 0) {
       return db.semaphore('pool', PLACES, (held) => this.#work(context, held, PLACES), options)
@@ -81,7 +104,7 @@ export class LockJudge {
     let own: string | null = null
     for (const { type, item } of this.#parts.model.events) {
       const key = wordOf(item.key)
-      if (!key.startsWith(`election/${ELECTION}/`)) continue
+      if (!key.startsWith(`election/${ELECTION}/`) || key.endsWith('state')) continue
       if (type === 'delete') earlier.delete(key)
       else if (item.revision < token) earlier.add(key)
       else if (item.revision === token) own = key
@@ -111,10 +134,8 @@ export class LockJudge {
   #checkEntry({ name }: App, { proof, token }: Held, places: number): void {
     const prefix = String(proof[0]).replace(/[^/]+$/, '')
     // Claims come behind the others and go, so those that are left now were there when this caller found its place.
-    let earlier = 0
-    for (const [key, { createRevision }] of this.#parts.model.items) {
-      if (createRevision < token && key.startsWith(prefix)) earlier++
-    }
+    const claims = this.#parts.model.claimsIn(prefix)
+    const earlier = claims.filter(({ createRevision }) => createRevision < token).length
     if (earlier >= places) {
       wrong('lock-order', `${name} holds ${prefix} ahead of ${earlier} callers that came before it`)
     }

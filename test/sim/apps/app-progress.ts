@@ -32,6 +32,9 @@ const SERVED_MS_MAX = 500
 /** How long a watch may stay at a node that is cut off, in election timeouts, and at one that is frozen. */
 const CUT_ELECTIONS_MAX = 3
 const FROZEN_MS_MAX = 3000
+/** How long a caller of a lock may wait for its turn behind one other. A claim whose answer was lost must expire first. */
+const TURN_MS_MAX = 4000
+const LOCK_TTL_MS = 1000
 /** How long the majority may take until it works without interruption. It may have to fetch a snapshot. */
 const MAJORITY_MS_MAX = 60_000
 const LOOK_MS = 50
@@ -66,6 +69,8 @@ export class ProgressCheck {
   readonly #apps: App[] = []
   /** Since when each client has waited for its open call. */
   readonly #callsMs = new Map<string, number>()
+  /** Since when each caller has waited for the lock. */
+  readonly #turnsMs = new Map<string, number>()
   /** The highest count that each watch has reported. */
   readonly #watched = new Map<string, number>()
   /** When each count was acknowledged. */
@@ -89,6 +94,7 @@ export class ProgressCheck {
       const start = { nodes, followLeader }
       this.#start(`a caller at ${place}`, start, (db, name) => this.#call(db, name))
       this.#start(`a watch at ${place}`, start, (db, name) => this.#watch(db, name))
+      this.#start(`a caller of a lock at ${place}`, start, (db, name) => this.#lock(db, name))
     }
     await until(timeline.nowUs + dice.between(1_000_000, 2_000_000))
     strikeMinority(network, this.#fault)
@@ -103,7 +109,12 @@ export class ProgressCheck {
       if (nowMs - workingMs <= SERVED_MS_MAX) continue
       this.#checkCalls()
       if (nowMs > struckMs + stayMs) this.#checkWatches()
-      if (nowMs > Math.max(workingMs, struckMs + stayMs) + 2 * SERVED_MS_MAX) break
+      const calmMs = Math.max(workingMs, struckMs + stayMs)
+      if (nowMs <= calmMs + TURN_MS_MAX) continue
+      for (const [name, sinceMs] of this.#turnsMs) {
+        if (nowMs - sinceMs > TURN_MS_MAX) this.#late(`${name} does not get its turn`)
+      }
+      break
     }
     for (const app of this.#apps) app.kill()
   }
@@ -173,6 +184,17 @@ export class ProgressCheck {
       else await this.#count(db)
       this.#callsMs.delete(name)
       await pause(dice.between(1, 2 * CALL_PAUSE_MS))
+    }
+  }
+
+  async #lock(db: Client, name: string): Promise<void> {
+    const { timeline, dice } = this.#world
+    for (;;) {
+      this.#turnsMs.set(name, timeline.nowMs)
+      const work = () => pause(dice.between(1, CALL_PAUSE_MS))
+      await db.lock(KEY, work, { ttlMs: LOCK_TTL_MS }).catch((error) => {
+        if (!(error instanceof RaftError) || error.code !== 'lock-lost') throw error
+      })
     }
   }
 

@@ -2,8 +2,8 @@
 import type { Tick } from '../../../client/client.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
 import { type KvModel, wordOf } from '../../support/kv-model.ts'
-import { wrong } from '../failure.ts'
-import { type AppContext, pause } from './app-context.ts'
+import { SimFailure, wrong } from '../failure.ts'
+import { type AppContext, failOnlyWith, pause } from './app-context.ts'
 
 interface Run {
   number: number
@@ -11,6 +11,8 @@ interface Run {
   againUs: number
   /** What a caller was given. */
   result: string | null
+  /** Calls that have not ended. That of a killed process never does. */
+  open: number
 }
 
 /** Callers of this time name the same keys. */
@@ -36,14 +38,14 @@ export class RunJudge {
     this.#model = model
   }
 
-  async once({ app, db, dice, count }: AppContext): Promise<void> {
+  async once({ app, db, dice, count, givenUp }: AppContext): Promise<void> {
     // Callers come at the same moment, as jobs do.
     await pause(MEET_MS - (this.#timeline.nowMs % MEET_MS))
     const epoch = Math.floor(this.#timeline.nowUs / EPOCH_US)
     const key = `run ${epoch}`
     const retry = epoch % 3 === 0
     const isKept = epoch % 4 !== 0
-    const run = this.#runs.get(key) ?? { number: 0, againUs: 0, result: null }
+    const run = this.#runs.get(key) ?? { number: 0, againUs: 0, result: null, open: 0 }
     this.#runs.set(key, run)
     const work = async (): Promise<string> => {
       if (!retry && this.#timeline.nowUs < run.againUs) {
@@ -58,7 +60,19 @@ export class RunJudge {
       return `${app.name} ${number}`
     }
     const keepMs = isKept ? undefined : KEEP_MS
-    const result = await db.once(key, work, { retry, keepMs, ttlMs: 1000 * dice.between(1, 4) })
+    const options = { retry, keepMs, ttlMs: 1000 * dice.between(1, 4), signal: givenUp }
+    run.open++
+    const result = await db
+      .once(key, work, options)
+      .catch(failOnlyWith(['unfinished', 'lock-lost', 'aborted'], app))
+      .finally(() => {
+        if (--run.open > 0 || run.number > 0 || givenUp?.aborted) return
+        throw new SimFailure(
+          'liveness',
+          'jobs',
+          `all callers of "${key}" live, and none has run it`,
+        )
+      })
     if (isKept) run.result ??= result
     if (isKept && run.result !== result) {
       wrong('once', `"${key}" gave ${run.result} to one caller and ${result} to ${app.name}`)

@@ -120,7 +120,8 @@ export class Apps {
     const urls = machines.map(({ options }) => `ws://${options.name}`)
     const db = await this.#persist(() => connect(urls, { WebSocket: this.#links.socketClass(app) }))
     if (db === null) return
-    const context: AppContext = { app, db, dice, model, stopped: stop.signal, count }
+    const givenUp = this.#world.options?.hasQuota === true ? stop.signal : undefined
+    const context: AppContext = { app, db, dice, model, stopped: stop.signal, givenUp, count }
     await Promise.all([
       this.#work(context),
       this.#work(context),
@@ -143,6 +144,7 @@ export class Apps {
         () => this.#locks.hold(context),
         () => this.#runs.once(context),
         () => countUp(context),
+        () => this.#locks.meddle(context),
       ])
       await work().catch((error) => this.#expect(error))
     }

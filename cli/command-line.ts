@@ -5,6 +5,7 @@ import { expandHome } from '../protocol/text/read.ts'
 import { type Invocation, type Io, textFlag, UsageError, warn } from './command.ts'
 import type { CommandSpec } from './declaration.ts'
 import { hasExactArguments } from './exact-arguments.ts'
+import { checkUnusedFlags } from './unused-flags.ts'
 
 /** Version 0.1.0 made clusters and directories of these with U+FFFD in them, and they must still open. */
 const MAY_BE_GARBLED = ['topic', 'data']
@@ -43,6 +44,7 @@ export async function invocationOf(
     flags.topic = args[0]
   }
   const invocation = { args, flags, json: flags.json === true, io }
+  checkUnusedFlags(command.name(), invocation)
   const path = textFlag(invocation, 'config') ?? io.env.RAFT_P2P_CONFIG
   return path && 'config' in flags
     ? { ...invocation, config: await loadConfigFile(path) }

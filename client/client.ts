@@ -73,6 +73,7 @@ import {
   writeKvQuery,
 } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
+import { bareToken } from '../protocol/text/token.ts'
 import type {
   GrantOptions,
   ListOptions,
@@ -810,8 +811,9 @@ function conditionOf(expected: Expected): Condition {
 }
 
 /** Browsers can send no header with a WebSocket, so the token travels as a subprotocol. */
-function protocolsFor(token: string | undefined): string[] {
-  if (token === undefined) return [SUBPROTOCOL]
+function protocolsFor(written: string | undefined): string[] {
+  if (written === undefined) return [SUBPROTOCOL]
+  const token = bareToken(written)
   if (!/^[A-Za-z0-9_.~-]+$/.test(token)) {
     throw new TypeError('this is not a token: give connect what `raft-p2p token` prints')
   }

@@ -19,6 +19,7 @@ import {
   switchFlag,
   textFlag,
   UsageError,
+  warn,
 } from '../command.ts'
 import {
   derive,
@@ -55,6 +56,10 @@ export const invite: Run = async (invocation) => {
     (await withClient(invocation, 'admin', ask, OPERATOR))
   if (clusterId === null) {
     throw new CommandError('not-founded', 'the cluster is not founded yet, so it has no id')
+  }
+  if (key === null && (options.once || options.validMs !== undefined)) {
+    const why = 'they need a running node, and a secret that `raft-p2p token rotate` has renewed'
+    warn(invocation.io, `--once and --valid have no effect on this invite: ${why}`)
   }
   // A cluster that was discovered only now has told which reading of the topic is its own.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))

@@ -20,6 +20,7 @@ import { readIdentity } from '../../node/storage/identity.ts'
 import { listNodes } from '../../node/storage/local-nodes.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../../protocol/text/read.ts'
+import { bareToken } from '../../protocol/text/token.ts'
 import { CommandError, dataFlag, textFlag, warn } from '../command.ts'
 import { demoNodes } from '../demo/demo-folders.ts'
 import {
@@ -50,11 +51,15 @@ export interface Target {
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
 export async function findCluster(wanted: Wanted): Promise<Target> {
   const { env } = wanted.io
-  const token = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
+  const written = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
+  const token = written && bareToken(written)
   const { data, connect, topic } = namedCluster(wanted)
   const ca = certificatesIn(wanted)
   if (data === null && connect !== null) {
     const urls = connectUrls(connect)
+    if (textFlag(wanted, 'tls-ca') !== null && urls.every((url) => url.startsWith('ws:'))) {
+      warn(wanted.io, '--tls-ca has no effect on ws:// addresses: write wss://')
+    }
     const own = listening(await nodesOfUser(env))
     const tls = { ca, fingerprints: fingerprintsOf(own) }
     // A client that knows the topic needs no token. It sends one only if the user gives it.
@@ -77,6 +82,9 @@ export async function findCluster(wanted: Wanted): Promise<Target> {
   const { discoverUrls } = await import('./discover-cluster.ts')
   const derived = await Promise.all(candidates.map((one) => derive(one, env)))
   const urls = await discoverUrls(derived, givenOptions(wanted))
+  if (urls.length > 0 && textFlag(wanted, 'token') !== null) {
+    warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
+  }
   if (urls.length > 0) return { urls, token: null, proof: () => proofAt(urls, wanted) }
   // Throws for a damaged topic.
   await named.here()

@@ -39,10 +39,10 @@ const COPY_FOLDER = 'restoring'
 
 export const restore: Run = async (given) => {
   const invocation = withNodeSettings(given)
+  const wanted = await wantedDirectory(invocation)
   const [file = ''] = invocation.args
   const floor = floorOf(invocation)
   const source = inputStream(invocation.io, file) ?? (await readBackup(invocation, file))
-  const wanted = await wantedDirectory(invocation)
   // Checked before the lock is taken, because the lock would leave its folder in a directory that belongs to another program.
   if ('data' in wanted && !holdsNode(nodeDisk, wanted.data)) refuseForeign(wanted.data)
   const directory = await takeDirectory(nodeDisk, wanted)

@@ -26,7 +26,11 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
       'functions secret <name> <KEY> < FILE': 'the same for a secret, which is never shown again',
       'functions unset <name> <KEY>': 'remove a setting or a secret',
     },
-    flags: { follow: 'with logs: print new lines until Ctrl-C', ...CLIENT },
+    flags: {
+      follow: 'with logs: print new lines until Ctrl-C',
+      bytes: 'with secret: keep the exact bytes; the function gets a Uint8Array',
+      ...CLIENT,
+    },
     load: async () => (await import('./functions.ts')).functions,
   },
   {

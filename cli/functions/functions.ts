@@ -1,5 +1,4 @@
 /** `raft-p2p deploy`, `functions` and `serve`: code that runs on the machines of the cluster (node/functions/). */
-import { text as readAll } from 'node:stream/consumers'
 import { type Access, accessOf } from '../../node/functions/access.ts'
 import { hostsOf } from '../../node/functions/presence.ts'
 import {
@@ -9,9 +8,11 @@ import {
   keyOf,
   NOT_ON_BUN,
 } from '../../node/functions/record.ts'
+import { storedSecret } from '../../node/functions/secret-value.ts'
 import { addVersion, earlierCode, functionNames, recordAt } from '../../node/functions/versions.ts'
 import { parseHostPort } from '../../node/options/config.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { decodeSource } from '../../protocol/text/decode.ts'
+import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../../protocol/text/read.ts'
 import {
   CommandError,
   EXIT,
@@ -27,6 +28,7 @@ import { openClient, timeoutOf, withClient } from '../connect/with-client.ts'
 import { harmless } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'
 import { logs, NO_HOST } from './function-logs.ts'
+import { givenSecret } from './given-secret.ts'
 
 /** `--cron none` ends the schedule of the version before. */
 const NONE = 'none'
@@ -154,12 +156,12 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
   const [word, , key = '', value = ''] = invocation.args
   // The message leaves the key out: it may be a secret in the wrong place.
   if (!VARIABLE.test(key)) throw new UsageError('a KEY has upper-case letters, digits and "_"')
-  const secret = word === 'secret' ? await readSecret(invocation) : null
+  const secret = word === 'secret' ? await givenSecret(invocation) : null
   const record = await addVersion(access, name, (present) => {
     if (present === null) throw new CommandError('not-found', `deploy ${name} again first`)
     const { [key]: oldSetting, ...settings } = { ...present.settings }
     const { [key]: oldSecret, ...secrets } = { ...present.secrets }
-    if (secret !== null) secrets[key] = secret
+    if (secret !== null) secrets[key] = storedSecret(secret)
     else if (word === 'set') settings[key] = value
     else if ((oldSetting ?? oldSecret) === undefined) {
       throw new CommandError('not-found', `${name} has no ${key}`)
@@ -172,14 +174,8 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
   const has = word === 'unset' ? 'has no' : 'has'
   return report(invocation, shown(record), [
     `${name} ${has} env.${key}, now version ${record.version}`,
+    ...(secret instanceof Uint8Array ? [`env.${key} is bytes, not text: a Uint8Array`] : []),
   ])
-}
-
-/** Never an argument: the process list and the history of the shell would show it. */
-async function readSecret({ io }: Invocation): Promise<string> {
-  const secret = io.stdin.isTTY ? '' : (await readAll(io.stdin)).replace(/\r?\n$/, '')
-  if (secret !== '') return secret
-  throw new UsageError('give the secret on stdin: raft-p2p functions secret <name> <KEY> < FILE')
 }
 
 async function list(invocation: Invocation, access: Access): Promise<number> {
@@ -231,12 +227,20 @@ function checkName(name: string): void {
 }
 
 function readCode(file: string): string {
-  const bytes = nodeDisk.read(file)
-  if (bytes === null) throw new UsageError(`there is no file ${file}`)
-  if (bytes.length <= CODE_BYTES_MAX) return new TextDecoder().decode(bytes)
-  throw new UsageError(
-    `${file} has ${bytes.length} bytes; a function has at most ${CODE_BYTES_MAX}`,
-  )
+  const code = decodeSource(bytesOfModule(file), file)
+  const sizeBytes = Buffer.byteLength(code)
+  if (sizeBytes <= CODE_BYTES_MAX) return code
+  throw new UsageError(`${file} has ${sizeBytes} bytes; a function has at most ${CODE_BYTES_MAX}`)
+}
+
+function bytesOfModule(file: string): Uint8Array {
+  try {
+    return readFileBytes(file, INPUT_BYTES_MAX.module)
+  } catch (error) {
+    if (isMissing(error)) throw new UsageError(`there is no file ${file}`)
+    if ((error as CommandError).code !== 'too-large') throw error
+    throw new UsageError(`${file} is too large; a function has at most ${CODE_BYTES_MAX} bytes`)
+  }
 }
 
 /** Loads it here as the machines will, so that a version that cannot run is refused. Returns what it exports. */

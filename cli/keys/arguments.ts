@@ -1,16 +1,15 @@
 /** Reads the arguments and flags of the commands for keys, on the command line. */
 import { parseDurationMs } from '../../protocol/duration.ts'
 import { KEY_TTL_MS_MAX } from '../../protocol/protocol.ts'
+import { INPUT_BYTES_MAX, readTextStream } from '../../protocol/text/read.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { wholeNumber } from '../output/words.ts'
 import type { Exchange } from './keys.ts'
 
-export async function transactionText({ io: { stdin } }: Invocation): Promise<Uint8Array> {
+export async function transactionText({ io: { stdin } }: Invocation): Promise<string> {
   if (stdin.isTTY)
     throw new UsageError('txn reads a file: raft-p2p txn < FILE', 'See: raft-p2p txn --help')
-  const parts: Uint8Array[] = []
-  for await (const part of stdin) parts.push(part)
-  return Buffer.concat(parts)
+  return readTextStream(stdin, 'the transaction', INPUT_BYTES_MAX.transaction)
 }
 
 export function comparisonOf(invocation: Invocation): Exchange {

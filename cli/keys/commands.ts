@@ -7,7 +7,7 @@ import { KV_OPERATION_TYPES, parsePlace } from '../../protocol/protocol.ts'
 import { switchFlag, textFlag, UsageError } from '../command.ts'
 import { type ClientCommand, type CommandSpec, clientCommand } from '../declaration.ts'
 import { CLIENT, type Flags, flagsOf } from '../flags.ts'
-import { wholeNumber } from '../output/words.ts'
+import { textOfWord, wholeNumber } from '../output/words.ts'
 import {
   comparisonFrom,
   endAfterKey,
@@ -40,7 +40,7 @@ const TTL: FlagSpec = {
 /** The same as the body of `POST /v1/txn`. */
 const TRANSACTION_FORM = [
   '',
-  'The file is JSON. `then` runs if all of `compare` hold, `else` if not; each may be left out:',
+  'The file is JSON, and may have comments. `then` runs if all of `compare` hold, `else` if not; each may be left out:',
   '',
   '  {',
   '    "compare": [{ "key": "stock", "target": "value", "op": "=", "value": "1" }],',
@@ -211,7 +211,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     },
     run: async (...given) => (await import('./keys.ts')).cas(...given),
   }),
-  clientCommand<Uint8Array>({
+  clientCommand<string>({
     usage: 'txn',
     help: 'change several keys together or not at all, as the file on stdin says: txn < FILE',
     notes: TRANSACTION_FORM,
@@ -221,7 +221,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     shell: {
       usage: 'TXN json',
       help: 'change several keys together or not at all; raft-p2p txn --help shows the form',
-      read: (line) => new TextEncoder().encode(line.rest()),
+      read: (line) => line.rest(),
     },
     run: async (...given) => (await import('./transaction.ts')).txn(...given),
   }),
@@ -319,7 +319,7 @@ function functionCommand(
       help: shellHelp,
       listedBefore: 'LEASE',
       read(line) {
-        const [name, ...args] = line.words().map(({ text }) => text)
+        const [name, ...args] = line.words().map(textOfWord)
         if (name === undefined) throw new UsageError(`${shellName} needs the name of a function`)
         return { name, args }
       },

@@ -1,6 +1,7 @@
 /** The value of `put` and `append`: the words of the command line, stdin, or a file. */
 import { createReadStream } from 'node:fs'
 import { VALUE_BYTES_CEILING } from '../../node/options/config.ts'
+import { readStreamBytes } from '../../protocol/text/read.ts'
 import { CommandError, type Invocation, textFlag, UsageError } from '../command.ts'
 
 export async function givenValue(invocation: Invocation): Promise<string | Uint8Array> {
@@ -16,18 +17,9 @@ export async function givenValue(invocation: Invocation): Promise<string | Uint8
 
 /** Stops at a size that no node accepts: the stream may have no end. */
 async function bytesIn(stream: AsyncIterable<Uint8Array>, name: string): Promise<Uint8Array> {
-  const parts: Uint8Array[] = []
-  let sizeBytes = 0
-  try {
-    for await (const part of stream) {
-      sizeBytes += part.length
-      if (sizeBytes > VALUE_BYTES_CEILING) break
-      parts.push(part)
-    }
-  } catch (error) {
-    throw new CommandError('io', `cannot read ${name}: ${(error as Error).message}`)
-  }
-  if (sizeBytes <= VALUE_BYTES_CEILING) return Buffer.concat(parts)
-  const what = `${name} has more than ${VALUE_BYTES_CEILING} bytes, and no node accepts such a value`
-  throw new CommandError('too-large', what, 'Split it into several values')
+  return readStreamBytes(stream, name, VALUE_BYTES_CEILING).catch((error: CommandError) => {
+    if (error.code !== 'too-large') throw error
+    const what = `${name} has more than ${VALUE_BYTES_CEILING} bytes, and no node accepts such a value`
+    throw new CommandError('too-large', what, 'Split it into several values')
+  })
 }

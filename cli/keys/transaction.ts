@@ -1,13 +1,13 @@
 /** The command txn: changes several keys together or not at all. */
 import { MalformedError } from '../../protocol/bytes.ts'
 import { EXIT, UsageError } from '../../protocol/command-error.ts'
-import { decodeJson } from '../../protocol/json.ts'
 import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
+import { parseJsonText } from '../../protocol/text/json-text.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { jsonLine, linesOf } from './keys.ts'
 
 /** `text`: JSON, in the form that `raft-p2p txn --help` shows. */
-export async function txn(client: ShellClient, text: Uint8Array, view: View): Promise<number> {
+export async function txn(client: ShellClient, text: string, view: View): Promise<number> {
   const outcome = await client.txn(transactionIn(text), { signal: view.signal })
   const { succeeded, revision, results } = outcome
   if (view.json) await view.print(jsonLine(outcomeJson(outcome)))
@@ -23,13 +23,12 @@ export async function txn(client: ShellClient, text: Uint8Array, view: View): Pr
   return succeeded ? EXIT.ok : EXIT.absent
 }
 
-function transactionIn(text: Uint8Array): ReturnType<typeof parseTransaction> {
-  const json = decodeJson(text)
-  if (json === undefined) throw new UsageError('the transaction is not JSON', HINT)
+function transactionIn(text: string): ReturnType<typeof parseTransaction> {
   try {
-    return parseTransaction(json)
+    return parseTransaction(parseJsonText(text, 'the transaction'))
   } catch (error) {
-    if (error instanceof MalformedError) throw new UsageError(error.message, HINT)
+    if (error instanceof MalformedError || error instanceof UsageError)
+      throw new UsageError(error.message, HINT)
     throw error
   }
 }

@@ -1,6 +1,7 @@
 /** How the shell reads LOCK and ELECT. */
 import { UsageError } from '../../protocol/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
+import { textOfWord } from '../output/words.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
 import { queueCommand } from './queues.ts'
 
@@ -9,7 +10,8 @@ export const lock: ReadLine = (line) => queueCommand(line.words().map(({ text })
 export const elect: ReadLine = (line) => {
   const first = line.word()
   const isWatched = first?.quoted === false && first.text === '--watch'
-  const name = (isWatched ? line.word() : first)?.text ?? ''
+  const word = isWatched ? line.word() : first
+  const name = word === null ? '' : textOfWord(word)
   if (name === '') throw new UsageError('the name of an election is missing')
   if (line.atEnd) {
     return (client, view) => (isWatched ? watchElected : showElected)(client, name, view)

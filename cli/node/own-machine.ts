@@ -1,4 +1,5 @@
 /** The state machine that `--machine FILE` or `--machine-exec CMD` names. */
+import { isUtf8 } from 'node:buffer'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { machineOf } from '../../node/machines/define-machine.ts'
@@ -10,8 +11,12 @@ import { type Log, logInto } from '../../node/options/log.ts'
 import type { ConfigurationRecord } from '../../node/raft/types.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import type { StateMachine } from '../../node/state/machine.ts'
+import { INPUT_BYTES_MAX, readFileBytes } from '../../protocol/text/read.ts'
 import { type Invocation, UsageError } from '../command.ts'
 import { givenOptions } from '../connect/named-cluster.ts'
+
+const NOT_UTF8 =
+  'the module is not valid UTF-8, and the runtime reads its other bytes as U+FFFD. Save it as UTF-8'
 
 /** Null: the key-value store. */
 export async function ownMachine(options: NodeOptions, log: Log): Promise<StateMachine | null> {
@@ -21,6 +26,8 @@ export async function ownMachine(options: NodeOptions, log: Log): Promise<StateM
   }
   if (command !== null) return startProgram({ command, timeoutMs, log })
   if (options.machine === null) return null
+  if (!isSavedAsUtf8(options.machine))
+    log('warn', 'machine.encoding', { file: options.machine, detail: NOT_UTF8 })
   const machine = await loadMachine(options.machine)
   watchMachine(machine, options)
   return machine
@@ -67,12 +74,21 @@ function startProgram(parts: ProgramParts): StateMachine {
   }
 }
 
+/** True also for a file that cannot be read: the import says why. */
+function isSavedAsUtf8(path: string): boolean {
+  try {
+    return isUtf8(readFileBytes(path, INPUT_BYTES_MAX.module))
+  } catch {
+    return true
+  }
+}
+
 async function loadMachine(path: string): Promise<StateMachine> {
   let exported: unknown
   try {
     exported = ((await import(pathToFileURL(resolve(path)).href)) as { default?: unknown }).default
   } catch (error) {
-    const { message } = error as Error
+    const message = isSavedAsUtf8(path) ? (error as Error).message : NOT_UTF8
     const isScript = /Unexpected token 'export'|outside a module/.test(message)
     const advice = isScript ? '. Name it .mjs, or set "type": "module" in package.json' : ''
     throw new UsageError(`--machine ${path} cannot be loaded: ${message}${advice}`)

@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from '../../protocol/command-error.ts'
+import { parseWholeNumber } from '../../protocol/text/numbers.ts'
 
 export interface Word {
   readonly bytes: Uint8Array
@@ -13,6 +14,8 @@ export interface Word {
 }
 
 const ENCODER = new TextEncoder()
+const LOSSY = new TextDecoder()
+const WORDS_MAX = 65_536
 const SIMPLE: Readonly<Record<string, number>> = {
   '"': 0x22,
   '\\': 0x5c,
@@ -53,7 +56,10 @@ export class LineReader {
   /** The words that are left. */
   words(): Word[] {
     const words: Word[] = []
-    for (let word = this.word(); word !== null; word = this.word()) words.push(word)
+    for (let word = this.word(); word !== null; word = this.word()) {
+      if (words.push(word) > WORDS_MAX)
+        throw new UsageError(`a line has at most ${WORDS_MAX} words`)
+    }
     return words
   }
 
@@ -71,7 +77,7 @@ export class LineReader {
     if (!this.atEnd && !isSpace(this.#line[end])) {
       throw new UsageError('after a closing quote there must be a space')
     }
-    return { bytes, text: new TextDecoder().decode(bytes), quoted: true }
+    return { bytes, text: LOSSY.decode(bytes), quoted: true }
   }
 
   #skipSpace(): void {
@@ -79,12 +85,17 @@ export class LineReader {
   }
 }
 
+/** For an argument that is no key or value, and so cannot be bytes. Throws UsageError. */
+export function textOfWord({ bytes }: Word): string {
+  const text = textOf(bytes)
+  if (text === null) throw new UsageError(`${wordFor(bytes)} is not valid UTF-8`)
+  return text
+}
+
 /** `what` names the argument in the error. Throws UsageError. */
 export function wholeNumber(text: string | undefined, what: string): number {
-  const value = Number(text)
-  if (text !== undefined && /^\d+$/.test(text) && value >= 1 && Number.isSafeInteger(value)) {
-    return value
-  }
+  const value = parseWholeNumber(text ?? '')
+  if (value !== null && value >= 1) return value
   throw new UsageError(`${what} takes a whole number from 1, not ${JSON.stringify(text ?? '')}`)
 }
 
@@ -93,22 +104,28 @@ export function unquote(
   line: string,
   start: number,
 ): { readonly bytes: Uint8Array; readonly end: number; readonly closed: boolean } {
-  const parts: number[] = []
-  let at = start + 1
-  while (at < line.length) {
-    const char = line[at] as string
-    if (char === '"') return { bytes: Uint8Array.from(parts), end: at + 1, closed: true }
-    if (char === '\\') {
+  // No character and no escape has more than three bytes for each of its UTF-16 units.
+  const bytes = Buffer.allocUnsafe(3 * (endOfQuote(line, start) - start))
+  let [at, size] = [start + 1, 0]
+  while (at < line.length && line[at] !== '"') {
+    if (line[at] === '\\') {
       const escaped = readEscape(line, at + 1)
-      parts.push(...escaped.bytes)
+      for (const byte of escaped.bytes) bytes[size++] = byte
       at = escaped.end
       continue
     }
-    const symbol = String.fromCodePoint(line.codePointAt(at) as number)
-    parts.push(...ENCODER.encode(symbol))
-    at += symbol.length
+    const from = at
+    while (at < line.length && line[at] !== '"' && line[at] !== '\\') at++
+    size += bytes.write(line.slice(from, at), size)
   }
-  return { bytes: Uint8Array.from(parts), end: at, closed: false }
+  const closed = at < line.length
+  return { bytes: new Uint8Array(bytes.subarray(0, size)), end: closed ? at + 1 : at, closed }
+}
+
+function endOfQuote(line: string, start: number): number {
+  let at = start + 1
+  while (at < line.length && line[at] !== '"') at += line[at] === '\\' ? 2 : 1
+  return at
 }
 
 function readEscape(line: string, at: number): { bytes: Iterable<number>; end: number } {
@@ -119,7 +136,7 @@ function readEscape(line: string, at: number): { bytes: Iterable<number>; end: n
   if (byte !== null) return { bytes: [Number.parseInt(byte[1] as string, 16)], end: at + 3 }
   const point = /^u\{([0-9a-f]{1,6})\}/i.exec(rest)
   const code = Number.parseInt(point?.[1] ?? '', 16)
-  if (point !== null && code <= 0x10ffff) {
+  if (point !== null && code <= 0x10ffff && (code < 0xd800 || code > 0xdfff)) {
     return { bytes: ENCODER.encode(String.fromCodePoint(code)), end: at + point[0].length }
   }
   throw new UsageError('unknown escape in quotes', 'use \\" \\\\ \\n \\r \\t \\xNN or \\u{N}')

@@ -54,11 +54,13 @@ export async function loadLineReaders(): Promise<LineReaders> {
 
 export type Found =
   | { readonly type: 'nothing' }
-  | { readonly type: 'leave' }
+  | { readonly type: 'leave'; readonly hasMore: boolean }
   | { readonly type: 'run'; readonly run: Work }
 
 /** Reads one line. Throws UsageError. */
-export function findCommand(text: string, readers: LineReaders, dotCommands: DotCommands): Found {
+export function findCommand(typed: string, readers: LineReaders, dotCommands: DotCommands): Found {
+  // Pasted text may be indented with no-break spaces, or begin with an invisible character.
+  const text = typed.replace(/^[\s\p{Cf}]+/u, '')
   const line = new LineReader(text)
   const [first = ''] = text.trim().split(/[ \t]/, 1)
   if (first === '' || first.startsWith('#')) return { type: 'nothing' }
@@ -73,13 +75,31 @@ export function findCommand(text: string, readers: LineReaders, dotCommands: Dot
   const read = command && readers.get(command)
   if (command === undefined || read === undefined)
     throw new UsageError(`there is no command ${harmless(first)}`, hint)
-  if (nameOf(command) === 'EXIT') return { type: 'leave' }
+  if (nameOf(command) === 'EXIT') return { type: 'leave', hasMore: !line.atEnd }
+  if (command.takesKey) checkFirstWord(command, text.slice(first.length).trimStart())
   try {
     return { type: 'run', run: read(line, dotCommands) }
   } catch (error) {
     if (!(error instanceof UsageError) || error.hint !== null) throw error
     throw new UsageError(error.message, `Usage: ${command.usage}`)
   }
+}
+
+/** Refuses what the command line would read in another way, and the shell would silently take for a key. */
+function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
+  const hint = 'Write such a key in double quotes: "a key"'
+  if (/^('[^'\s]*\s[^']*'|“[^”\s]*\s[^”]*”)(\s|$)/.test(rest)) {
+    throw new UsageError('only straight double quotes join words', hint)
+  }
+  const flag = /^--([a-z-]+)/.exec(rest)?.[1]
+  // Alone after GET or DEL it can only be the key.
+  if (usage.includes(' key') && !/\s\S/.test(rest)) return
+  if (flag === undefined || new RegExp(`(--|\\[)${flag}\\b`, 'i').test(`${usage} ${help}`)) return
+  const isKnown = COMMANDS.some(({ flags }) =>
+    Object.keys(flags).some((one) => one.split(' ')[0] === flag),
+  )
+  if (isKnown)
+    throw new UsageError(`${usage.split(' ', 1)[0]} takes no --${flag} in the shell`, hint)
 }
 
 /** The command that a word names, in any case, also with a dot before it. */

@@ -7,12 +7,11 @@ import type { ShellOptions, View } from '../output/types.ts'
 import { loadLineReaders } from './dispatch.ts'
 import { execute, type Session } from './execute.ts'
 import { runInteractive } from './interactive.ts'
+import { linesOf } from './script-lines.ts'
 
 export type { DotCommand, ShellClient, ShellOptions } from '../output/types.ts'
 
 const WIDTH_DEFAULT = 80
-/** More than a key, a value and their quotes: a longer line is an error. */
-const LINE_CHARS_MAX = 16 * 1024 * 1024
 
 /** Resolves with the exit code: without a terminal the first failed command's. The client stays open. */
 export async function runShell(options: ShellOptions): Promise<number> {
@@ -65,24 +64,6 @@ async function runLines(
     if (end.leave) break
   }
   return first
-}
-
-/**
- * Lines end with \n or \r\n and nothing else: readline would also end them at a bare \r or at U+2028, and then part of a value
- * would be run as a command.
- */
-export async function* linesOf(input: AsyncIterable<string | Uint8Array>): AsyncGenerator<string> {
-  const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
-  let partial = ''
-  for await (const chunk of input) {
-    partial += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true })
-    const lines = partial.split('\n')
-    partial = lines.pop() ?? ''
-    if (partial.length > LINE_CHARS_MAX) throw new Error('a line is longer than 16 MiB')
-    for (const line of lines) yield line.replace(/\r$/, '')
-  }
-  partial += decoder.decode()
-  if (partial !== '') yield partial.replace(/\r$/, '')
 }
 
 /** Waits while the reader is slow. A reader that has gone is no failure of the command. */

@@ -8,6 +8,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { type Client, connect } from '../../client/node.ts'
 import type { FromFunction, ToFunction } from './function-process.ts'
+import { secretValue } from './secret-value.ts'
 
 /** What a module gets beside the request or event, with its settings and secrets. */
 interface Env {
@@ -17,7 +18,8 @@ interface Env {
 }
 
 type Handler = (about: unknown, env: Env) => unknown
-type Module = Partial<Record<'fetch' | 'scheduled' | 'changed', Handler>>
+const HANDLERS = ['fetch', 'scheduled', 'changed'] as const
+type Module = Partial<Record<(typeof HANDLERS)[number], Handler>>
 
 let start: (parts: ToFunction & { type: 'start' }) => void
 const started = new Promise<ToFunction & { type: 'start' }>((resolve) => {
@@ -36,7 +38,8 @@ process.on('message', (message: ToFunction) => {
 
 const { code, urls, token, tls, settings, secrets } = await started
 const module = await load(code)
-const exports = Object.keys(module)
+// Also the methods of a class instance, which are no keys of its own.
+const exports = HANDLERS.filter((name) => module[name] !== undefined)
 if (urls.length === 0) {
   tell({ type: 'ready', port: 0, exports })
   await new Promise(() => {})
@@ -48,7 +51,10 @@ db.increment = async (...args) => {
   const result = await increment(...args)
   return Object.defineProperty(result, Symbol.toPrimitive, { value: () => result.value })
 }
-const env: Env = { ...settings, ...secrets, kv: db, lock: db.lock.bind(db), once: db.once.bind(db) }
+const values = Object.fromEntries(
+  Object.entries(secrets).map(([key, one]) => [key, secretValue(one)]),
+)
+const env: Env = { ...settings, ...values, kv: db, lock: db.lock.bind(db), once: db.once.bind(db) }
 const server = createServer((request, response) => {
   serve(request, response).catch((error) => {
     console.error(error)

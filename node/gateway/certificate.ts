@@ -3,9 +3,10 @@
  * restart. It must never replace a pair that works by one that does not: a renewal writes one file after the other.
  */
 import { X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
+import { decodeSource, encodingOf } from '../../protocol/text/decode.ts'
+import { INPUT_BYTES_MAX, readFileBytes } from '../../protocol/text/read.ts'
 import type { Log } from '../options/log.ts'
 
 const LOOK_MS = 5000
@@ -111,9 +112,15 @@ export class Certificate {
   }
 }
 
+/** OpenSSL reads PEM only as ASCII. What stands around the blocks may be in any code page. */
+function pemIn(path: string): Buffer {
+  const bytes = readFileBytes(path, INPUT_BYTES_MAX.certificate)
+  return encodingOf(bytes) === null ? bytes : Buffer.from(decodeSource(bytes, path))
+}
+
 function readPair(files: { readonly cert: string; readonly key: string }): CertificatePair {
   try {
-    const pair = { cert: readFileSync(files.cert), key: readFileSync(files.key) }
+    const pair = { cert: pemIn(files.cert), key: pemIn(files.key) }
     createSecureContext(pair)
     return pair
   } catch (error) {

@@ -34,21 +34,27 @@ export function decodeText(
   source: string,
   encoding: Encoding | null = encodingOf(bytes),
 ): string {
+  const text = decodeSource(bytes, source, encoding)
+  if (!text.includes('\0')) return text
+  const what = `${source} has a NUL byte: it is binary, UTF-32, or a mix of UTF-8 and UTF-16`
+  throw new UsageError(what, SAVE_AS_UTF8)
+}
+
+/** The same for code and scripts, which may have a NUL in a string. */
+export function decodeSource(
+  bytes: Uint8Array,
+  source: string,
+  encoding: Encoding | null = encodingOf(bytes),
+): string {
   const text = strictly(bytes, encoding ?? 'utf-8') ?? (encoding === null ? western(bytes) : null)
-  if (text === null) {
-    const wanted = encoding?.toUpperCase() ?? 'UTF-8 or Windows-1252'
-    throw new UsageError(`${source} is not valid ${wanted}`, SAVE_AS_UTF8)
-  }
-  if (text.includes('\0')) {
-    const what = `${source} has a NUL byte: it is binary, UTF-32, or a mix of UTF-8 and UTF-16`
-    throw new UsageError(what, SAVE_AS_UTF8)
-  }
-  // A file that passed through two tools can have two.
-  return text.replace(/^\ufeff+/, '')
+  // A file that passed through two tools can have two BOMs.
+  if (text !== null) return text.replace(/^\ufeff+/, '')
+  const wanted = encoding?.toUpperCase() ?? 'UTF-8 or Windows-1252'
+  throw new UsageError(`${source} is not valid ${wanted}`, SAVE_AS_UTF8)
 }
 
 /** Null: the bytes are not valid in this encoding. A BOM is dropped. */
-export function strictly(bytes: Uint8Array, encoding: Encoding): string | null {
+function strictly(bytes: Uint8Array, encoding: Encoding): string | null {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {

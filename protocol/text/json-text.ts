@@ -4,9 +4,11 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { printParseErrorCode, visit } from 'jsonc-parser'
-import { UsageError } from '../command-error.ts'
+import { CommandError, UsageError } from '../command-error.ts'
 
 export const JSON_DEPTH_MAX = 64
+/** A value costs up to 200 bytes of memory for 3 bytes of text. */
+export const JSON_VALUES_MAX = 500_000
 
 const CAUSES: Readonly<Record<string, string>> = {
   InvalidSymbol: 'unexpected character; keys and strings need straight double quotes',
@@ -27,12 +29,13 @@ interface Open {
 
 /**
  * `source` names the input in errors, and `firstLine` is the number of the text's first line in it. A key that is given twice with
- * different values is an error. Throws UsageError.
+ * different values is an error. Throws CommandError.
  */
 export function parseJsonText(text: string, source: string, firstLine = 1): unknown {
   const top: unknown[] = []
   const outer: Open[] = []
   let open: Open = { members: top, key: '', keyAt: [0, 0] }
+  let count = 0
 
   function refuse(cause: string, [line, column]: Place): never {
     const place = `line ${line + firstLine}, column ${column + 1}`
@@ -40,6 +43,10 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
   }
   function add(value: unknown): void {
     const { members, key, keyAt } = open
+    if (++count > JSON_VALUES_MAX) {
+      const what = `${source} has more than ${JSON_VALUES_MAX} JSON values`
+      throw new CommandError('too-large', what, 'Split it')
+    }
     if (Array.isArray(members)) members.push(value)
     else if (!members.has(key)) members.set(key, value)
     else if (!isDeepStrictEqual(members.get(key), value)) {

@@ -8,11 +8,18 @@ import { decodeText } from './decode.ts'
 const KIB = 1024
 const CHUNK_BYTES = 64 * KIB
 
-/** The most bytes of each kind of input, as it is on disk. docs/reference/limits.md states them. */
+/** The most bytes of each kind of input, as it is on disk. docs/reference/input.md states them. */
 export const INPUT_BYTES_MAX = {
   topic: 64 * KIB,
   token: 64 * KIB,
+  secret: 64 * KIB,
   config: KIB * KIB,
+  /** Of a script. More than a key, a value and their quotes. */
+  line: 16 * KIB * KIB,
+  /** The largest one that a node accepts, with escapes or in UTF-16. */
+  transaction: 32 * KIB * KIB,
+  /** The largest function, in UTF-16. */
+  module: 2 * KIB * KIB,
   /** The bundle of all public authorities has about 200 KiB. */
   certificate: 4 * KIB * KIB,
 } as const

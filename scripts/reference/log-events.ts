@@ -44,6 +44,7 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
     'At start, an incomplete last write was cut from the log. This is normal after a crash.',
   'log.unreadable':
     'An old log entry that a follower needs cannot be read. A snapshot takes its place.',
+  'machine.encoding': 'The module of `--machine` is not valid UTF-8.',
   'machine.no-second-process':
     'A second process of the `--machine-exec` program could not be started.',
   'machine.query-changed-state': 'A query of the `--machine-exec` program changed its state.',

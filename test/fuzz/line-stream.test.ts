@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { linesOf } from '../../cli/shell/shell.ts'
+import { linesOf } from '../../cli/shell/script-lines.ts'
 import { codePoint } from '../support/code-point.ts'
 import { holdsLater } from './runs.ts'
 
@@ -23,9 +23,9 @@ async function read(pieces: readonly (string | Uint8Array)[]): Promise<string[]>
   return lines
 }
 
-/** The plain definition: text, cut at every \n, one \r before it taken away; nothing after the last one is no line. */
-function expected(bytes: Uint8Array): string[] {
-  const lines = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes).split('\n')
+/** The plain definition: cut at every \n, one \r before it taken away; nothing after the last one is no line. */
+function expected(text: string): string[] {
+  const lines = text.split('\n').map((line) => line.replace(/^\ufeff+/, ''))
   if (lines.at(-1) === '') lines.pop()
   return lines.map((line) => (line.endsWith('\r') ? line.slice(0, -1) : line))
 }
@@ -37,15 +37,30 @@ const text = fc.array(
   ),
   { maxLength: 20 },
 )
-const bytes = fc.oneof(
-  text.map((parts) => new TextEncoder().encode(parts.join(''))),
-  fc.uint8Array({ maxLength: 40 }),
+const places = fc.array(fc.nat(), { maxLength: 8 })
+const encode = fc.constantFrom(
+  (script: string) => Buffer.from(script),
+  (script: string) => Buffer.from(`\ufeff${script}`),
+  (script: string) => Buffer.from(`\ufeff${script}`, 'utf16le'),
+  (script: string) => Buffer.from(script, 'utf16le').swap16(),
 )
 
-stream('cut anywhere', async () => {
+stream('cut anywhere, in any encoding', async () => {
   await holdsLater(
-    fc.asyncProperty(bytes, fc.array(fc.nat(), { maxLength: 8 }), async (all, places) => {
-      assert.equal(await read(cut(all, places)), expected(all))
+    fc.asyncProperty(text, encode, places, async (parts, bytesOf, at) => {
+      const script = `#\n${parts.join('')}`
+      assert.equal(await read(cut(bytesOf(script), at)), expected(script))
+    }),
+    1000,
+  )
+})
+
+stream('any bytes give the same lines or are refused, however they are cut', async () => {
+  const outcome = (pieces: readonly Uint8Array[]) =>
+    read(pieces).catch((error) => (error.code === 'usage' ? 'refused' : Promise.reject(error)))
+  await holdsLater(
+    fc.asyncProperty(fc.uint8Array({ maxLength: 40 }), places, async (all, at) => {
+      assert.equal(await outcome(cut(all, at)), await outcome([all]))
     }),
     1000,
   )

@@ -3,7 +3,7 @@ import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { harmless, LineReader, shown, wordFor } from '../../../cli/output/words.ts'
-import { linesOf } from '../../../cli/shell/shell.ts'
+import { linesOf } from '../../../cli/shell/script-lines.ts'
 import { UsageError } from '../../../protocol/command-error.ts'
 import { codePoint } from '../../support/code-point.ts'
 

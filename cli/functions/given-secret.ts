@@ -1,0 +1,48 @@
+/** The secret of `functions secret`. Never an argument: the process list and the history of the shell would show it. */
+import { isUtf8 } from 'node:buffer'
+import { declaredEncoding, decodeSource, encodingOf } from '../../protocol/text/decode.ts'
+import { INPUT_BYTES_MAX, readStreamBytes } from '../../protocol/text/read.ts'
+import { type Invocation, switchFlag, UsageError } from '../command.ts'
+
+const CONTROL = /[^\P{Cc}\t\r\n]/u
+
+export async function givenSecret(invocation: Invocation): Promise<string | Uint8Array> {
+  const { stdin } = invocation.io
+  const bytes = stdin.isTTY
+    ? new Uint8Array(0)
+    : await readStreamBytes(stdin, 'the secret', INPUT_BYTES_MAX.secret)
+  const secret = switchFlag(invocation, 'bytes') ? bytes : secretIn(bytes)
+  if (secret.length > 0) return secret
+  throw new UsageError('give the secret on stdin: raft-p2p functions secret <name> <KEY> < FILE')
+}
+
+/**
+ * Text without its last line end, or else the bytes as they are. A single line that has a line end loses the white space around it, so
+ * `printf ' a '` gives a secret with spaces.
+ */
+export function secretIn(bytes: Uint8Array): string | Uint8Array {
+  const text = textIn(bytes)
+  if (text === null) return bytes
+  if (CONTROL.test(text) || !/[\r\n]/.test(text)) return text
+  const line = text.trim()
+  return /[\r\n]/.test(line) ? text.replace(/\r?\n$/, '') : line
+}
+
+/** A random key is often valid Windows-1252, so an encoding other than UTF-8 counts only with more signs of a text. */
+function textIn(bytes: Uint8Array): string | null {
+  const encoding = encodingOf(bytes)
+  const text = decoded(bytes, encoding)
+  const isPrintable = text !== null && !CONTROL.test(text)
+  const isDeclared = declaredEncoding(bytes) !== null
+  if (isPrintable && (isDeclared || (encoding === null && text.endsWith('\n')))) return text
+  if (isPrintable && encoding !== null && /^[\p{ASCII}\xa0-\xff]+$/u.test(text)) return text
+  return isUtf8(bytes) ? decoded(bytes, 'utf-8') : null
+}
+
+function decoded(bytes: Uint8Array, encoding: ReturnType<typeof encodingOf>): string | null {
+  try {
+    return decodeSource(bytes, 'the secret', encoding)
+  } catch {
+    return null
+  }
+}

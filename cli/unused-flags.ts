@@ -1,0 +1,79 @@
+/** The flags that only some forms of a command use. In the other forms they are not dropped silently. */
+import { type Invocation, UsageError, warn } from './command.ts'
+
+interface Use {
+  readonly command: string
+  readonly flags: readonly string[]
+  /** The forms that use them, for the message. */
+  readonly form: string
+  readonly isUsed: (args: readonly string[], flags: Invocation['flags']) => boolean
+  /** Without the flag the command does something else than the user asked for, so it is refused. Any other gets a warning. */
+  readonly matters?: boolean
+}
+
+const after =
+  (word: string): Use['isUsed'] =>
+  ([action]) =>
+    action === word
+
+const USES: readonly Use[] = [
+  {
+    command: 'token',
+    flags: ['revoke', 'grace'],
+    form: 'token rotate',
+    isUsed: after('rotate'),
+    matters: true,
+  },
+  {
+    command: 'token',
+    flags: ['role'],
+    form: 'token; rotate renews every role',
+    isUsed: ([action]) => action !== 'rotate',
+  },
+  {
+    command: 'deploy',
+    flags: ['cron', 'watch'],
+    form: 'a deploy with a file',
+    isUsed: (_, { rollback }) => !rollback,
+    matters: true,
+  },
+  { command: 'functions', flags: ['follow'], form: 'functions logs', isUsed: after('logs') },
+  {
+    command: 'functions',
+    flags: ['bytes'],
+    form: 'functions secret',
+    isUsed: after('secret'),
+    matters: true,
+  },
+  {
+    command: 'members',
+    flags: ['with', 'revoke', 'dry-run', 'if-config'],
+    form: 'a change of members',
+    isUsed: ([action = 'list']) => action !== 'list',
+  },
+  { command: 'config', flags: ['dry-run', 'if-config'], form: 'config set', isUsed: after('set') },
+  {
+    command: 'elect',
+    flags: ['ttl', 'wait'],
+    form: 'elect <name> <value>',
+    isUsed: (args) => args.length > 1,
+  },
+  {
+    command: 'context',
+    flags: ['connect', 'topic', 'topic-file', 'data', 'token', 'tls-ca'],
+    form: 'context add',
+    isUsed: after('add'),
+  },
+]
+
+/** Throws UsageError. */
+export function checkUnusedFlags(name: string, { args, flags, io }: Invocation): void {
+  for (const use of USES.filter(
+    ({ command, isUsed }) => command === name && !isUsed(args, flags),
+  )) {
+    for (const flag of use.flags.filter((one) => flags[one] !== undefined)) {
+      if (use.matters) throw new UsageError(`--${flag} is for ${use.form}`)
+      warn(io, `--${flag} has no effect here: it is for ${use.form}`)
+    }
+  }
+}

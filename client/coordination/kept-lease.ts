@@ -1,7 +1,7 @@
 /**
  * A lease that this process keeps alive, and the signal that tells when it can no longer prove that the lease lives. Locks and runs stand on
  * it. The evidence is the time since the last successful keep-alive was *sent*: the cluster began the lease anew after that moment, and a
- * lease never ends early. A caller that only waits needs no evidence, and so keeps its place through an outage.
+ * lease never ends early. A caller that only waits needs no evidence, and keeps its place for as long as the cluster does.
  */
 
 import { RaftError } from '../../protocol/errors.ts'
@@ -150,8 +150,8 @@ export class KeptLease {
 }
 
 /**
- * Resolves after the first attempt, and never fails. Further attempts follow while the client is open: leases do not age during an outage,
- * so the next caller would wait for the whole `ttlMs` after it.
+ * Resolves after the first attempt, and never fails. Further attempts follow while the client is open, or the next caller would wait for
+ * the rest of `ttlMs` after a short outage.
  */
 export function revoke(
   db: LeaseClient,

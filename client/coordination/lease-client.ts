@@ -22,6 +22,7 @@ import type { WatchEvent, WatchOptions, WatchTarget } from '../watch.ts'
 export interface LeaseClient {
   /** Aborts when the client is closed. */
   readonly closed: AbortSignal
+  leader(): { readonly term: number } | null
   grantLease(ttlMs: number, options?: GrantOptions): Promise<{ lease: number }>
   keepLease(lease: number, options?: CallOptions): Promise<{ ttlMs: number }>
   revokeLease(lease: number, options?: CallOptions): Promise<void>

@@ -45,6 +45,9 @@ const KEEP_MS_DEFAULT = 24 * 60 * 60 * 1000
 /** The function has run, so after the caller's signal its result is still worth this wait. */
 const FINISH_MS = 10_000
 
+/** After an election a live caller, whose lease has ended in the outage, gets this long to take up its own mark again. */
+const RETAKE_MS = 2_000
+
 const { json: JSON_TYPE, bytes: BYTES_TYPE, started: STARTED } = ONCE_TYPES
 
 export type Result = Pick<KvItem, 'value' | 'mediaType'>
@@ -99,6 +102,7 @@ export async function beginRun(
   const markMs = retry ? ttlMs + (keepMs === FOREVER ? KEEP_MS_DEFAULT : keepMs) : FOREVER
   return Wait.during({ db, clock, what: keys.run }, options, async (wait) => {
     const start = new Start(db, keys, wait)
+    let term = db.leader()?.term
     try {
       for (;;) {
         const { run, runner } = await wait.retried(() => readKeys(db, keys, wait.signal))
@@ -108,7 +112,12 @@ export async function beginRun(
           await wait.retried(() => untilRunnerGoes(db, keys, runner, wait))
           continue
         }
-        if (run !== undefined && !retry && !start.isOwn(run)) throw unfinished(key, run)
+        if (run !== undefined && !retry && !start.isOwn(run)) {
+          if (term === db.leader()?.term) throw unfinished(key, run)
+          term = db.leader()?.term
+          await clock.wait(RETAKE_MS, wait.signal)
+          continue
+        }
         const begun = await start.attempt(run, { ttlMs, markMs, isDelegated })
         if (begun !== null) return begun
       }

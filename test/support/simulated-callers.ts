@@ -51,11 +51,12 @@ export class SimulatedWorld {
   readonly timers = new Set<Timer>()
   /** The history forgets the revisions below it. */
   firstRevision = 0
-  /** No quorum: calls fail at once, and leases do not age. */
+  /** No quorum: calls fail at once. Leases age, and end when it is back. */
   isDown = false
   /** Writes that grow the state fail with `quota`. */
   isFull = false
-  #downMs = 0
+  term = 1
+  #wasDown = false
 
   /** At level 1 it is a cluster of 0.1.0. */
   constructor(level = 2) {
@@ -75,16 +76,20 @@ export class SimulatedWorld {
   /** Lets time pass. Everything that is due happens at its time, except in frozen processes. */
   async run(ms: number): Promise<void> {
     const endMs = this.nowMs + ms
+    if (this.#wasDown && !this.isDown) {
+      this.term++
+      this.model.advance(this.nowMs)
+    }
+    this.#wasDown = this.isDown
     for (;;) {
       await settled()
       const due = [...this.timers].filter(({ process }) => !process.isFrozen)
       const next = due.sort((a, b) => a.dueMs - b.dueMs)[0]
       const ends = this.isDown ? [] : [...this.model.leases.values()]
-      const leaseMs = Math.min(...ends.map(({ endsMs }) => endsMs + this.#downMs))
+      const leaseMs = Math.min(...ends.map(({ endsMs }) => endsMs))
       const stepMs = Math.min(next?.dueMs ?? endMs, leaseMs, endMs)
-      if (this.isDown) this.#downMs += Math.max(0, stepMs - this.nowMs)
       this.nowMs = Math.max(this.nowMs, stepMs)
-      this.model.advance(this.nowMs - this.#downMs)
+      if (!this.isDown) this.model.advance(this.nowMs)
       this.wake()
       if (next !== undefined && next.dueMs <= this.nowMs) {
         this.timers.delete(next)
@@ -141,6 +146,7 @@ export class SimulatedProcess implements Clock {
         this.#lease({ type: 'keepLease', lease }, options),
       revokeLease: (lease: number, options?: CallOptions) =>
         this.#lease({ type: 'revokeLease', lease }, options),
+      leader: () => ({ term: world.term }),
       endLeaseWith: async () => {},
       claim: async (operation: ClaimOperation, signal: AbortSignal) => {
         const result = decodeClaimResult(

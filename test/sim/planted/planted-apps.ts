@@ -131,8 +131,8 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a live caller takes its own mark for an unfinished run',
     file: 'client/coordination/once.ts',
-    find: ' && !retry && !start.isOwn(run)) throw',
-    replace: ' && !retry) throw',
+    find: ' && !retry && !start.isOwn(run)) {',
+    replace: ' && !retry) {',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'jobs',
@@ -150,8 +150,8 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a function that did not finish runs again, though it may not',
     file: 'client/coordination/once.ts',
-    find: 'if (run !== undefined && !retry && !start.isOwn(run)) throw unfinished(key, run)\n',
-    replace: '',
+    find: 'if (run !== undefined && !retry && ',
+    replace: 'if (run !== undefined && false && ',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',

@@ -194,6 +194,23 @@ test('an outage just as the key is taken delays the run', async (level) => {
   }
 })
 
+test('other callers do not take a long outage at the start for an unfinished run', async (level) => {
+  const world = new SimulatedWorld(level)
+  const [first, second] = [world.process(), world.process()]
+  loseAnswer(first, () => Object.assign(first, { isCutOff: true }))
+  const calls = [run(first, () => 'first')]
+  await world.run(0)
+  calls.push(run(second, () => 'second'))
+  await world.run(0)
+  world.isDown = true
+  await world.run(60_000)
+  world.isDown = false
+  await world.run(1_000)
+  first.isCutOff = false
+  await world.run(2_000)
+  assert.equal(await Promise.all(calls), ['first', 'first'])
+})
+
 test('a caller that gives up before its function began leaves the job to the others', async (level) => {
   const world = new SimulatedWorld(level)
   const process = world.process()

@@ -4,6 +4,7 @@
  * bootstrap node: every way in is filtered here. On Bun and Deno no native code may be touched: it kills the process.
  */
 import { createSocket } from 'node:dgram'
+import { createRequire, Module } from 'node:module'
 import { type Endpoint, isHostIPv4, parseEndpoint } from './addresses.ts'
 import type { HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
 import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
@@ -42,11 +43,27 @@ export interface DhtNodes {
  * hyperdht that copy. Yarn gives it the newest 6.x, and a package cannot override that: so the base class is set here.
  */
 export async function loadHyperDht(): Promise<HyperDhtClass> {
+  if ('pnp' in process.versions) preloadUnderPlugAndPlay()
   const { default: HyperDHT } = await import('hyperdht')
   const { default: Pinned } = await import('dht-rpc')
   Object.setPrototypeOf(HyperDHT, Pinned)
   Object.setPrototypeOf(HyperDHT.prototype, Pinned.prototype)
   return HyperDHT as HyperDhtClass
+}
+
+/** hyperdht loads bogon 1.3.0, which requires b4a without declaring it. Yarn's loader refuses that, so it gets this package's copy. */
+function preloadUnderPlugAndPlay(): void {
+  const load = createRequire(import.meta.url)
+  const b4a: unknown = load('b4a')
+  const usual = Module.prototype.require
+  Module.prototype.require = function (this: Module, id: string) {
+    return id === 'b4a' ? b4a : usual.call(this, id)
+  } as typeof usual
+  try {
+    load('hyperdht')
+  } finally {
+    Module.prototype.require = usual
+  }
 }
 
 /** Tests and closed networks set this: then no packet may reach the public DHT. */

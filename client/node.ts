@@ -4,7 +4,7 @@
  */
 import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
-import { explainNativeCode } from '../protocol/native-code.ts'
+import { loadNativeCode } from '../protocol/native-code.ts'
 import type { ClientRole } from '../protocol/secure/client-hello.ts'
 import { openTls } from '../protocol/secure/node-tls.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
@@ -45,7 +45,8 @@ export async function connect(
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? webSocketWith(tls) })
   }
   // With native code, which clients without a topic do not load.
-  const { connectByTopic } = await import('./connection/topic-client.ts').catch(explainNativeCode)
+  await loadNativeCode()
+  const { connectByTopic } = await import('./connection/topic-client.ts')
   const { token: _, ...others } = options
   const access = { role, operator: options.operator }
   return connectByTopic(topic, access, (WebSocket) => connectWith(urls, { ...others, WebSocket }))

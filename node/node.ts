@@ -4,9 +4,10 @@
  */
 
 import { UsageError } from '../protocol/command-error.ts'
+import { loadNativeCode } from '../protocol/native-code.ts'
 import { withLocalPaths } from './local/given-options.ts'
 import { logReading, settleTopic, topicInText } from './local/settle-topic.ts'
-import { type LocalNode, startNode } from './local-node.ts'
+import type { LocalNode } from './local-node.ts'
 import { machineOf } from './machines/define-machine.ts'
 import {
   gatherProgramOptions,
@@ -80,6 +81,9 @@ export async function createNode(
   }
   const nodeLog = logOf(log, resolved)
   logReading(nodeLog, settled)
+  // With native code. A static import would fail without a reason.
+  await loadNativeCode()
+  const { startNode } = await import('./local-node.ts')
   return startNode(resolved, { log: nodeLog, machine: own, folders })
 }
 

@@ -20,8 +20,18 @@ class NativeCodeError extends Error {
   readonly code = 'native-code'
 }
 
-/** For the `catch` of an `import()` that reaches sodium-native. Other errors pass unchanged. */
-export function explainNativeCode(error: unknown): never {
+let loading: Promise<unknown> | undefined
+
+/**
+ * Call it before importing a module that reaches sodium-native. To catch that import is not enough: when a CommonJS dependency of an ES
+ * module throws, Node 20 also ends the process with an unhandled rejection.
+ */
+export async function loadNativeCode(): Promise<void> {
+  loading ??= import('@hyperswarm/secret-stream').catch(explain)
+  await loading
+}
+
+function explain(error: unknown): never {
   const reason = reasonOf(error ?? {})
   if (reason === null) throw error
   const message = `Cannot load sodium-native, the native code of encrypted links: ${reason} ${TOKEN}`

@@ -15,7 +15,7 @@ const PACKAGES = ['ws', 'croner']
 const withoutTopics: Plugin = {
   name: 'without topics',
   setup({ onResolve }) {
-    onResolve({ filter: /\/topic[\w-]*\.ts$/ }, ({ kind }) =>
+    onResolve({ filter: /\/topic[\w-]*\.ts$|secret-stream$/ }, ({ kind }) =>
       kind === 'dynamic-import' ? { external: true } : null,
     )
   },

@@ -18,7 +18,7 @@ import {
   sizeText,
   step,
 } from '../../protocol/diagnosis/diagnosis.ts'
-import { explainNativeCode } from '../../protocol/native-code.ts'
+import { loadNativeCode } from '../../protocol/native-code.ts'
 
 export interface Check {
   readonly name: string
@@ -65,7 +65,7 @@ function isSupportedNode(major: number, minor: number): boolean {
 /** No check where it loads. */
 export async function checkNativeCode(): Promise<Check[]> {
   try {
-    await import('../../protocol/secure/noise-channel.ts').catch(explainNativeCode)
+    await loadNativeCode()
     return []
   } catch (error) {
     return [check('native', 'failed', (error as Error).message)]

@@ -8,6 +8,7 @@ import { discoveryOptions } from '../../node/local/from-options.ts'
 import { type GivenOptions, resolveOptions } from '../../node/options/config.ts'
 import { newKeyPair } from '../../node/options/key-pair.ts'
 import type { DerivedTopic } from '../../node/options/topic.ts'
+import { loadNativeCode } from '../../protocol/native-code.ts'
 
 /** The longest search, and how long it continues after the first address: the other nodes answer soon after it. */
 const SEARCH_MS_MAX = 8000
@@ -20,6 +21,8 @@ export async function discoverUrls(
   topics: readonly DerivedTopic[],
   given: GivenOptions,
 ): Promise<string[]> {
+  // The DHT and the link need it. Without it the search would only report that it found nothing.
+  await loadNativeCode()
   const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
   const searches = topics.map((derived) => {
     const options = resolveOptions(own, { topic: '', isPhrase: derived.isPhrase, isTty: false })

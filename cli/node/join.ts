@@ -15,7 +15,7 @@ import {
 import { createLog, type Log } from '../../node/options/log.ts'
 import { type ParsedTopic, parseTopic } from '../../node/options/topic.ts'
 import { dataRoot } from '../../node/storage/directory.ts'
-import { explainNativeCode } from '../../protocol/native-code.ts'
+import { loadNativeCode } from '../../protocol/native-code.ts'
 import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
@@ -130,7 +130,8 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     const detail = 'a phrase can be guessed, and any machine that knows it can become a member'
     log('warn', 'topic.phrase', { detail, advice: 'make a random topic with: raft-p2p topic' })
   }
-  const { startNode } = await import('../../node/local-node.ts').catch(explainNativeCode)
+  await loadNativeCode()
+  const { startNode } = await import('../../node/local-node.ts')
   const starting = ownMachine(options, log).then((machine) => startNode(options, { log, machine }))
   // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
   const node = await Promise.race([starting, ending.ended])

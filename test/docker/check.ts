@@ -11,12 +11,16 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { deriveTopic, randomTopic } from '../../node/options/topic.ts'
 import type { NodeStatus } from '../../node/service.ts'
+import { CERTIFICATE, CERTIFICATE_KEY } from '../support/network/certificate.ts'
 import { patience, throwIfLate } from '../support/patience.ts'
 
 const PROJECT = `raft-p2p-test-${process.pid}`
 /** compose.yml names it after the project. */
 const IMAGE = PROJECT
 const SECRET_FILE = join(tmpdir(), `${PROJECT}-topic`)
+const PEM_FILE = join(tmpdir(), `${PROJECT}-pem`)
+/** The name of a container beside those of the compose file. */
+const SINGLE = `${PROJECT}-single`
 /** What a plain `docker compose up` starts. */
 const COUNT_DEFAULT = 3
 const COUNT = Number(process.argv[2] ?? COUNT_DEFAULT)
@@ -53,8 +57,9 @@ function enterProject(): void {
   process.once('exit', (code) => {
     if (code !== 0) spawnSync('docker', ['compose', 'logs', '--tail', '30'], { stdio: 'inherit' })
     spawnSync('docker', ['compose', 'down', '--volumes', '-t', '2'])
+    spawnSync('docker', ['rm', '--force', '--volumes', SINGLE])
     spawnSync('docker', ['image', 'rm', IMAGE])
-    rmSync(SECRET_FILE, { force: true })
+    for (const file of [SECRET_FILE, PEM_FILE]) rmSync(file, { force: true })
   })
 }
 
@@ -147,6 +152,43 @@ function assertNoTopicInImage(): void {
   assert.equal(JSON.parse(given.stdout).topic, `${topic.slice(0, 7)}...`, given.stderr)
 }
 
+async function until(what: string, holds: () => boolean): Promise<void> {
+  const startedMs = Date.now()
+  while (!holds()) {
+    throwIfLate(startedMs, DEADLINE_MS, what)
+    await new Promise((resolve) => setTimeout(resolve, 500))
+  }
+}
+
+/** With TLS on another port, and a state machine that is a program, on a read-only root without a tmpfs. */
+async function assertHealthyWhenChanged(): Promise<void> {
+  writeFileSync(PEM_FILE, CERTIFICATE + CERTIFICATE_KEY, { mode: 0o644 })
+  const program = `echo '{"name":"idle"}'; while read -r line; do echo '{"value":0}'; done`
+  docker(
+    ...['run', '--detach', '--name', SINGLE, '--read-only', '--network', 'none'],
+    ...['-v', `${PEM_FILE}:/run/pem:ro`, IMAGE, 'join', randomTopic(), '--expect', '1'],
+    ...['--dht', 'off', '--listen', '0.0.0.0:7801', '--machine-exec', program],
+    ...['--tls-cert', '/run/pem', '--tls-key', '/run/pem'],
+  )
+  const health = () => docker('inspect', '-f', '{{.State.Health.Status}}', SINGLE).trim()
+  await until('a healthy container', () => health() === 'healthy')
+}
+
+/** The container with the first slot leaves: after a restart the others must still find theirs. */
+async function assertLeaveLasts(all: readonly string[]): Promise<void> {
+  const logOf = (one: string) => spawnSync('docker', ['logs', one], { encoding: 'utf8' }).stderr
+  const leaver = all.find((one) => /"data":"[^"]*\/1"/.test(logOf(one))) ?? ''
+  const others = all.filter((one) => one !== leaver)
+  const staying = identities(await agreed(others))
+  docker('exec', leaver, 'raft-p2p', 'leave')
+  docker('compose', 'stop')
+  docker('compose', 'start')
+  await until('an idle container', () => logOf(leaver).match(/"node\.idle"/g)?.length === 2)
+  const statuses = await agreed(others)
+  assert.deepEqual(identities(statuses), staying)
+  for (const { members } of statuses) assert.equal(members.length, others.length)
+}
+
 if (spawnSync('docker', ['info']).status !== 0) {
   console.error('This test needs Docker with Compose, and `docker info` fails.')
   process.exit(1)
@@ -193,3 +235,8 @@ up(more)
 assert.deepEqual(running(), names(COUNT + 1), 'a number in the environment is kept by each up')
 assert.equal((await agreed(names(COUNT + 1)))[0]?.clusterId, before[0]?.clusterId)
 console.log('a cluster that has grown keeps its size')
+
+await assertLeaveLasts(names(COUNT + 1))
+console.log('a node that has left stays away')
+await assertHealthyWhenChanged()
+console.log('healthy with TLS on another port, and with --machine-exec on a read-only root')

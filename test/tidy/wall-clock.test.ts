@@ -1,0 +1,48 @@
+/** Intervals and deadlines use the monotonic clock. Each reading of the wall clock in the product is listed here, with its reason. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { codeOnly, projectFiles, read } from './source.ts'
+
+const PRODUCT = /^(protocol|client|discovery|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
+/** A time that is only printed or stored as text. */
+const STAMP = /\bnew Date\(\)\.to\w*String\(/g
+
+/** By file: how many readings, and why the monotonic clock will not do. */
+const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
+  'cli/data/new-revisions.ts': [1, 'revisions after a restore must exceed those of a lost cluster'],
+  'client/coordination/clock.ts': [3, 'cron ticks; a lease also runs out during a suspend'],
+  'client/coordination/ticks.ts': [1, 'whether a cron expression ever matches'],
+  'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
+  'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
+  'node/gateway/http/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
+  'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
+  'node/metrics/report.ts': [1, 'process_start_time_seconds'],
+  'node/options/log.ts': [1, 'the time of a log line'],
+  'node/storage/lock-holder.ts': [2, 'compares the start of a process with the time of a file'],
+  'protocol/files/draft.ts': [1, 'the age of a file that another process wrote'],
+  'web/dashboard/live-cluster.ts': [1, 'the time shown beside an event'],
+  'web/dashboard/steady-clock.ts': [2, 'notices a suspend, and labels the time axis'],
+}
+
+function readingsIn(source: string): number {
+  return codeOnly(source).replace(STAMP, '').match(READING)?.length ?? 0
+}
+
+const clock = suite('wall clock')
+
+clock('is read only where it is justified; an interval takes performance.now()', () => {
+  const found = projectFiles()
+    .filter((path) => PRODUCT.test(path))
+    .map((path) => [path, readingsIn(read(path))] as const)
+    .filter(([, count]) => count > 0)
+  const listed = Object.entries(JUSTIFIED).map(([path, [count]]) => [path, count])
+  assert.equal(Object.fromEntries(found), Object.fromEntries(listed))
+})
+
+clock('every form of reading counts; stamps, conversions and comments do not', () => {
+  assert.is(readingsIn('Date.now() - +new Date() + f(Date.now) + +new Date'), 4)
+  assert.is(readingsIn('new Date().toISOString() + new Date(atMs) // Date.now()'), 0)
+})
+
+clock.run()

@@ -164,7 +164,7 @@ export function encodeBriefly<T>(
 }
 
 function outOfRange(value: number, bits: number): RangeError {
-  return new RangeError(`bug: ${value} is no unsigned integer of ${bits} bits`)
+  return new RangeError(`${value} is no unsigned integer of at most ${2 ** bits - 1}`)
 }
 
 /** Returns views of its input: copy (`slice`) what outlives the buffer. Throws MalformedError past the end. */

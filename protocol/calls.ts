@@ -5,6 +5,10 @@
  */
 import { RaftError } from './errors.ts'
 import { decodeJsonObject } from './json.ts'
+import { excessOfJson, JSON_DEPTH_MAX } from './json-measure.ts'
+
+/** The list of the call is one more level. */
+const CALL_LIMITS = { depthMax: JSON_DEPTH_MAX + 1, valuesMax: Number.POSITIVE_INFINITY }
 
 export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
   // A text would be spread into its characters.
@@ -14,7 +18,10 @@ export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
     /[\u0080-\uffff]/g,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
-  return new TextEncoder().encode(ascii)
+  const call = new TextEncoder().encode(ascii)
+  if (excessOfJson(call, CALL_LIMITS) === null) return call
+  const message = `the arguments of "${name}" are nested at most ${JSON_DEPTH_MAX} levels deep`
+  throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: false })
 }
 
 /** Throws a RaftError with `command-failed` when the function threw. */

@@ -69,7 +69,7 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   closing: 'The node is stopping: try again when another node leads',
   overloaded: 'Try again in a moment',
   quota: 'Delete keys, or raise the limit with: raft-p2p config set max-state=BYTES',
-  'too-large': 'Split the value, or raise the limit of every node: --max-value BYTES',
+  'too-large': 'Split it, or raise the limit of every node: --max-value, --max-key or --max-steps',
   locked: 'Stop the node that uses it with: raft-p2p stop',
   'port-in-use': 'Name another port with --listen, or leave --listen out to take a free one',
   'corrupt-log': 'Restore the file, or enter again as a new member with: raft-p2p rejoin',

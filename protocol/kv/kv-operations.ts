@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
 import { bytesOfNumber, wholeNumberOf } from './counters.ts'
 import { ttlMistake } from './expiry.ts'
-import { isMediaType, readAscii, writeAscii } from './items.ts'
+import { isMediaType, MEDIA_TYPE_BYTES_MAX, readAscii, writeAscii } from './items.ts'
 import type { Part } from './keys.ts'
 import {
   type Growth,
@@ -98,7 +98,9 @@ export function writeKvOperation(writer: ByteWriter, operation: KvOperation): vo
   if (condition.type === 'revision') writer.u64(condition.revision)
   if (lease > 0) writer.u64(lease)
   if (mediaType !== '') {
-    if (!isMediaType(mediaType)) throw new MalformedError('this is no media type')
+    if (!isMediaType(mediaType)) {
+      throw new MalformedError(`a media type has at most ${MEDIA_TYPE_BYTES_MAX} ASCII characters`)
+    }
     writeAscii(writer.u8(mediaType.length), mediaType)
   }
   if (ttlMs !== undefined) writer.u64(ttlMs)

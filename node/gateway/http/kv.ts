@@ -30,9 +30,11 @@ export async function writeKey(
   }
   const guard = writeCondition(exchange.request.headers)
   const condition = 'revisions' in guard ? { type: 'none' } : guard
-  const value = OPERATIONS[type].hasValue
+  const body = OPERATIONS[type].hasValue
     ? await exchange.body('a value', store.limits.valueBytesMax)
     : null
+  // A number from `echo` or a file ends with a line break.
+  const value = body !== null && type === 'increment' ? trimmed(body) : body
   const attributes = type === 'put' ? attributesOf(exchange) : {}
   const carried = value === null ? {} : { value, ...attributes }
   const operation = { type, key, condition, ...carried } as KvOperation
@@ -104,6 +106,10 @@ export async function listLeases(store: Store, exchange: Exchange): Promise<void
   const after = numberOf(exchange.target, 'after') ?? 0
   const print = printPage(exchange, leaseListPieces)
   await store.listLeases(exchange.call, { after, ...pageOf(exchange) }, print)
+}
+
+function trimmed(text: Uint8Array): Uint8Array {
+  return Buffer.from(Buffer.from(text).toString().trim())
 }
 
 function keyOf({ limits }: Store, exchange: Exchange): Uint8Array {

@@ -64,6 +64,10 @@ limits('the library refuses, and the calls around it are not disturbed', async (
     'a key': [() => db.get(huge), /8388608/],
     'a prefix': [() => db.watch(huge).next(), /8388608/],
     'a shorter prefix': [() => db.watch(huge.slice(-70_000)).next(), /1024/],
+    'nested arguments': [
+      () => db.call('f', [JSON.parse(`${'['.repeat(65)}${']'.repeat(65)}`)]),
+      /64/,
+    ],
     'a verb': [() => db.admin('config.set', { settings: huge.slice(-2 * MIB) }), /1048576/],
   }
   for (const [what, [call, limit]] of Object.entries(calls)) {

@@ -111,7 +111,9 @@ standards('9110, 13.1.1: a list of tags guards every method, once and atomically
   await put(lab, '1', { 'content-type': 'text/x-count' })
   const send = (method: string, tags: string, more: HttpCall = {}) =>
     http(lab, '/v1/kv/a', { method, ...more, headers: { 'if-match': tags, ...more.headers } })
-  const racing = await Promise.all([1, 2, 3].map(() => send('PATCH', '"9", "1"', { body: '4' })))
+  const racing = await Promise.all(
+    [1, 2, 3].map(() => send('PATCH', '"9", "1"', { body: '4\r\n' })),
+  )
   assert.equal(racing.map(({ status }) => status).sort(), [200, 412, 412])
   assert.equal(racing.find(({ status }) => status === 200)?.json, { revision: 2, value: 5 })
   const once = { body: 'x', headers: { 'idempotency-key': 'k' } }

@@ -10,6 +10,7 @@ import {
   CLUSTER_FLAGS,
   CONTEXTS_MAX,
   type Context,
+  changeContexts,
   contextCalled,
   LOCAL,
   loadContexts,
@@ -22,11 +23,12 @@ const HELP = 'See: raft-p2p context --help'
 
 export const context: Run = async (invocation) => {
   const [action = 'list', name] = invocation.args
-  const saved = loadContexts(invocation.io.env)
-  if (action === 'list' && name === undefined) return list(invocation, saved)
-  if (action === 'add' && name !== undefined) return add(invocation, saved, name)
-  if (action === 'use' && name !== undefined) return use(invocation, saved, name)
-  if (action === 'remove' && name !== undefined) return remove(invocation, saved, name)
+  const { env } = invocation.io
+  if (action === 'list' && name === undefined) return list(invocation, loadContexts(env))
+  const change = new Map(Object.entries({ add, use, remove })).get(action)
+  if (change !== undefined && name !== undefined) {
+    return changeContexts(env, (saved) => change(invocation, saved, name))
+  }
   throw new UsageError('context takes add, use or remove, and a name', HELP)
 }
 

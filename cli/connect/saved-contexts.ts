@@ -5,6 +5,7 @@
 import { dirname, join } from 'node:path'
 import { type Checked, listOf, objectOf, optional, orNull, text } from '../../node/raft/shapes.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../../node/storage/directory.ts'
+import { acquireLock } from '../../node/storage/lock.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { decodeJson } from '../../protocol/json.ts'
 import { CommandError, type Io, textFlag, UsageError } from '../command.ts'
@@ -16,6 +17,8 @@ export const LOCAL = 'local'
 export const CONTEXTS_MAX = 1000
 /** Each of these flags names a cluster. */
 export const CLUSTER_FLAGS = ['connect', 'topic', 'topic-file', 'data'] as const
+const LOCK_ATTEMPTS = 500
+const LOCK_PAUSE_MS = 20
 
 const isText = text(Number.MAX_SAFE_INTEGER)
 const isFlags = objectOf({
@@ -43,6 +46,28 @@ export function loadContexts(env: Io['env']): SavedContexts {
   const saved = decodeJson(bytes)
   if (isSaved(saved)) return saved
   throw new CommandError('io', `${path} is damaged`, 'Remove it, then: raft-p2p context add <name>')
+}
+
+/** Reads the file under a lock, so that commands that run at once do not undo each other's changes. */
+export async function changeContexts<T>(
+  env: Io['env'],
+  change: (saved: SavedContexts) => T | Promise<T>,
+): Promise<T> {
+  const folder = dirname(pathIn(env))
+  nodeDisk.makeDirectory(folder)
+  for (let attempt = 1; attempt <= LOCK_ATTEMPTS; attempt++) {
+    const lock = await acquireLock(nodeDisk, folder).catch((error) => {
+      if (error.code !== 'locked') throw error
+      return new Promise<null>((resolve) => setTimeout(resolve, LOCK_PAUSE_MS, null))
+    })
+    if (lock === null) continue
+    try {
+      return await change(loadContexts(env))
+    } finally {
+      await lock.release()
+    }
+  }
+  throw new CommandError('locked', `another command is changing ${pathIn(env)}`, 'Try again')
 }
 
 export function saveContexts(env: Io['env'], saved: SavedContexts): void {

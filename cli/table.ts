@@ -10,6 +10,7 @@ import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN } from './node/commands.ts'
 import { REPL } from './shell/commands.ts'
+import { TRANSFER_COMMANDS } from './transfer/commands.ts'
 
 export { type CommandSpec, GROUPS }
 
@@ -18,6 +19,7 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...DEMO_COMMANDS,
   REPL,
   ...KEY_COMMANDS,
+  ...TRANSFER_COMMANDS,
   ...LOCK_COMMANDS,
   ...FUNCTION_COMMANDS,
   ...CLUSTER_COMMANDS,

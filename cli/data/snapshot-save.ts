@@ -57,7 +57,8 @@ async function whyNone(client: Client, timeoutMs: number): Promise<CommandError>
   if (status.leaderId === null) {
     return new CommandError('no-leader', `no node leads the cluster, as ${status.name} sees it`)
   }
-  return new CommandError('timeout', `${status.name} has no snapshot ready within ${timeoutMs} ms`)
+  const what = `${status.name} has no snapshot ready within ${timeoutMs} ms`
+  return new CommandError('timeout', what, 'A large state needs more time: --timeout 5m')
 }
 
 async function transfer(invocation: Invocation, snapshot: Snapshot, write: Write) {

@@ -50,7 +50,7 @@ function resultJson(result: StepResults[keyof StepResults]): unknown {
 
 /** Throws MalformedError. An unknown field is refused: a misspelt `compare` must not make a transaction without conditions. */
 export function parseTransaction(json: unknown): TransactionParts<Steps, Steps> {
-  return read(json, 'a transaction', (fields) => ({
+  return readFields(json, 'a transaction', (fields) => ({
     if: fields.list('compare', comparisonFrom),
     do: fields.list('then', stepFrom),
     else: fields.list('else', stepFrom),
@@ -106,7 +106,8 @@ const FROM_ZERO: Bounds = [0, Number.MAX_SAFE_INTEGER]
 const FROM_ONE: Bounds = [1, 0xffff_ffff]
 const ANY: Bounds = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER]
 
-function read<T>(json: unknown, what: string, from: (fields: Fields) => T): T {
+/** Throws MalformedError, also for a field that `from` has not taken. */
+export function readFields<T>(json: unknown, what: string, from: (fields: Fields) => T): T {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) {
     throw new MalformedError(`${what} is a JSON object`)
   }
@@ -139,7 +140,7 @@ class Fields {
 
   list<T>(name: string, from: (fields: Fields) => T): T[] {
     const all = this.#take(name, [], Array.isArray, 'a list') as readonly unknown[]
-    return all.map((one, at) => read(one, `${name}[${at}]`, from))
+    return all.map((one, at) => readFields(one, `${name}[${at}]`, from))
   }
 
   bytes(name: string, missing?: string): BytesLike {

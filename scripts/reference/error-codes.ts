@@ -3,6 +3,7 @@
 export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   aborted: 'The caller gave up: its signal was aborted, or the client was closed.',
   ambiguous: 'More than one node on this machine fits. Name one, or give `--data`.',
+  'bad-file': '`import`: the input is malformed, changed or cut off. The message names the line.',
   'bad-request':
     'The request is malformed, or is not valid for the present value or configuration.',
   bug: 'The node or its state machine threw an unexpected exception. The log has the stack trace.',
@@ -59,7 +60,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
     'The write needs a higher feature level than the cluster uses. Upgrade every member.',
   unsafe: 'The membership change could cost the cluster its quorum.',
   untrusted: 'The TLS certificate of every node that was reached was refused.',
-  unwritable: '`snapshot save`: the file cannot be written.',
+  unwritable: 'stdout, or the file of `snapshot save` or `export`, cannot be written.',
   usage: 'An argument, flag, option or topic is malformed.',
   version: 'The data or the cluster has a feature level that this version does not support.',
   'wrong-cluster':

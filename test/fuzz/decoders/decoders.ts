@@ -15,6 +15,7 @@ import { PEER_DECODERS } from './decoders-peer.ts'
 import { SNAPSHOT_DECODERS } from './decoders-snapshots.ts'
 import { STATE_DECODERS } from './decoders-state.ts'
 import { TEXT_DECODERS } from './decoders-text.ts'
+import { TRANSFER_DECODERS } from './decoders-transfer.ts'
 import type { AnyRow } from './rows.ts'
 
 export const DECODERS: readonly AnyRow[] = [
@@ -30,6 +31,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...GATEWAY_DECODERS,
   ...STATE_DECODERS,
   ...TEXT_DECODERS,
+  ...TRANSFER_DECODERS,
 ]
 
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
@@ -54,6 +56,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   // They look something up, or ask the system; nothing is decoded.
   'protocol/files/draft.ts#isDraftName': 'compares one text with a pattern',
   'protocol/files/owner.ts#isShared': 'looks at the mode of a directory',
+  'cli/transfer/key-file.ts': 'splits lines for parseKeyLine, which has a row',
+  'node/storage/directory.ts#isProgramFolder': 'compares one text with a pattern',
   'cli/stdio.ts#isHarmless': 'looks at the code of an error',
   'cli/output/output-file.ts#isStdout': 'compares one text with three names',
   'cli/data/backup-file.ts#readBackup': 'reads through decodeSnapshotHeader, which has a row',

@@ -1,0 +1,29 @@
+/** The commands that move keys between a cluster and a file of JSON Lines. */
+import type { CommandSpec } from '../declaration.ts'
+import { CLIENT } from '../flags.ts'
+
+export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
+  {
+    usage: 'export [file]',
+    help: 'write keys as JSON Lines, as of one revision, to a file or stdout',
+    flags: {
+      'prefix PREFIX': 'only keys that begin with this',
+      inconsistent: 'read each page at its own revision; needs no watch history',
+      ...CLIENT,
+    },
+    notes: [
+      'Keys of a lease, such as those of locks, are left out. A key with a time to live has what is left of it.',
+    ],
+    load: async () => (await import('./export.ts')).exportKeys,
+  },
+  {
+    usage: 'import [file]',
+    help: 'put the keys of a JSON Lines file or stdin; existing ones are overwritten',
+    flags: CLIENT,
+    notes: [
+      'A line is {"key":"a","value":"1"}. Binary data goes into keyBase64 and valueBase64; mediaType and ttlMs are optional.',
+      'The whole input is checked before the first key is written.',
+    ],
+    load: async () => (await import('./import.ts')).importKeys,
+  },
+]

@@ -1,0 +1,86 @@
+/** `raft-p2p export [file]`: the keys as JSON Lines, page by page, so that a large store needs no memory. */
+import { fstatSync } from 'node:fs'
+import type { Client, KvItem } from '../../client/client.ts'
+import { deadlineOf, isSharedLease, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
+import { CommandError, type Invocation, type Run, switchFlag, textFlag } from '../command.ts'
+import { withClient } from '../connect/with-client.ts'
+import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
+import { type Advance, withProgress } from '../output/progress.ts'
+import { encodeKeyLine, type KeyLine, keysText, Tally } from './key-lines.ts'
+
+type Pages = AsyncIterable<readonly KvItem[]>
+
+export const exportKeys: Run = async (invocation) => {
+  const [file = '-'] = invocation.args
+  const result = await withOutput(invocation, file, (write) =>
+    withClient(invocation, 'read', (client) => exportWith(invocation, client, file, write)),
+  )
+  const { keys, leased, revision } = result
+  const facts = [keysText(keys), ...(revision === null ? [] : [`revision ${revision}`])]
+  const left = leased > 0 ? `; left out: ${keysText(leased)} of leases or locks` : ''
+  return reportOutput(invocation, file, { file, ...result }, [
+    `OK ${file}  (${facts.join(', ')}${left})`,
+  ])
+}
+
+async function exportWith(invocation: Invocation, client: Client, file: string, write: Write) {
+  const prefix = Buffer.from(textFlag(invocation, 'prefix') ?? '')
+  const { revision, pages } = switchFlag(invocation, 'inconsistent')
+    ? { revision: null, pages: livePages(client, prefix) }
+    : await client.consistentList(prefix)
+  // A node without these fields has no keys with a time to live.
+  const { keys = null, logTimeMs = 0 } = await client.status()
+  const copy = (advance: Advance) => writeLines({ pages, logTimeMs, write, advance }).catch(explain)
+  // Behind a pipe the lines may reach the same terminal as the bar.
+  const hasBar = !isStdout(file) || fstatSync(1).isFile()
+  const task = { label: 'exporting', unit: 'keys', total: prefix.length > 0 ? null : keys } as const
+  return { ...(await (hasBar ? withProgress(invocation, task, copy) : copy(() => {}))), revision }
+}
+
+async function* livePages(client: Client, prefix: Uint8Array): Pages {
+  for (let after: Uint8Array | undefined; ; ) {
+    const { items, more } = await client.listBytes(prefix, { after })
+    yield items
+    if (!more) return
+    after = items.at(-1)?.key
+  }
+}
+
+async function writeLines(parts: {
+  readonly pages: Pages
+  readonly logTimeMs: number
+  readonly write: Write
+  readonly advance: Advance
+}): Promise<{ keys: number; leased: number }> {
+  const { pages, logTimeMs, advance } = parts
+  const write = (lines: readonly KeyLine[]) =>
+    parts.write(Buffer.from(lines.map((line) => `${encodeKeyLine(line)}\n`).join('')))
+  const tally = new Tally()
+  let leased = 0
+  await write([{ kind: 'header' }])
+  for await (const items of pages) {
+    // A granted lease stands for a live client of this cluster. Without it, its key would stay for ever.
+    const lasting = items.filter(({ lease }) => lease === 0 || isSharedLease(lease))
+    const lines = lasting.map(({ key, value, mediaType, lease }) => {
+      const ttlMs =
+        lease === 0 ? 0 : Math.min(KEY_TTL_MS_MAX, Math.max(1, deadlineOf(lease) - logTimeMs))
+      return { kind: 'key', key, value, mediaType, ttlMs } as const
+    })
+    for (const line of lines) tally.add(line)
+    leased += items.length - lasting.length
+    await write(lines)
+    advance(items.length)
+  }
+  const trailer = tally.finish()
+  await write([{ kind: 'trailer', ...trailer }])
+  return { keys: trailer.count, leased }
+}
+
+function explain(error: unknown): never {
+  if ((error as { readonly code?: unknown }).code !== 'compacted') throw error
+  throw new CommandError(
+    'compacted',
+    'the keys change faster than the export reads them, and the watch history has overflowed',
+    'Export into a local file, raise the limit with raft-p2p config set history-size=BYTES, or add --inconsistent',
+  )
+}

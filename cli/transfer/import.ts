@@ -1,0 +1,89 @@
+/** `raft-p2p import [file]`: reads its input twice, first to check all of it, then to put the keys. */
+import type { Client } from '../../client/client.ts'
+import { KEY_TTL_LEVEL } from '../../protocol/kv/expiry.ts'
+import { CommandError, failureOf, type Invocation, type Run, report } from '../command.ts'
+import { withClient } from '../connect/with-client.ts'
+import { type Advance, withProgress } from '../output/progress.ts'
+import { keysIn, type NumberedKey } from './key-file.ts'
+import { keysText } from './key-lines.ts'
+import { openTwice, type TwiceRead } from './twice-read.ts'
+
+/** In flight at once. */
+const BATCH = { keys: 1000, bytes: 4 * 1024 * 1024 }
+
+export const importKeys: Run = async (invocation) => {
+  const [file = '-'] = invocation.args
+  const input = openTwice(invocation.io, file)
+  // Connects first: a stream may take long, and cannot be read again after a mistake in the flags.
+  const keys = await withClient(invocation, 'write', async (client) => {
+    const { total, ttlLine } = await check(invocation, input)
+    if (ttlLine !== null && (await client.status()).featureLevel < KEY_TTL_LEVEL) {
+      const what = `${input.name}, line ${ttlLine}: this cluster has no ttlMs yet. Nothing was imported`
+      throw new CommandError('unsupported', what, 'Upgrade all its nodes, or remove that field')
+    }
+    const task = { label: 'importing', unit: 'keys', total } as const
+    return withProgress(invocation, task, (advance) => putAll(client, input, advance))
+  })
+  return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
+}
+
+/** `ttlLine`: the first line with a time to live. */
+function check(invocation: Invocation, input: TwiceRead) {
+  const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
+  return withProgress(invocation, task, async (advance) => {
+    let total = 0
+    let ttlLine: number | null = null
+    try {
+      for await (const { ttlMs, line } of keysIn(input.first(advance), input.name)) {
+        total++
+        if (ttlMs > 0) ttlLine ??= line
+      }
+    } catch (error) {
+      const { code, message, hint } = failureOf(error)
+      throw new CommandError(code, `${message}. Nothing was imported`, hint)
+    }
+    return { total, ttlLine }
+  })
+}
+
+/** Returns how many keys were put. Stops after the first batch with a failure. */
+async function putAll(client: Client, input: TwiceRead, advance: Advance): Promise<number> {
+  let done = 0
+  for await (const batch of batchesOf(keysIn(input.again(), input.name))) {
+    const ends = await Promise.allSettled(
+      batch.map(({ key, value, mediaType, ttlMs }) =>
+        client.put(key, value, { mediaType, ttlMs: ttlMs || undefined }),
+      ),
+    )
+    done += ends.filter(({ status }) => status === 'fulfilled').length
+    for (const [at, end] of ends.entries()) {
+      if (end.status === 'fulfilled') continue
+      const { code, message, hint, retriable, maybeApplied } = failureOf(end.reason)
+      const state = `${done} keys are imported, among them all before this line. It is safe to import again`
+      const what = `${input.name}, line ${batch[at]?.line}: ${message}`
+      const error = new CommandError(code, what, hint === null ? state : `${state}\n${hint}`)
+      throw Object.assign(error, { retriable, maybeApplied })
+    }
+    advance(batch.length)
+  }
+  return done
+}
+
+/** No batch has a key twice: a retry may reorder its puts, and the last line of a key must win. */
+async function* batchesOf(
+  keys: AsyncIterable<NumberedKey>,
+): AsyncGenerator<readonly NumberedKey[]> {
+  let batch = new Map<string, NumberedKey>()
+  let bytes = 0
+  for await (const one of keys) {
+    const name = Buffer.from(one.key).toString('latin1')
+    if (batch.has(name) || batch.size === BATCH.keys || bytes >= BATCH.bytes) {
+      yield [...batch.values()]
+      batch = new Map()
+      bytes = 0
+    }
+    batch.set(name, one)
+    bytes += one.key.length + one.value.length
+  }
+  yield [...batch.values()]
+}

@@ -1,0 +1,111 @@
+/** Reads a file of key lines (key-lines.ts) as a stream, and refuses one that is damaged or cut. */
+import { isUtf8 } from 'node:buffer'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { encodingOf } from '../../protocol/text/decode.ts'
+import { CommandError } from '../command.ts'
+import { type KeyRecord, parseKeyLine, Tally, type Trailer } from './key-lines.ts'
+
+export interface NumberedKey extends KeyRecord {
+  readonly line: number
+}
+
+type Chunks = AsyncIterable<Uint8Array>
+
+/** The largest value that any node accepts, with each byte escaped as \u0001, and room to spare. */
+export const LINE_BYTES_MAX = 32 * 1024 * 1024
+const NEWLINE = 10
+const EDIT_HINT = 'To import an export that you have edited, remove its first and last line'
+
+/** Throws CommandError `bad-file`, with the number of the line. A cut or a change shows only after the keys before it. */
+export async function* keysIn(chunks: Chunks, name: string): AsyncGenerator<NumberedKey> {
+  /** The line that is being read. */
+  let line = 1
+  /** The export whose trailer has not come yet. */
+  let open: { readonly line: number; readonly tally: Tally } | null = null
+  let isEmpty = true
+  try {
+    for await (const bytes of linesOf(asUtf8(chunks))) {
+      if (!isUtf8(bytes)) throw new MalformedError('it is not UTF-8')
+      // `trim` also drops a BOM.
+      const text = bytes.toString().trim()
+      const parsed = text === '' ? null : parseKeyLine(text)
+      isEmpty &&= parsed === null
+      if (parsed?.kind === 'key') {
+        open?.tally.add(parsed)
+        yield Object.assign(parsed, { line })
+      } else if (parsed?.kind === 'header') {
+        if (open !== null)
+          throw new MalformedError(`the export of line ${open.line} has no trailer`)
+        open = { line, tally: new Tally() }
+      } else if (parsed?.kind === 'trailer') {
+        if (open === null)
+          throw new MalformedError('a trailer has no header: the beginning is missing')
+        const change = changeOf(open.tally.finish(), parsed, open.line)
+        if (change !== null) throw refusal(name, line, change, EDIT_HINT)
+        open = null
+      }
+      line++
+    }
+  } catch (error) {
+    throw error instanceof MalformedError ? refusal(name, line, error.message) : error
+  }
+  if (isEmpty) throw refusal(name, 1, 'the input is empty')
+  if (open !== null) throw refusal(name, line - 1, 'the export is cut off here, before its trailer')
+}
+
+function changeOf(found: Trailer, stated: Trailer, headerLine: number): string | null {
+  if (found.count !== stated.count) {
+    return `the trailer counts ${stated.count} keys, but there are ${found.count}`
+  }
+  if (found.sha256 === stated.sha256) return null
+  return `the checksum differs: a line between line ${headerLine} and this one was changed`
+}
+
+function refusal(
+  name: string,
+  line: number,
+  why: string,
+  hint: string | null = null,
+): CommandError {
+  return new CommandError('bad-file', `${name}, line ${line}: ${why}`, hint)
+}
+
+/** Without their newlines. The last one needs none. */
+async function* linesOf(chunks: Chunks): AsyncGenerator<Buffer> {
+  let parts: Uint8Array[] = []
+  let sizeBytes = 0
+  for await (const chunk of chunks) {
+    let start = 0
+    for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
+      yield Buffer.concat([...parts, chunk.subarray(start, end)])
+      parts = []
+      sizeBytes = 0
+      start = end + 1
+    }
+    parts.push(chunk.subarray(start))
+    sizeBytes += chunk.length - start
+    if (sizeBytes > LINE_BYTES_MAX)
+      throw new MalformedError(`it has more than ${LINE_BYTES_MAX} bytes`)
+  }
+  if (sizeBytes > 0) yield Buffer.concat(parts)
+}
+
+/** Windows PowerShell saves the output of a command as UTF-16. */
+async function* asUtf8(chunks: Chunks): Chunks {
+  let decoder: InstanceType<typeof TextDecoder> | null | undefined
+  const transcode = (chunk?: Uint8Array): Uint8Array => {
+    try {
+      return Buffer.from(decoder?.decode(chunk, { stream: chunk !== undefined }) ?? '')
+    } catch {
+      throw new MalformedError('this line or a later one is not valid UTF-16')
+    }
+  }
+  for await (const chunk of chunks) {
+    if (decoder === undefined) {
+      const encoding = encodingOf(chunk) ?? 'utf-8'
+      decoder = encoding === 'utf-8' ? null : new TextDecoder(encoding, { fatal: true })
+    }
+    yield decoder === null ? chunk : transcode(chunk)
+  }
+  yield transcode()
+}

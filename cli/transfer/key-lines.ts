@@ -1,0 +1,99 @@
+/**
+ * The format of `export` and `import` (docs/guide/export.md): a line of JSON for each key. An export puts them between a header and a
+ * trailer, so that a file that was cut or changed is noticed. A file of bare key lines is valid too.
+ */
+import { createHash } from 'node:crypto'
+import { MalformedError } from '../../protocol/bytes.ts'
+import { ttlMistake } from '../../protocol/kv/expiry.ts'
+import { isMediaType } from '../../protocol/kv/items.ts'
+import { bytesJson, readFields } from '../../protocol/kv/kv-json.ts'
+import { bytesOf } from '../../protocol/kv/transaction.ts'
+
+export interface KeyRecord {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  /** Empty: none. */
+  readonly mediaType: string
+  /** 0: none. */
+  readonly ttlMs: number
+}
+
+export interface Trailer {
+  readonly count: number
+  readonly sha256: string
+}
+
+export type KeyLine =
+  | { readonly kind: 'header' }
+  | ({ readonly kind: 'key' } & KeyRecord)
+  | ({ readonly kind: 'trailer' } & Trailer)
+
+const FORMAT = 'raft-p2p-keys'
+const VERSION = 1
+
+/** Without its newline. */
+export function encodeKeyLine(line: KeyLine): string {
+  if (line.kind === 'header') return JSON.stringify({ format: FORMAT, version: VERSION })
+  if (line.kind === 'trailer') return JSON.stringify({ count: line.count, sha256: line.sha256 })
+  const { key, value, mediaType, ttlMs } = line
+  const optional = { mediaType: mediaType || undefined, ttlMs: ttlMs || undefined }
+  return JSON.stringify(Object.assign(bytesJson('key', key), bytesJson('value', value), optional))
+}
+
+/** Throws MalformedError, which never quotes a value. */
+export function parseKeyLine(text: string): KeyLine {
+  return readFields<KeyLine>(jsonOf(text), 'the line', (fields) => {
+    if (fields.has('format')) {
+      fields.word('format', [FORMAT])
+      const version = fields.number('version')
+      if (version === VERSION) return { kind: 'header' }
+      throw new MalformedError(
+        `the format has version ${version}, and this program reads ${VERSION}`,
+      )
+    }
+    if (fields.has('sha256')) {
+      return { kind: 'trailer', count: fields.number('count'), sha256: fields.text('sha256') }
+    }
+    const [key, value] = [bytesOf(fields.bytes('key')), bytesOf(fields.bytes('value'))]
+    const [mediaType, ttlMs] = [fields.text('mediaType', ''), fields.number('ttlMs', 0)]
+    // `get --json` and `list --json` print it. An imported key gets a new one.
+    fields.number('revision', 0)
+    if (key.length === 0) throw new MalformedError('a key has at least one byte')
+    if (!isMediaType(mediaType))
+      throw new MalformedError('mediaType is at most 255 characters of ASCII')
+    const mistake = fields.has('ttlMs') ? ttlMistake(ttlMs, undefined) : null
+    if (mistake !== null) throw new MalformedError(mistake)
+    return { kind: 'key', key, value, mediaType, ttlMs }
+  })
+}
+
+export function keysText(count: number): string {
+  return `${count} ${count === 1 ? 'key' : 'keys'}`
+}
+
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    throw new MalformedError('it is not one whole JSON value')
+  }
+}
+
+/** Makes the trailer. It hashes content, not text, so another spelling of the same JSON keeps it valid. */
+export class Tally {
+  readonly #hash = createHash('sha256')
+  #count = 0
+
+  add({ key, value, mediaType, ttlMs }: KeyRecord): void {
+    this.#hash
+      .update(`${key.length} ${value.length} ${ttlMs} ${mediaType}\n`)
+      .update(key)
+      .update(value)
+    this.#count++
+  }
+
+  /** Once. */
+  finish(): Trailer {
+    return { count: this.#count, sha256: this.#hash.digest('hex') }
+  }
+}

@@ -1,6 +1,6 @@
 /**
  * The only runner. `npm test` is the short run and `npm run test:all` the long one; after `--` either takes substrings of paths or
- * whole paths of files, and `--without=a,b` leaves out files whose path contains one of these.
+ * whole paths of files, and `--without=a,b` leaves out files whose path contains one of these. `--with=a,b` keeps such long files in the short run.
  * Every test file is a process of its own; a file counts as passed only when uvu's own figures prove that it ran to its
  * end (runner/verdict.ts says why an exit code of 0 is not enough). The last line always begins with `N passed, N failed`.
  */
@@ -240,13 +240,16 @@ function reportShortRun(leftOut: readonly Plan[], results: readonly Result[]): v
 async function main(): Promise<number> {
   const startedMs = Date.now()
   const args = process.argv.slice(2)
-  const without = args
-    .flatMap((arg) => /^--without=(.+)$/.exec(arg)?.[1]?.split(',') ?? [])
-    .map((part) => part.trim())
+  const isNamedBy = (flag: string, path: string): boolean =>
+    args
+      .flatMap((arg) => new RegExp(`^${flag}=(.+)$`).exec(arg)?.[1]?.split(',') ?? [])
+      .some((part) => path.includes(part.trim()))
   const selected = select(args.filter((arg) => !arg.startsWith('--')))
-    .filter((path) => !without.some((part) => path.includes(part)))
+    .filter((path) => !isNamedBy('--without', path))
     .map((path) => readPlan(ROOT, path))
-  const leftOut = IS_SHORT_RUN ? selected.filter((plan) => plan.long) : []
+  const leftOut = IS_SHORT_RUN
+    ? selected.filter(({ long, path }) => long && !isNamedBy('--with', path))
+    : []
   const plans = selected.filter((plan) => !leftOut.includes(plan))
   if (plans.length === 0) {
     for (const { path } of leftOut) console.log(`${path} runs only in \`npm run test:all\``)

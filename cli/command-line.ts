@@ -1,6 +1,7 @@
 /** Makes an Invocation of what commander has parsed, and looks for what commander accepts silently. */
 import type { Command, Option } from 'commander'
 import { loadConfigFile } from '../node/local/given-options.ts'
+import { envNameOf, JOIN_FLAGS } from '../node/options/config.ts'
 import { expandHome } from '../protocol/text/read.ts'
 import { type Invocation, type Io, textFlag, UsageError, warn } from './command.ts'
 import type { CommandSpec } from './declaration.ts'
@@ -9,6 +10,8 @@ import { checkUnusedFlags } from './unused-flags.ts'
 
 /** Version 0.1.0 made clusters and directories of these with U+FFFD in them, and they must still open. */
 const MAY_BE_GARBLED = ['topic', 'data']
+/** Variables that are no option of a node. */
+const VARIABLE_FLAGS = ['topic', 'config', 'connect', 'context', 'token', 'tls-ca', 'data-root']
 
 /** A list may be one flag with commas, or the flag several times. Of any other flag the last value counts, with a warning. */
 export function collectValues(option: Option): Option {
@@ -45,6 +48,7 @@ export async function invocationOf(
   }
   const invocation = { args, flags, json: flags.json === true, io }
   checkUnusedFlags(command.name(), invocation)
+  if ('config' in flags) warnOfMisspeltVariables(io)
   const path = textFlag(invocation, 'config') ?? io.env.RAFT_P2P_CONFIG
   return path && 'config' in flags
     ? { ...invocation, config: await loadConfigFile(path) }
@@ -64,12 +68,30 @@ function flagValue(
       throw new UsageError(`${long} needs a value, and ${text} is a flag`)
     }
   }
+  if (
+    long === '--log-level' &&
+    command.name() !== 'join' &&
+    !/^(debug|info|warn|error)$/.test(`${values.at(-1)}`)
+  ) {
+    warn(io, '--log-level has no effect: it takes debug, info, warn or error')
+  }
   if (declared.endsWith(',...>')) return values.join(',')
   if (new Set(values).size > 1) warn(io, `${long} is given more than once: the last one counts`)
   const text = values.at(-1) ?? ''
   if (!/<(FILE|DIR)>$/.test(declared)) return text
   if (text === '') throw new UsageError(`${long} takes a path, not ""`)
   return expandHome(text)
+}
+
+/** Only near misses: Kubernetes sets RAFT_P2P_PORT and others for a service of that name. */
+function warnOfMisspeltVariables(io: Io): void {
+  const flags = [...JOIN_FLAGS.map(({ flag }) => flag), ...VARIABLE_FLAGS]
+  const plain = (name: string): string => name.toUpperCase().replaceAll(/[_-]|S$/g, '')
+  for (const name of Object.keys(io.env).filter((one) => /^raft_?p2p/i.test(one))) {
+    const meant = flags.map(envNameOf).find((known) => plain(known) === plain(name))
+    if (meant === undefined || io.env[meant] !== undefined) continue
+    warn(io, `${name} is not read; did you mean ${meant}?`)
+  }
 }
 
 function checkEncoding(text: string, name: string, called: string): void {

@@ -46,8 +46,8 @@ export const append: Action<WriteArguments> = async (client, { key, value }, vie
 }
 
 export const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
-  const step = by.length === 0 ? '1' : shown(bytesOf(by))
-  if (!/^-?\d+$/.test(step))
+  const step = by.length === 0 ? '1' : shown(bytesOf(by), 'layout').trim()
+  if (!/^[-+]?\d+$/.test(step))
     throw new UsageError(`a counter has whole numbers, not ${wordFor(bytesOf(step))}`)
   const { revision, value } = await client.increment(key, Number(step), { signal: view.signal })
   return written(view, { key: bytesOf(key), value: bytesOf(String(value)), revision })

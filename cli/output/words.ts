@@ -15,6 +15,9 @@ export interface Word {
 
 const ENCODER = new TextEncoder()
 const LOSSY = new TextDecoder()
+/** Pasted from a page or a terminal, these make another word than the one that is seen. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the escape of a colour code is meant.
+const DECEPTIVE = /[\u00a0\u202f\u200b\x1b]/
 const WORDS_MAX = 65_536
 const SIMPLE: Readonly<Record<string, number>> = {
   '"': 0x22,
@@ -67,6 +70,10 @@ export class LineReader {
     const start = this.#at
     while (!this.atEnd && !isSpace(this.#line[this.#at])) this.#at++
     const text = this.#line.slice(start, this.#at)
+    if (DECEPTIVE.test(text)) {
+      const what = `${harmless(text.slice(0, 64)).replaceAll('\u00a0', '\\u{a0}')} has a no-break space or an invisible character`
+      throw new UsageError(what, 'Type it again, or write the word in double quotes')
+    }
     return { bytes: ENCODER.encode(text), text, quoted: false }
   }
 

@@ -12,6 +12,8 @@ import { alone } from './arguments.ts'
 /** Where the help of a command begins. A longer usage has a line of its own. */
 const HELP_COLUMN = 27
 
+const PADDED = 'the white space at the end of the line is part of the value'
+
 type ShellCommand = ShellSpec & { readonly help: string }
 export type LineReaders = ReadonlyMap<ShellCommand, ReadLine>
 
@@ -53,9 +55,9 @@ export async function loadLineReaders(): Promise<LineReaders> {
 }
 
 export type Found =
-  | { readonly type: 'nothing' }
-  | { readonly type: 'leave'; readonly hasMore: boolean }
-  | { readonly type: 'run'; readonly run: Work }
+  | { readonly type: 'nothing'; readonly remark?: never }
+  | { readonly type: 'leave'; readonly remark?: string }
+  | { readonly type: 'run'; readonly run: Work; readonly remark?: string }
 
 /** Reads one line. Throws UsageError. */
 export function findCommand(typed: string, readers: LineReaders, dotCommands: DotCommands): Found {
@@ -75,10 +77,14 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   const read = command && readers.get(command)
   if (command === undefined || read === undefined)
     throw new UsageError(`there is no command ${harmless(first)}`, hint)
-  if (nameOf(command) === 'EXIT') return { type: 'leave', hasMore: !line.atEnd }
+  if (nameOf(command) === 'EXIT') {
+    return { type: 'leave', ...(!line.atEnd && { remark: 'EXIT takes no arguments' }) }
+  }
   if (command.takesKey) checkFirstWord(command, text.slice(first.length).trimStart())
   try {
-    return { type: 'run', run: read(line, dotCommands) }
+    const run = read(line, dotCommands)
+    const isPadded = command.usage.includes(' value...') && /[ \t]$/.test(text)
+    return { type: 'run', run, ...(isPadded && { remark: PADDED }) }
   } catch (error) {
     if (!(error instanceof UsageError) || error.hint !== null) throw error
     throw new UsageError(error.message, `Usage: ${command.usage}`)

@@ -32,7 +32,7 @@ export async function execute(
   const { client, view, readers, dotCommands } = session
   try {
     const found = findCommand(line, readers, dotCommands)
-    if (found.type === 'leave' && found.hasMore) view.remark('EXIT takes no arguments')
+    if (found.remark !== undefined) view.remark(`warning: ${found.remark}`)
     if (found.type !== 'run') return { exitCode: EXIT.ok, leave: found.type === 'leave' }
     return { exitCode: await found.run(client, { ...view, signal }), leave: false }
   } catch (error) {

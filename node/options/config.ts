@@ -157,7 +157,7 @@ const OPTIONS = {
     flag: 'name',
     ...text('NAME'),
     wanted: 'up to 64 printable characters',
-    read: (name: string) => (isNodeName(name) ? name : null),
+    read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
     help: "name of this node; without it one from the host's name",
   },
   /** Exactly this data directory; null: the first free slot of the topic. */

@@ -97,7 +97,7 @@ export function configurationPage(source: Source): Page {
         Object.entries(VARIABLES).flatMap(([name, what]) => (what ? [[code(name), what]] : [])),
       ),
       '## What other commands read',
-      'A variable or config key means the same for every command. Each command that names a cluster takes `--config FILE`.',
+      'A variable or config key means the same for every command, and a misspelt variable gets a warning. Each command that names a cluster takes `--config FILE`.',
       table(
         ['option', 'read by'],
         [
@@ -115,7 +115,7 @@ export function configurationPage(source: Source): Page {
           ],
           ['`machine`, `machine-exec`, `machine-timeout`', '`recover`, `snapshot restore`'],
           ['`name`', '`snapshot restore`'],
-          ['`log-level`', 'every command'],
+          ['`RAFT_P2P_LOG_LEVEL`', 'every command: `debug` shows the stack trace of a failure'],
         ],
       ),
       'With `--connect` alone, the topic of the environment is used if the nodes there have it. A data directory of another topic than the given one is refused. ' +

@@ -211,6 +211,8 @@ test('no flag or argument is dropped silently', async () => {
   assert.is(JSON.parse(twice.stdout).expect, 2)
   assert.match(twice.stderr, '--expect is given more than once')
   assert.match((await sh('raft config get --dry-run')).stderr, '--dry-run has no effect')
+  const misspelt = await sh('RAFT_P2P_PEERS=ws://h raft join demo --print-config')
+  assert.match(misspelt.stderr, 'did you mean RAFT_P2P_PEER?')
   await refused('raft token --revoke', /--revoke is for token rotate/)
   await refused('raft join --print-config --name --expect 1', /--name needs a value/)
   await refused('raft repl one --topic two', /given twice/)

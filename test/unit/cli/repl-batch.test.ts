@@ -38,7 +38,10 @@ shell('puts, gets, lists and deletes, in any case', async () => {
     'pepperoni cheddar',
     '',
   ])
-  assert.equal([code, err], [0, ''])
+  assert.equal(
+    [code, err],
+    [0, 'warning: the white space at the end of the line is part of the value\n'],
+  )
 })
 
 shell('a list without a prefix hides internal keys, and says so', async () => {

@@ -150,6 +150,7 @@ test('a line that would write another key than it seems to is refused', async ()
   const refused = {
     "PUT 'a key' v": /double quotes/,
     'PUT “a key” v': /double quotes/,
+    'PUT k\u00a0two words': /no-break space/,
     'APPEND --lease 5 k v': /takes no --lease/,
     'LIST --stale': /takes no --stale/,
     'PUT "\\u{d800}" v': /unknown escape/,
@@ -158,6 +159,8 @@ test('a line that would write another key than it seems to is refused', async ()
   }
   const find = (line: string) => findCommand(line, readers, new Map())
   for (const [line, cause] of Object.entries(refused)) assert.throws(() => find(line), cause)
+  assert.match(`${find('PUT k v ').remark}`, 'part of the value')
+  assert.is(find('GET k ').remark, undefined)
   const plain = ['PUT --lease 5 k v', 'DEL --prefix k', 'LIST --limit 1', "PUT 'a' b", 'GET --x']
   for (const line of [...plain, 'GET "--stale"', 'CAS --absent k v', 'WATCH --from 1']) {
     assert.is(find(line).type, 'run', line)

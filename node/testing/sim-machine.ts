@@ -114,6 +114,8 @@ export class SimMachine {
   /** Why the last start was refused. */
   refusal: StorageError | null = null
   starts = 0
+  /** By how much its wall clock is wrong. */
+  wallShiftMs = 0
 
   constructor(world: World, dice: Dice, options: MachineOptions) {
     this.world = world
@@ -427,7 +429,7 @@ export class SimProcess implements EndpointOwner {
       wakeIn: (delayMs, run) => wakeIn(delayMs, run, this.#timers()),
       turn: () => this.#clock?.turn(),
       nowMs: this.#timers().nowMs,
-      wallClock: () => new Date(EPOCH_MS + this.#timeline.nowMs),
+      wallClock: () => new Date(EPOCH_MS + this.#timeline.nowMs + this.machine.wallShiftMs),
       log: (level, event, fields = {}) => hooks.log?.(this, level, event, fields),
       fatal: (code, message) => {
         if (!this.#isAlive) return

@@ -25,6 +25,7 @@ export const ANY_OPERATIONS: readonly Uint8Array[] = fc.sample(
     condition,
     lease: fc.constant(Number.MAX_SAFE_INTEGER),
     ttlMs: fc.constant(1000),
+    keyTtlMs: fc.constantFrom(1, 700, 5000),
   }),
   { seed: 1, numRuns: 300 },
 )

@@ -13,10 +13,11 @@ import type { PeerFrame } from '../../node/transport/transport.ts'
 import { checkProgress } from './apps/app-progress.ts'
 import { Apps } from './apps/apps.ts'
 import { VirtualGlobals } from './apps/virtual-globals.ts'
-import { BusyCluster } from './busy-cluster.ts'
+import { BusyCluster, type BusyWorld } from './busy-cluster.ts'
 import { Clients } from './clients.ts'
 import { halvesOf } from './configurations.ts'
 import { hasPassenger } from './defined-passenger.ts'
+import { ExpiryCluster } from './expiry-cluster.ts'
 import { SimFailure, wrong } from './failure.ts'
 import { Copies } from './faults/copies.ts'
 import { Corruption } from './faults/corruption.ts'
@@ -250,20 +251,22 @@ export class SimWorld {
     this.#checkRemoved()
     this.#clients.checkRefused()
     this.#checkHistory()
-    if (options.hasBusyCluster) await this.#beBusy()
+    if (options.hasBusyCluster) await new BusyCluster(this.#worldFor(0xb5c1)).run()
+    else if (options.hasExpiryCluster) await new ExpiryCluster(this.#worldFor(0xe491)).run()
   }
 
-  #beBusy(): Promise<void> {
-    return new BusyCluster({
+  /** For a further cluster, with dice of its own. */
+  #worldFor(salt: number): BusyWorld {
+    return {
       timeline: this.timeline,
-      dice: new Dice(this.options.seed ^ 0xb5c1),
+      dice: new Dice(this.options.seed ^ salt),
       globals: this.#globals,
       until: (atUs, stop) => this.#until(atUs, stop),
       hasFailed: () => this.#failure !== null,
       failed: (error) => this.#failed(error),
       count: (what) => this.#count(what),
       tell: (text) => this.#say(text),
-    }).run()
+    }
   }
 
   /** Blank nodes that do not all see each other are what makes two of them offer different sets. */

@@ -1,4 +1,6 @@
 /** `raft-p2p deploy`, `functions` and `serve`: code that runs on the machines of the cluster (node/functions/). */
+import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
+import { ticksOf } from '../../client/coordination/ticks.ts'
 import { type Access, accessOf } from '../../node/functions/access.ts'
 import { hostsOf } from '../../node/functions/presence.ts'
 import {
@@ -205,7 +207,7 @@ function summaryOf(record: FunctionRecord | null): string {
 async function remove(invocation: Invocation, { client }: Access, name: string): Promise<number> {
   await client.delete(keyOf(name))
   await client.deleteRange({ prefix: `${keyOf(name)}/` })
-  await client.delete(`schedule/${encodeURIComponent(keyOf(name))}`)
+  for (const key of Object.values(keysOfSchedule(keyOf(name)))) await client.delete(key)
   return report(invocation, { name }, [`removed ${name}`])
 }
 
@@ -269,7 +271,7 @@ async function checkModule(
 async function checkCron(cron: string): Promise<void> {
   const { Cron } = await import('croner')
   try {
-    new Cron(cron, { paused: true })
+    await ticksOf(new Cron(cron, { timezone: 'UTC' }), undefined, undefined)
   } catch (error) {
     throw new UsageError(`--cron "${cron}": ${(error as Error).message}`)
   }

@@ -25,7 +25,6 @@ import {
   type Step,
   type StepResults,
   type TransactionOutcome,
-  type TransactionParts,
   textOf,
   toList,
   toOperation,
@@ -34,6 +33,7 @@ import {
   toTransaction,
   writtenBy,
 } from '../protocol/kv/transaction.ts'
+import { checkOptions } from '../protocol/options/check.ts'
 import {
   CLAIM_KINDS,
   type ClaimOperation,
@@ -102,6 +102,8 @@ import { queuesUnder } from './coordination/queues.ts'
 import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
 import { ticksOf } from './coordination/ticks.ts'
 import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
+import { CONNECT, checkMethod, type Method } from './options/methods.ts'
+import { checkedTransaction, checkRange, type TransactionInput } from './options/transaction.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
 export { PutManyError, RaftError, type RaftErrorCode } from '../protocol/errors.ts'
@@ -140,6 +142,7 @@ export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts
 export type { OnceOptions } from './coordination/once.ts'
 export type { ScheduleOptions, Tick, Ticks } from './coordination/schedule.ts'
 export type { Listing, Page, TextItem } from './listing.ts'
+export type { TransactionInput } from './options/transaction.ts'
 export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
 
 /** How long a call may take, retries included, unless it says otherwise. */
@@ -263,6 +266,7 @@ export class Client implements OperationMethods {
         'a topic needs native code, which a browser does not run: give connect a token there',
       )
     }
+    checkOptions('connect', options, CONNECT)
     const protocols = protocolsFor(options.token)
     if (options.operator === true) protocols.push(OPERATOR_SUBPROTOCOL)
     const followLeader = options.followLeader ?? true
@@ -299,15 +303,17 @@ export class Client implements OperationMethods {
    */
   async putMany<const Items extends readonly PutItem[]>(
     items: Items,
-    options: TtlOptions = {},
+    options: PutOptions = {},
   ): Promise<{ -readonly [Position in keyof Items]: { revision: number } }> {
+    checkMethod('putMany', options)
     // Before the first one is sent: a key that is none fails them all.
-    const attributes: PutOptions = options
     const puts = items.map(({ key, value, ttlMs }) =>
-      toPut(key, value, ttlMs === undefined ? attributes : { ...attributes, ttlMs }),
+      toPut(key, value, ttlMs === undefined ? options : { ...options, ttlMs }),
     )
     const read = readerOf('put')
-    const ends = await Promise.allSettled(puts.map((put) => this.#write(() => put, options, read)))
+    const ends = await Promise.allSettled(
+      puts.map((put) => this.#write('putMany', () => put, options, read)),
+    )
     const results = ends.map((end) => (end.status === 'fulfilled' ? end.value : end.reason))
     if (ends.some(({ status }) => status === 'rejected')) throw new PutManyError(results)
     return results as { -readonly [Position in keyof Items]: { revision: number } }
@@ -353,6 +359,7 @@ export class Client implements OperationMethods {
     options: TtlOptions = {},
   ): Promise<{ succeeded: boolean; revision: number }> {
     return this.#write(
+      'cas',
       () => {
         const condition = conditionOf(expected)
         if (value === null) return { type: 'delete', key: bytesOf(key), condition }
@@ -374,6 +381,8 @@ export class Client implements OperationMethods {
     range: RangeLike,
     options: CallOptions = {},
   ): Promise<{ revision: number; deleted: number }> {
+    checkMethod('deleteRange', options)
+    checkRange(range)
     const operation = { type: 'deleteRange', ...toRange(range) } as const
     let deleted = 0
     let revision = 0
@@ -402,12 +411,15 @@ export class Client implements OperationMethods {
    *       else: [['get', 'stock']],
    *     })
    *
-   * All changes have one revision. `get` and `list` answer as of before the transaction. No key may be written twice.
+   * All changes have one revision. `get` and `list` answer as of before the transaction. No key may be written twice. An unknown
+   * field is a TypeError.
    */
   async txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
-    parts: TransactionParts<Do, Else>,
+    transaction: TransactionInput<Do, Else>,
     options: CallOptions = {},
   ): Promise<TransactionOutcome<Do, Else>> {
+    checkMethod('txn', options)
+    const parts = checkedTransaction(transaction)
     const read = (body: Uint8Array) => {
       const result = decodeTransactionResult(body)
       return result.refused === undefined ? resultsFrom(parts, result) : result
@@ -420,6 +432,7 @@ export class Client implements OperationMethods {
    * alive. It may end later, after a change of leader for example, but never earlier.
    */
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<{ lease: number }> {
+    checkMethod('grantLease', options)
     checkLeaseTime(ttlMs)
     const { lease } = await this.#wide({ type: 'grantLease', ttlMs }, decodeLeaseResult, options)
     if (options.endsWithProcess === true) await this.#processLeases?.add(lease)
@@ -428,12 +441,14 @@ export class Client implements OperationMethods {
 
   /** The lease begins its whole time anew. Fails with `not-found` when it has ended. */
   async keepLease(lease: number, options: CallOptions = {}): Promise<{ ttlMs: number }> {
+    checkMethod('keepLease', options)
     const { ttlMs } = await this.#wide({ type: 'keepLease', lease }, decodeLeaseResult, options)
     return { ttlMs }
   }
 
   /** Ends the lease now, and deletes its keys. Fails with `not-found` when it has ended before. */
   async revokeLease(lease: number, options: CallOptions = {}): Promise<void> {
+    checkMethod('revokeLease', options)
     this.#processLeases?.delete(lease)
     await this.#wide({ type: 'revokeLease', lease }, decodeLeaseResult, options)
   }
@@ -450,6 +465,7 @@ export class Client implements OperationMethods {
   async leases(
     options: ReadOptions & { readonly after?: number; readonly limit?: number } = {},
   ): Promise<LeaseList> {
+    checkMethod('leases', options)
     const { after = 0, limit = LIST_LIMIT_DEFAULT } = options
     const query = encodeBriefly(writeKvQuery, { type: 'leases', after, limit })
     return this.#query(query, options, ({ body }) => decodeLeaseList(body))
@@ -463,35 +479,39 @@ export class Client implements OperationMethods {
    * If this process is cut off or frozen for longer than `ttlMs`, another caller gets the lock. The signal aborts before that, and the call
    * fails with `lock-lost` when the work has ended.
    */
-  lock<T>(
+  async lock<T>(
     name: string,
     work: (held: Held) => T | Promise<T>,
     options: LockOptions = {},
   ): Promise<T> {
-    return this.semaphore(name, 1, work, options)
+    checkMethod('lock', options)
+    return withPlace(this, { name, places: 1 }, work, { caller: this.#caller, ...options })
   }
 
   /** A lock that `places` callers hold at a time. All of them must give the same number. */
-  semaphore<T>(
+  async semaphore<T>(
     name: string,
     places: number,
     work: (held: Held) => T | Promise<T>,
     options: LockOptions = {},
   ): Promise<T> {
+    checkMethod('semaphore', options)
     return withPlace(this, { name, places }, work, { caller: this.#caller, ...options })
   }
 
   /** Waits until this caller is elected, and shows `value` to all that ask `elected`. It stays so until it resigns or its signal aborts. */
-  elect(name: string, value: string, options: LockOptions = {}): Promise<Office> {
+  async elect(name: string, value: string, options: LockOptions = {}): Promise<Office> {
+    checkMethod('elect', options)
     return elect(this, name, value, options)
   }
 
   /** The elected caller, now and after each change: `for await (const leader of db.elected('billing'))`. Null: there is none. */
   elected(
     name: string,
-    { signal }: { readonly signal?: AbortSignal | undefined } = {},
+    options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<Elected | null, never> {
-    return elected(this, name, signal)
+    checkMethod('elected', options)
+    return elected(this, name, options.signal)
   }
 
   /** Who holds and who waits: for the lock, semaphore and election of this `name`, or for all that have callers. */
@@ -499,6 +519,7 @@ export class Client implements OperationMethods {
     name,
     ...options
   }: ReadOptions & { readonly name?: string | undefined } = {}): Promise<Queue[]> {
+    checkMethod('queues', options)
     const lists = CLAIM_KINDS.map((kind) => {
       const prefix = name === undefined ? `${kind}/` : queueNamed(kind, name)
       return queuesUnder(this, prefix, { ...options, limit: LIST_LIMIT_DEFAULT })
@@ -529,11 +550,12 @@ export class Client implements OperationMethods {
    * Runs `work` on one of the callers that name this key, at most once, and gives its result (JSON or bytes, 64 KiB) to all of them. `retry`
    * says what happens when the run does not finish.
    */
-  once<T>(
+  async once<T>(
     key: string,
     work: (held: Held) => T | Promise<T>,
     options: OnceOptions = {},
   ): Promise<T> {
+    checkMethod('once', options)
     return once(this, key, work, options)
   }
 
@@ -547,22 +569,23 @@ export class Client implements OperationMethods {
     work: (tick: Tick) => unknown,
     options: ScheduleOptions = {},
   ): Promise<void> {
+    checkMethod('schedule', options)
     return schedule(this, name, await ticksOf(ticks, this.#cron, options.timezone), work, options)
   }
 
   /** The value as text (UTF-8), or null when the key is absent. */
   get(key: BytesLike, options: ReadOptions = {}): Promise<string | null> {
-    return this.#get(key, options, ({ value }) => textOf(value))
+    return this.#get('get', key, options, ({ value }) => textOf(value))
   }
 
   /** The value, or null when the key is absent. */
   getBytes(key: BytesLike, options: ReadOptions = {}): Promise<Uint8Array | null> {
-    return this.#get(key, options, ({ value }) => value.slice())
+    return this.#get('getBytes', key, options, ({ value }) => value.slice())
   }
 
   /** The key with its value and revision, or null when it is absent. */
   getItem(key: BytesLike, options: ReadOptions = {}): Promise<KvItem | null> {
-    return this.#get(key, options, copyOf)
+    return this.#get('getItem', key, options, copyOf)
   }
 
   /**
@@ -570,6 +593,7 @@ export class Client implements OperationMethods {
    * with `unsupported` at a node of 0.1.0.
    */
   async ttl(key: BytesLike, options: ReadOptions = {}): Promise<number | null> {
+    checkMethod('ttl', options)
     this.#needKeys()
     const query = encodeBriefly(writeKvQuery, { type: 'ttl', key: bytesOf(key) })
     return this.#query(query, options, ({ body }) => decodeKvTtl(body))
@@ -584,12 +608,12 @@ export class Client implements OperationMethods {
    * Each page shows one moment. A write between two pages shows only in the later page.
    */
   list(prefix: BytesLike = '', options: ListOptions = {}): Listing<TextItem> {
-    return listing((range) => this.#page(prefix, range, options), options, textItemOf)
+    return listing((range) => this.#page('list', prefix, range, options), options, textItemOf)
   }
 
   /** As `list`, with keys and values as bytes. */
   listBytes(prefix: BytesLike = '', options: ListOptions = {}): Listing<KvItem> {
-    return listing((range) => this.#page(prefix, range, options), options, copyOf)
+    return listing((range) => this.#page('listBytes', prefix, range, options), options, copyOf)
   }
 
   /** @internal For `raft-p2p export`. */
@@ -608,18 +632,21 @@ export class Client implements OperationMethods {
    * and with `no-leader` when the only node that this client reaches is cut off from a cluster that goes on without it.
    */
   watch(target: WatchTarget, options: WatchOptions = {}): AsyncGenerator<WatchEvent, never> {
+    checkMethod('watch', options)
     return watchKeys(this.#dispatcher, target, options)
   }
 
   /** Applies one operation, encoded for the cluster's state machine, exactly once. */
-  command(operation: Uint8Array, options: CallOptions = {}): Promise<CallResult> {
-    if (operation.length === 0) return Promise.reject(new TypeError('an operation needs bytes'))
+  async command(operation: Uint8Array, options: CallOptions = {}): Promise<CallResult> {
+    checkMethod('command', options)
+    if (operation.length === 0) throw new TypeError('an operation needs bytes')
     const copy = operation.slice()
     return this.#dispatcher.call({ type: 'write', operation: copy }, options, asItIs)
   }
 
   /** Asks the cluster's state machine an encoded question. */
-  query(query: Uint8Array, options: ReadOptions = {}): Promise<CallResult> {
+  async query(query: Uint8Array, options: ReadOptions = {}): Promise<CallResult> {
+    checkMethod('query', options)
     return this.#query(query, options, asItIs)
   }
 
@@ -632,7 +659,9 @@ export class Client implements OperationMethods {
     args: readonly unknown[] = [],
     options: CallOptions = {},
   ): Promise<T> {
-    return readResult((await this.command(encodeCall(name, args), options)).body) as T
+    checkMethod('call', options)
+    const request = { type: 'write', operation: encodeCall(name, args) } as const
+    return readResult((await this.#dispatcher.call(request, options, asItIs)).body) as T
   }
 
   /** Asks a query of such a machine. */
@@ -641,11 +670,13 @@ export class Client implements OperationMethods {
     args: readonly unknown[] = [],
     options: ReadOptions = {},
   ): Promise<T> {
-    return readResult((await this.query(encodeCall(name, args), options)).body) as T
+    checkMethod('ask', options)
+    return readResult((await this.#query(encodeCall(name, args), options, asItIs)).body) as T
   }
 
   /** How the node at the other end sees itself and the cluster. */
   async status(options: CallOptions = {}): Promise<NodeStatus> {
+    checkMethod('status', options)
     const status = (await this.#dispatcher.call(
       { type: 'status' },
       options,
@@ -660,6 +691,7 @@ export class Client implements OperationMethods {
    * about the node that was asked, and never go to another one.
    */
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
+    checkMethod('admin', options)
     return this.#verb(name, args, options, readJson)
   }
 
@@ -668,6 +700,7 @@ export class Client implements OperationMethods {
    * with its node: `followLeader: false`. The options hold until the first byte may be read.
    */
   async snapshot(options: CallOptions = {}): Promise<Snapshot> {
+    checkMethod('snapshot', options)
     const info = (await this.#verb('snapshot.open', {}, options, readJson)) as SnapshotInfo
     const read = (offset: number) => this.#verb('snapshot.read', { offset }, {}, ({ body }) => body)
     async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -703,7 +736,13 @@ export class Client implements OperationMethods {
     this.close()
   }
 
-  async #page(prefix: BytesLike, range: ListRange, options: ReadOptions): Promise<KvList> {
+  async #page(
+    method: Method,
+    prefix: BytesLike,
+    range: ListRange,
+    options: ReadOptions,
+  ): Promise<KvList> {
+    checkMethod(method, options)
     this.#needKeys()
     const query = encodeBriefly(writeKvQuery, toList(prefix, range))
     return this.#query(query, options, ({ body }) => decodeKvList(body))
@@ -752,15 +791,17 @@ export class Client implements OperationMethods {
   /** A write of one key without a condition: the same as a transaction of this step alone. */
   #step<Step extends KeyStep>(step: Step, options: CallOptions): Promise<StepResults[Step[0]]> {
     const read = STEP_READERS.get(step[0]) as (answer: CallResult) => StepResults[Step[0]]
-    return this.#write(() => toOperation(step), options, read)
+    return this.#write(step[0], () => toOperation(step), options, read)
   }
 
   #write<T>(
+    method: Method,
     operation: () => KvOperation,
     options: CallOptions,
     read: (answer: CallResult) => T,
   ): Promise<T> {
     try {
+      checkMethod(method, options)
       this.#needKeys()
       const encoded = encodeBriefly(writeKvOperation, operation())
       return this.#dispatcher.call({ type: 'write', operation: encoded }, options, read)
@@ -775,8 +816,14 @@ export class Client implements OperationMethods {
     return this.#dispatcher.call({ type: 'query', query, consistency }, options, read)
   }
 
-  #get<T>(key: BytesLike, options: ReadOptions, read: (item: KvItem) => T): Promise<T | null> {
+  #get<T>(
+    method: Method,
+    key: BytesLike,
+    options: ReadOptions,
+    read: (item: KvItem) => T,
+  ): Promise<T | null> {
     try {
+      checkMethod(method, options)
       this.#needKeys()
       const query = encodeBriefly(writeKvQuery, { type: 'get', key: bytesOf(key) })
       return this.#query(query, options, ({ body }) => {
@@ -802,7 +849,7 @@ function conditionOf(expected: Expected): Condition {
   if (typeof expected === 'string' || expected instanceof Uint8Array) {
     return { type: 'value', value: bytesOf(expected) }
   }
-  if ('exists' in expected) return { type: 'exists' }
+  if ('exists' in expected) return { type: expected.exists ? 'exists' : 'absent' }
   const { revision } = expected
   if (!Number.isSafeInteger(revision) || revision < 0) {
     throw new TypeError(`${revision} is not a revision`)

@@ -10,6 +10,7 @@
  *   \0NAMESPACE        the namespace was cleared at this revision, which hides the older bare keys of 0.1.0 from it
  */
 import { textOf } from '../protocol/kv/transaction.ts'
+import { checkOptions, type Rules, TEXT } from '../protocol/options/check.ts'
 import type { Client, KvItem } from './client.ts'
 import { type CacheClient, SharedLeases } from './coordination/shared-leases.ts'
 
@@ -21,11 +22,13 @@ export interface KeyvStoreOptions {
 type KeyvClient = CacheClient &
   Pick<Client, 'get' | 'getItem' | 'cas' | 'delete' | 'deleteRange' | 'list' | 'listBytes'>
 
+const OPTIONS: Rules<KeyvStoreOptions> = { prefix: TEXT }
 const BARE = '\0'
 const MEDIA_TYPE = 'text/plain; charset=utf-8'
 
 /** Keeps Keyv's entries in the cluster: `new Keyv({ store: keyvStore(db) })`. */
 export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvStore {
+  checkOptions('keyvStore', options, OPTIONS)
   return new KeyvStore(db, options)
 }
 

@@ -5,7 +5,8 @@
 import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
 import { loadNativeCode } from '../protocol/native-code.ts'
-import type { ClientRole } from '../protocol/secure/client-hello.ts'
+import { ANY, checkOptions, oneOf, type Rules } from '../protocol/options/check.ts'
+import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 import { openTls } from '../protocol/secure/node-tls.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import {
@@ -14,6 +15,7 @@ import {
   connect as connectWith,
   type Ticks,
 } from './client.ts'
+import { CONNECT } from './options/methods.ts'
 
 export { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 export type { TlsTrust } from '../protocol/secure/tls-trust.ts'
@@ -32,14 +34,25 @@ export interface ConnectOptions extends CommonOptions {
   readonly role?: ClientRole | undefined
 }
 
+const CONNECT_IN_NODE: Rules<ConnectOptions> = {
+  topic: ANY,
+  role: oneOf(...CLIENT_ROLES),
+  tls: ANY,
+  ...CONNECT,
+}
+const TLS: Rules<TlsTrust> = { ca: ANY, fingerprints: ANY }
+
 /**
  * Connects to the cluster that the node at any of `urls` belongs to. It fails as `connect` of the browser entry does, and throws TopicError
  * when the topic is malformed. `{ WebSocket }` still overrides.
  */
 export async function connect(
   urls: string | readonly string[],
-  { topic, role = 'write', tls = {}, ...given }: ConnectOptions = {},
+  all: ConnectOptions = {},
 ): Promise<Client> {
+  checkOptions('connect', all, CONNECT_IN_NODE)
+  const { topic, role = 'write', tls = {}, ...given } = all
+  checkOptions('tls', tls, TLS)
   const options = { cron: readCron, pid: process.pid, caller: callerName(), ...given }
   if (topic === undefined) {
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? webSocketWith(tls) })

@@ -2,6 +2,14 @@
 
 import { RaftError } from '../protocol/errors.ts'
 import { textOf } from '../protocol/kv/transaction.ts'
+import {
+  checkOptions,
+  FUNCTION,
+  lenient,
+  NUMBER,
+  type Rules,
+  TEXT,
+} from '../protocol/options/check.ts'
 import type { Client } from './client.ts'
 import { SharedLeases } from './coordination/shared-leases.ts'
 
@@ -17,6 +25,13 @@ export interface UnstorageDriverOptions {
 interface SetOptions {
   /** In seconds; 0: the item does not expire. It is deleted less than a second late. */
   readonly ttl?: number | undefined
+}
+
+const SECONDS = lenient({ ...NUMBER, wanted: 'a number of seconds' })
+const OPTIONS: Rules<UnstorageDriverOptions> = {
+  prefix: TEXT,
+  ttl: SECONDS,
+  onWatchError: FUNCTION,
 }
 
 type Value = string | Uint8Array
@@ -49,6 +64,7 @@ export interface UnstorageDriver {
 
 /** Keeps unstorage's items in the cluster: `createStorage({ driver: unstorageDriver(db) })`. */
 export function unstorageDriver(db: Client, options: UnstorageDriverOptions = {}): UnstorageDriver {
+  checkOptions('unstorageDriver', options, OPTIONS)
   const { prefix = 'unstorage/' } = options
   const leases = new SharedLeases(db)
   const set = (key: string, value: Value, { ttl }: SetOptions = {}) =>

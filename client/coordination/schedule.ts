@@ -3,8 +3,8 @@
  * process has taken, and a tick is taken by moving this key forward. So no tick is taken twice, without a lock or a lease.
  */
 import { RaftError } from '../../protocol/errors.ts'
+import { warn } from '../../protocol/options/warn.ts'
 import { linkedSignal } from '../signals.ts'
-import { warn } from '../warn.ts'
 import { type Clock, SYSTEM_CLOCK } from './clock.ts'
 import { retried } from './retry.ts'
 import {

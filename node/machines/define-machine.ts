@@ -1,10 +1,20 @@
 /** `defineMachine`: the pure machine of node/machines/define-machine.ts, with functions that cannot see the host. */
+import { ANY, checkOptions, type Rules } from '../../protocol/options/check.ts'
 import { DefinedMachine, type MachineDefinition } from '../state/defined/defined-machine.ts'
 import type { StateMachine } from '../state/machine.ts'
 import { withFixedGlobals } from './fixed-globals.ts'
 
+const DEFINITION: Rules<MachineDefinition<unknown>> = {
+  name: ANY,
+  version: ANY,
+  initial: ANY,
+  commands: ANY,
+  queries: ANY,
+}
+
 /** Makes the machines of such a definition: one for each node. Clients use `call` and `ask`. */
 export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
+  checkOptions('defineMachine', definition, DEFINITION)
   return () => new DefinedMachine(definition, withFixedGlobals)
 }
 

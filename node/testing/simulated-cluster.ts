@@ -2,7 +2,17 @@
  * A whole cluster in one process and in virtual time, for testing an application's own state machine against crashes, power cuts and
  * partitions: the production node, over simulated links, disks and clocks. One seed, one story; nothing here waits for real time.
  */
+
 import { encodeCall, readResult } from '../../protocol/calls.ts'
+import {
+  ANY,
+  checkOptions,
+  FUNCTION,
+  lenient,
+  MS,
+  NUMBER,
+  type Rules,
+} from '../../protocol/options/check.ts'
 import {
   type Consistency,
   decodeOutcome,
@@ -53,6 +63,15 @@ export class SimulatedRequestError extends Error {
   }
 }
 
+const OPTIONS: Rules<SimulatedClusterOptions> = {
+  machine: FUNCTION,
+  nodes: lenient(NUMBER),
+  seed: ANY,
+  weather: ANY,
+  heartbeatMs: lenient(MS),
+  electionMs: lenient(MS),
+  autopilot: ANY,
+}
 const NOTHING = new Uint8Array(0)
 /** The cluster has one client, so that no other can use its session. */
 const SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES).fill(1)
@@ -71,6 +90,7 @@ export class SimulatedCluster {
 
   /** All nodes start at once; `untilReady` runs until they are one cluster. */
   constructor(options: SimulatedClusterOptions) {
+    checkOptions('SimulatedCluster', options, OPTIONS)
     const { nodes = 3, seed = 1, heartbeatMs = 100, electionMs = 1000 } = options
     const dice = new Dice(seed)
     const weather = { ...CALM, ...options.weather }

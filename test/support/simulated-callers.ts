@@ -3,7 +3,7 @@
  * and a client of its own. A process can be frozen, as by SIGSTOP, and cut off from the cluster.
  */
 
-import type { CallOptions, Client, ListOptions, PutOptions } from '../../client/client.ts'
+import type { CallOptions, ListOptions, PutOptions } from '../../client/client.ts'
 import type { Clock } from '../../client/coordination/clock.ts'
 import type { LeaseClient } from '../../client/coordination/lease-client.ts'
 import type { WatchEvent, WatchOptions, WatchTarget } from '../../client/watch.ts'
@@ -127,7 +127,7 @@ export class SimulatedProcess implements Clock {
         if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
         return { revision: result.revision }
       },
-      txn: async (parts: Parameters<Client['txn']>[0], options: CallOptions = {}) => {
+      txn: async (parts: Parameters<typeof toTransaction>[0], options: CallOptions = {}) => {
         const operation = encodeWideOperation(toTransaction(parts))
         const result = decodeTransactionResult(await this.#apply(operation, options))
         if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))

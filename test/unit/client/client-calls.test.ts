@@ -501,9 +501,9 @@ refusals('a timeout may be endless, and one that is no number ends only its own 
     const note = (warning: Error) => warnings.push(warning)
     process.on('warning', note)
     await db.put('k', 'v', { timeoutMs: Number.POSITIVE_INFINITY })
-    const odd = failure(db.get('k', { timeoutMs: Number.NaN }))
+    const odd = db.get('k', { timeoutMs: Number.NaN }).catch((error) => error)
     assert.is(await db.get('k'), 'v')
-    assert.is((await odd).code, 'timeout')
+    assert.instance(await odd, TypeError)
     process.off('warning', note)
     assert.equal(warnings, [])
   }),

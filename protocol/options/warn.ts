@@ -6,7 +6,7 @@ interface Runtime {
 
 /** A process warning of the type `RaftP2PWarning`; in a browser, a line on the console. */
 export function warn(message: string): void {
-  const { process } = globalThis as Runtime
-  if (process?.emitWarning === undefined) console.warn(`raft-p2p: ${message}`)
-  else process.emitWarning(message, { type: 'RaftP2PWarning' })
+  const { process: host } = globalThis as Runtime
+  if (host?.emitWarning === undefined) console.warn(`raft-p2p: ${message}`)
+  else host.emitWarning(message, { type: 'RaftP2PWarning' })
 }

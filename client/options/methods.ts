@@ -1,0 +1,94 @@
+/** The options of `connect` and of each method of the client. The type checker demands a row for each method, and a kind for each option. */
+import {
+  ANY,
+  checkOptions,
+  FLAG,
+  FUNCTION,
+  lenient,
+  MS,
+  NUMBER,
+  oneOf,
+  type Rules,
+  SIGNAL,
+  TEXT,
+} from '../../protocol/options/check.ts'
+import type { Client, ConnectOptions } from '../client.ts'
+import { LIST_RANGE, PUT_ATTRIBUTES } from './transaction.ts'
+
+/** The last parameter of a method, if that is an object with an optional `signal`. */
+type OptionsOf<Method> = Method extends (...given: infer Given) => unknown
+  ? Required<Given> extends [...unknown[], infer Last]
+    ? 'signal' extends keyof Last
+      ? Last
+      : never
+    : never
+  : never
+
+type MethodRules = {
+  readonly [Name in Exclude<keyof Client, Internal> as [OptionsOf<Client[Name]>] extends [never]
+    ? never
+    : Name]: Rules<OptionsOf<Client[Name]>>
+}
+
+type Internal = 'queuePage'
+
+export const CALL = { signal: SIGNAL, timeoutMs: lenient(MS) }
+const READ = { ...CALL, consistency: oneOf('linearizable', 'stale') }
+const LIST = { ...LIST_RANGE, ...READ }
+const PUT = { ...PUT_ATTRIBUTES, ...CALL }
+const HOLD = { ttlMs: MS, waitMs: lenient(MS), signal: SIGNAL }
+const LOCK = { ...HOLD, outlivesProcess: FLAG, caller: TEXT }
+
+const METHODS: MethodRules = {
+  put: PUT,
+  putMany: PUT,
+  append: CALL,
+  increment: CALL,
+  delete: CALL,
+  cas: { ttlMs: MS, ...CALL },
+  deleteRange: CALL,
+  txn: CALL,
+  grantLease: { endsWithProcess: FLAG, ...CALL },
+  keepLease: CALL,
+  revokeLease: CALL,
+  leases: { after: lenient(NUMBER), limit: lenient(NUMBER), ...READ },
+  lock: LOCK,
+  semaphore: LOCK,
+  elect: LOCK,
+  elected: { signal: SIGNAL },
+  queues: { name: TEXT, ...READ },
+  once: { retry: FLAG, keepMs: MS, ...HOLD },
+  schedule: { timezone: TEXT, lateMs: lenient(MS), onError: FUNCTION, signal: SIGNAL },
+  get: READ,
+  getBytes: READ,
+  getItem: READ,
+  ttl: READ,
+  list: LIST,
+  listBytes: LIST,
+  watch: { from: ANY, initial: FLAG, previous: FLAG, onStart: FUNCTION, signal: SIGNAL },
+  command: CALL,
+  query: READ,
+  call: CALL,
+  ask: READ,
+  status: CALL,
+  admin: CALL,
+  snapshot: CALL,
+}
+
+export const CONNECT: Rules<ConnectOptions> = {
+  token: TEXT,
+  WebSocket: FUNCTION,
+  clusterId: TEXT,
+  followLeader: FLAG,
+  operator: FLAG,
+  cron: FUNCTION,
+  pid: lenient(NUMBER),
+  caller: TEXT,
+  ...CALL,
+}
+
+export type Method = keyof MethodRules
+
+export function checkMethod(method: Method, options: unknown): void {
+  checkOptions(method, options, METHODS[method])
+}

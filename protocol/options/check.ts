@@ -1,0 +1,138 @@
+/**
+ * Checks the options that a program gives to the library. An unknown name gets one warning, because a program that works must go on
+ * working. So does a value of the wrong type that has always had a meaning. Any other wrong value is a TypeError.
+ */
+import { nearestName } from './nearest.ts'
+import { warn } from './warn.ts'
+
+export interface Kind {
+  /** Completes "takes ...". */
+  readonly wanted: string
+  fits(value: unknown): boolean
+  /** Of the values that do not fit, those that get only a warning. */
+  tolerates?(value: unknown): boolean
+}
+
+/** A kind for each option, so the type checker names one that is forgotten. */
+export type Rules<Options> = { readonly [Name in keyof Options]-?: Kind }
+
+type AnyRules = Readonly<Record<string, Kind>>
+
+const isNumber = (value: unknown): boolean => typeof value === 'number' && !Number.isNaN(value)
+const always = (): boolean => true
+
+/** Has a check of its own where it is used. */
+export const ANY: Kind = { wanted: 'anything', fits: always }
+export const NUMBER: Kind = { wanted: 'a number', fits: isNumber }
+export const MS: Kind = { wanted: 'a number of milliseconds', fits: isNumber }
+export const FLAG: Kind = {
+  wanted: 'true or false',
+  fits: (value) => typeof value === 'boolean',
+  tolerates: always,
+}
+export const TEXT: Kind = {
+  wanted: 'a string',
+  fits: (value) => typeof value === 'string',
+  tolerates: (value) => typeof value !== 'object' || String(value) !== '[object Object]',
+}
+export const FUNCTION: Kind = { wanted: 'a function', fits: (value) => typeof value === 'function' }
+export const SIGNAL: Kind = {
+  wanted: 'an AbortSignal',
+  fits: (value) => typeof (value as { addEventListener?: unknown }).addEventListener === 'function',
+}
+
+/** For a number that is only calculated with: `'5000'` from an environment variable counts as 5000, and a negative one as 0. */
+export function lenient({ wanted }: Kind): Kind {
+  return {
+    wanted: `${wanted}, from 0`,
+    fits: (value) => typeof value === 'number' && value >= 0,
+    tolerates: (value) => typeof value !== 'object' && value !== '' && isNumber(Number(value)),
+  }
+}
+
+export function oneOf(...words: readonly string[]): Kind {
+  const wanted = words.map((word) => `"${word}"`).join(' or ')
+  return { wanted, fits: (value) => words.includes(value as string), tolerates: always }
+}
+
+/**
+ * The fields of what the library hands out, and programs pass on as options: a lease, a `Held`, an `Office`, a `Tick`, the results of writes,
+ * items and events. An object with all fields of a row is not blamed for them.
+ */
+const HANDED_OUT: readonly (readonly string[])[] = [
+  ['lease'],
+  ['token', 'signal', 'proof', 'lease'],
+  ['token', 'signal', 'proof', 'lease', 'resign'],
+  ['token', 'value'],
+  ['at', 'previous', 'token'],
+  ['revision'],
+  ['revision', 'value'],
+  ['revision', 'deleted'],
+  ['revision', 'succeeded'],
+  ['revision', 'succeeded', 'results'],
+  ['items', 'more'],
+  ['key', 'value', 'revision', 'createRevision', 'version', 'lease', 'mediaType'],
+  ['revision', 'type', 'previous', 'isInitial', 'cursor'],
+]
+
+/** Records that serve as options may have any number of names. */
+const WARNED_MAX = 1000
+const warned = new Set<string>()
+
+/** `where` names the function. Options that are undefined or null count as absent. */
+export function checkOptions(where: string, options: unknown, rules: AnyRules): void {
+  if (typeof options === 'object') inspect(where, options ?? {}, rules, false)
+  else if (options !== undefined && isNew(where, '')) {
+    warn(`${where} ignores ${shown(options)} in the place of its options, which are an object`)
+  }
+}
+
+/** As `checkOptions`, where an ignored name could lose data: it is a TypeError. */
+export function checkFields(where: string, fields: unknown, rules: AnyRules): void {
+  if (typeof fields === 'object') inspect(where, fields ?? {}, rules, true)
+  else if (fields !== undefined)
+    throw new TypeError(`${where} takes an object, not ${shown(fields)}`)
+}
+
+function inspect(where: string, options: object, rules: AnyRules, isStrict: boolean): void {
+  for (const name in options) {
+    const value = (options as Record<string, unknown>)[name]
+    if (value === undefined) continue
+    const kind = Object.hasOwn(rules, name) ? rules[name] : undefined
+    if (kind !== undefined && (value === null || kind.fits(value))) continue
+    // Inherited, as `abort` is when an AbortController serves as options.
+    if (kind === undefined && !Object.hasOwn(options, name)) continue
+    const isTolerated = kind === undefined ? !isStrict : kind.tolerates?.(value) === true
+    if ((kind === undefined || isTolerated) && isHandedOut(options, name)) continue
+    if (isTolerated && !isNew(where, name)) continue
+    const mistake =
+      kind === undefined
+        ? `${where} has no ${isStrict ? 'field' : 'option'} "${name}"${hint(name, rules)}`
+        : `"${name}" of ${where} takes ${kind.wanted}, not ${shown(value)}`
+    if (!isTolerated) throw new TypeError(mistake)
+    warn(mistake)
+  }
+}
+
+function isHandedOut(options: object, name: string): boolean {
+  return HANDED_OUT.some((row) => row.includes(name) && row.every((field) => field in options))
+}
+
+function isNew(where: string, name: string): boolean {
+  const { size } = warned
+  return size < WARNED_MAX && warned.add(`${where} ${name}`).size > size
+}
+
+function hint(name: string, rules: AnyRules): string {
+  const known = Object.keys(rules)
+  const nearest = nearestName(name, known)
+  return nearest === undefined ? `; it has ${known.join(', ')}` : `; did you mean "${nearest}"?`
+}
+
+/** Of an object only the type: it may hold secrets. */
+function shown(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value.slice(0, 40))
+  if (typeof value === 'function') return 'a function'
+  if (typeof value !== 'object') return String(value)
+  return `an object (${value?.constructor?.name ?? 'Object'})`
+}

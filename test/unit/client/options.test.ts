@@ -1,0 +1,216 @@
+/** What the library does with options and transactions that it does not know, or whose values are wrong. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { keyvStore } from '../../../client/keyv.ts'
+import { type Client, connect, removeMember } from '../../../client/node.ts'
+import { unstorageDriver } from '../../../client/unstorage.ts'
+import { defineMachine } from '../../../node/machines/define-machine.ts'
+import { closeLabs, openLab } from '../../support/gateway-lab.ts'
+
+const test = suite('options of the library')
+const { emitWarning } = process
+let warnings: string[] = []
+let url = ''
+let db: Client
+
+test.before(async () => {
+  url = `ws://127.0.0.1:${(await openLab()).port}`
+  db = await connect(url)
+  process.emitWarning = (message) => void warnings.push(String(message))
+})
+test.before.each(() => {
+  warnings = []
+})
+test.after(async () => {
+  process.emitWarning = emitWarning
+  db.close()
+  await closeLabs()
+})
+
+/** As a program without types gives it. */
+function loose(value: unknown): never {
+  return value as never
+}
+
+async function refusal(call: Promise<unknown>): Promise<string> {
+  const error = await call.then(
+    () => null,
+    (thrown) => thrown,
+  )
+  assert.instance(error, TypeError)
+  return error.message
+}
+
+test('a transaction honours compare and then', async () => {
+  const steps = [['put', 'guarded', '1']] as const
+  const compare = [['guarded', 'exists']] as const
+  assert.is((await db.txn({ compare, do: steps })).succeeded, false)
+  const spelt = {
+    compare: [['guarded', 'absent']],
+    // biome-ignore lint/suspicious/noThenProperty: the spelling of the HTTP API.
+    then: steps,
+    else: [['get', 'guarded']],
+  } as const
+  assert.is((await db.txn(spelt)).succeeded, true)
+  const again = await db.txn(spelt)
+  assert.is(again.succeeded ? null : again.results[0]?.version, 1)
+})
+
+test('anything else in a transaction is refused, and nothing is written', async () => {
+  const put = ['put', 'never', '1']
+  const wrong: readonly (readonly [unknown, RegExp])[] = [
+    [{ compares: [], do: [put] }, /no field "compares"; did you mean "compare"/],
+    [{ when: [], do: [put] }, /no field "when"/],
+    [{ if: [], compare: [], do: [put] }, /not both/],
+    [{ if: ['never', 'absent'], do: [put] }, /a comparison is/],
+    [{ if: [['never', 'exists', false]], do: [put] }, /a comparison is/],
+    [{ if: [['never', 'version', '>=', 0]], do: [put] }, /a comparison is/],
+    [{ if: {}, do: [put] }, /"if" of a transaction takes an array/],
+    [{ do: [{ op: 'put', key: 'never', value: '1' }] }, /a step is an array/],
+    [{ do: [[...put, { ttl: 5 }]] }, /the step put has no field "ttl"; did you mean "ttlMs"/],
+    [{ do: [[...put, 5000]] }, /takes an object, not 5000/],
+    [{ do: [put], else: [['list', '', { limt: 1 }]] }, /did you mean "limit"/],
+    [{ do: [['increment', 'never', 1, { ttlMs: 5 }]] }, /increment takes only key, by/],
+    [{ do: [put, ['deleteRange', { prefix: 'x', to: 'y' }]] }, /no field "to"/],
+    [{ if: null, do: [put] }, /is null/],
+    [{}, /needs steps/],
+  ]
+  for (const [given, message] of wrong) assert.match(await refusal(db.txn(loose(given))), message)
+  assert.equal([await db.get('never'), warnings], [null, []])
+})
+
+test('a misspelt end of a range deletes nothing, and `exists: false` means absent', async () => {
+  await db.put('z', '1')
+  assert.match(await refusal(db.deleteRange(loose({ from: 'x', end: 'y' }))), /no field "end"/)
+  assert.is((await db.cas('z', loose({ exists: false }), '2')).succeeded, false)
+  assert.is(await db.get('z'), '1')
+})
+
+/** The arguments in front of the options. */
+const CALLS = {
+  ...{
+    put: ['k', '1'],
+    putMany: [[{ key: 'k', value: '1' }]],
+    append: ['k', '1'],
+    increment: ['n', 1],
+  },
+  ...{ delete: ['k'], cas: ['k', null, '1'], deleteRange: [{ prefix: 'x' }], txn: [{ do: [] }] },
+  ...{ grantLease: [1000], keepLease: [1], revokeLease: [1], leases: [], queues: [], ttl: ['k'] },
+  ...{ lock: ['l', () => {}], semaphore: ['s', 2, () => {}], elect: ['e', 'v'], elected: ['e'] },
+  ...{ once: ['o', () => 1], schedule: ['s', '@daily', () => {}], watch: ['k'], status: [] },
+  ...{ get: ['k'], getBytes: ['k'], getItem: ['k'], list: [''], listBytes: [''], snapshot: [] },
+  ...{
+    command: [Uint8Array.of(0)],
+    query: [Uint8Array.of(0)],
+    call: ['c', []],
+    ask: ['a', []],
+    admin: ['v', {}],
+  },
+}
+
+/** With a signal that has aborted, so that each one ends at once. */
+async function callEach(options: object): Promise<void> {
+  for (const [name, given] of Object.entries(CALLS)) {
+    const method = db[name as keyof typeof CALLS] as (...all: unknown[]) => unknown
+    const result = method.call(db, ...given, { ...options, signal: AbortSignal.abort() })
+    await Promise.resolve(result).catch((error) => assert.not.instance(error, TypeError, name))
+  }
+}
+
+test('every method warns once of an unknown option, with the nearest name', async () => {
+  await callEach({ singal: 1 })
+  await callEach({ singal: 2 })
+  const wanted = (name: string) => `${name} has no option "singal"; did you mean "signal"?`
+  assert.equal(warnings, Object.keys(CALLS).map(wanted))
+})
+
+test('so do connect, the admin functions and the adapters, and the call goes on', async () => {
+  const other = await connect(url, loose({ timeout: 1, topik: 'x', tls: { CA: '' } }))
+  other.close()
+  await db.put('kept', '1', loose({ ttl_seconds: 1, colour: 1 }))
+  await db.put('kept', '2', loose(5000))
+  await removeMember(db, 'n9', loose({ dryrun: true, signal: AbortSignal.abort() })).catch(() => {})
+  keyvStore(db, loose({ prefx: '' }))
+  unstorageDriver(db, loose({ TTL: 1 }))
+  defineMachine(loose({ initial: 0, commands: {}, querys: {} }))
+  const meant = warnings.map((text) => /did you mean "(\w+)"/.exec(text)?.[1] ?? text)
+  assert.equal(meant, [
+    ...['timeoutMs', 'topic', 'ca', 'ttlMs'],
+    'put has no option "colour"; it has lease, ttlMs, mediaType, signal, timeoutMs',
+    'put ignores 5000 in the place of its options, which are an object',
+    ...['dryRun', 'prefix', 'ttl', 'queries'],
+  ])
+  assert.is(await db.get('kept'), '2')
+})
+
+test('what the library hands out passes as options without a warning', async () => {
+  const lease = await db.grantLease(60_000)
+  const office = await db.elect('chief', 'me')
+  const tick = await new Promise<object>((resolve) => {
+    const nextRun = (after: Date) => new Date(+after + 1)
+    const stop = new AbortController()
+    const work = (given: object) => {
+      stop.abort()
+      resolve(given)
+    }
+    void db.schedule('soon', { nextRun }, work, stop)
+  })
+  const known = [
+    ...[lease, office, tick, await db.lock('known', (held) => held)],
+    ...[
+      await db.put('k', '1'),
+      await db.increment('n'),
+      await db.delete('gone'),
+      await db.list('k'),
+    ],
+    ...[await db.cas('k', '1', '2'), await db.txn({ do: [] }), await db.getItem('k')],
+    ...[
+      (await db.watch('k', { initial: true }).next()).value,
+      (await db.elected('chief').next()).value,
+    ],
+  ]
+  for (const object of known) await callEach(object ?? {})
+  await db.txn({ if: [office.proof], do: [['put', 'mine', '1', office]] })
+  assert.equal([(await db.getItem('mine'))?.lease, warnings], [office.lease, []])
+  await db.get('k', loose({ token: 'x' }))
+  assert.is(warnings.length, 1)
+  await office.resign()
+})
+
+test('a value that cannot work is an error that names the option', async () => {
+  const wrong: readonly (readonly [() => Promise<unknown>, string])[] = [
+    [
+      () => db.get('k', loose({ timeoutMs: '5s' })),
+      '"timeoutMs" of get takes a number of milliseconds, from 0, not "5s"',
+    ],
+    [
+      () => db.put('k', '', loose({ ttlMs: '5000' })),
+      '"ttlMs" of put takes a number of milliseconds, not "5000"',
+    ],
+    [
+      () => db.lock('l', () => {}, { waitMs: Number.NaN }),
+      '"waitMs" of lock takes a number of milliseconds, from 0, not NaN',
+    ],
+    [
+      () => db.list('', loose({ signal: new AbortController() })),
+      '"signal" of list takes an AbortSignal, not an object (AbortController)',
+    ],
+    [
+      () => connect(url, { timeoutMs: Number.NaN }),
+      '"timeoutMs" of connect takes a number of milliseconds, from 0, not NaN',
+    ],
+  ]
+  for (const [call, message] of wrong) assert.is(await refusal(call()), message)
+  assert.throws(() => unstorageDriver(db, loose({ ttl: '1h' })), /takes a number of seconds/)
+})
+
+test('one that has always worked gets a warning, and null is absent', async () => {
+  await db.put('k', '1', loose({ timeoutMs: '50000', mediaType: null }))
+  assert.is(await db.get('k', loose({ consistency: 'serializable', timeoutMs: null })), '1')
+  assert.equal(warnings, [
+    '"timeoutMs" of put takes a number of milliseconds, from 0, not "50000"',
+    '"consistency" of get takes "linearizable" or "stale", not "serializable"',
+  ])
+})
+
+test.run()

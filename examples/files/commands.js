@@ -36,18 +36,19 @@ export function commandsFor(port) {
       if (stats.isDirectory()) throw new Error(`"${file}" is a directory: put takes one file`)
       const path = pathOf(name)
       const source = handle?.createReadStream() ?? process.stdin
-      const pieces = source.isTTY
-        ? source
-        : withProgress(source, stats.isFile() ? stats.size : null)
-      await text(await call('PUT', path, Readable.from(pieces, { objectMode: false })))
+      const send = async (pieces) =>
+        text(await call('PUT', path, Readable.from(pieces, { objectMode: false })))
+      // The bar would garble what is typed.
+      if (source.isTTY) return send(source)
+      await withProgress(source, stats.isFile() ? stats.size : null, send)
     },
     async get(name, file = '-') {
       const response = await call('GET', pathOf(name))
       const bytes = Number(response.headers['content-length'])
       const isStdout = ['', '-', '/dev/stdout'].includes(file)
       const body = exactly(bytes, response)
-      const pieces = isStdout && process.stdout.isTTY ? body : withProgress(body, bytes)
-      await (isStdout ? toStdout(pieces) : toFile(pieces, file))
+      if (isStdout && process.stdout.isTTY) return toStdout(body)
+      await withProgress(body, bytes, isStdout ? toStdout : (pieces) => toFile(pieces, file))
     },
     async rm(name) {
       await text(await call('DELETE', pathOf(name)))

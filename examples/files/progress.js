@@ -1,12 +1,13 @@
 /** A progress bar on stderr, if that is a terminal. */
 
 /**
- * Passes the pieces on, and shows how many bytes they had.
+ * Hands the pieces to `consume`, and shows how many bytes it has taken.
  * @param {AsyncIterable<Uint8Array>} pieces
  * @param {number | null} totalBytes Null: unknown, as of a pipe.
+ * @param {(pieces: AsyncIterable<Uint8Array>) => Promise<unknown>} consume
  */
-export async function* withProgress(pieces, totalBytes) {
-  if (!process.stderr.isTTY || process.env.TERM === 'dumb') return yield* pieces
+export async function withProgress(pieces, totalBytes, consume) {
+  if (!process.stderr.isTTY || process.env.TERM === 'dumb') return consume(pieces)
   const { SingleBar } = (await import('cli-progress')).default
   const bar = new SingleBar({
     format: totalBytes ? '{bar} {percentage}%  {value} of {total}  {rate}' : '{value}  {rate}',
@@ -18,17 +19,16 @@ export async function* withProgress(pieces, totalBytes) {
     formatValue: (value, _, type) => (type === 'percentage' ? value : sizeOf(value)),
   })
   const startedMs = performance.now()
-  let bytes = 0
-  bar.start(totalBytes || Number.MAX_SAFE_INTEGER, 0, { rate: '' })
-  try {
+  async function* counted() {
+    let bytes = 0
     for await (const piece of pieces) {
       yield piece
       bytes += piece.length
       bar.update(bytes, { rate: `${sizeOf((1000 * bytes) / (performance.now() - startedMs))}/s` })
     }
-  } finally {
-    bar.stop()
   }
+  bar.start(totalBytes || Number.MAX_SAFE_INTEGER, 0, { rate: '' })
+  return consume(counted()).finally(() => bar.stop())
 }
 
 function sizeOf(bytes) {

@@ -10,6 +10,9 @@ import { warn } from './problem.js'
 const STEP_MS = 5000
 /** So many chunks are sorted in one turn of the event loop, which the node shares. */
 const TURN_CHUNKS = 2000
+/** A holder verifies at most so much for one question. */
+const VERIFY_BYTES = 64 * 1024 * 1024
+const VERIFY_CHUNKS = 100
 
 export class Repair {
   #parts
@@ -112,19 +115,30 @@ export class Repair {
       if (!mirror.needs(id) && !signal.aborted) await chunks.remove(id, settings.keepMs)
     }
     const moved = new Set(idle.filter((id) => mirror.needs(id)))
+    const batch = []
     for (const id of inTurns(this.#spare, signal)) {
-      if (!moved.has(id)) continue
-      // This may be the last good copy, so the holders read theirs before it goes.
-      const isHeld =
-        (await this.#isOnHolders(id, 'peek')) && (await this.#isOnHolders(id, 'verify'))
-      if (isHeld && !this.#belongsHere(id)) await chunks.remove(id, settings.keepMs)
+      if (moved.has(id)) batch.push(id)
+      if (batch.length * settings.chunkBytes >= VERIFY_BYTES || batch.length >= VERIFY_CHUNKS) {
+        await this.#handOver(batch.splice(0))
+      }
+    }
+    await this.#handOver(batch)
+  }
+
+  /** These may be the last good copies, so the holders read theirs before they go. */
+  async #handOver(ids) {
+    const { chunks, settings } = this.#parts
+    for (const id of await this.#onAllHolders(await this.#onAllHolders(ids, 'peek'), 'verify')) {
+      if (!this.#belongsHere(id)) await chunks.remove(id, settings.keepMs)
     }
   }
 
-  async #isOnHolders(id, how) {
-    const holders = this.#copies.holders(id)
-    const found = await this.#copies.locate([id], how, (_, store) => holders.includes(store))
-    return holders.length > 0 && found.get(id).length === holders.length
+  async #onAllHolders(ids, how) {
+    const holders = new Map(ids.map((id) => [id, this.#copies.holders(id)]))
+    const found = await this.#copies.locate(ids, how, (id, store) =>
+      holders.get(id).includes(store),
+    )
+    return ids.filter((id) => found.get(id).length >= Math.max(1, holders.get(id).length))
   }
 
   async #fetchWanted(signal) {

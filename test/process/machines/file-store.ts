@@ -117,6 +117,11 @@ export class StoreMachine {
     return (await this.#until(200, 'GET', `/${encodeURIComponent(name)}`)).body
   }
 
+  /** Repeats until the file is gone. */
+  async remove(name: string): Promise<void> {
+    await this.#until(404, 'DELETE', `/${encodeURIComponent(name)}`)
+  }
+
   #until(status: number, ...question: Parameters<StoreMachine['open']>): Promise<StoreAnswer> {
     let last = ''
     const ask = async (): Promise<StoreAnswer | false> => {

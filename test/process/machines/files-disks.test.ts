@@ -51,7 +51,7 @@ disks('a reader finishes a file that is replaced, and then its chunks go', async
   const response = await store.open('GET', '/film')
   await store.put('film', 'another')
   await store.put('marker', 'marker')
-  await store.ask('DELETE', '/marker')
+  await store.remove('marker')
   await eventually('later garbage to go', () => !store.chunks.includes(hashOf('marker')))
   assert.is(hashOf(await buffer(response)), hashOf(body))
   await eventually('its chunks to go', () => !store.chunks.includes(hashOf(body.subarray(-MB))))
@@ -94,14 +94,15 @@ disks('a full disk gets its room back when files are removed', async () => {
     (name) => new StoreMachine({ place, name, expect: 3, flags }),
   ) as [StoreMachine, StoreMachine]
   const freeBytes = (): number => statfsSync(full.data).bavail * statfsSync(full.data).bsize
-  await full.put('old', randomBytes(10 * MB))
+  await full.url()
+  await other.put('old', randomBytes(10 * MB))
   await eventually('the third copies', () => full.chunks.length === 10)
   assert.throws(() => {
     for (;;) appendFileSync(join(full.data, 'filler'), Buffer.alloc(MB))
   }, /ENOSPC/)
   const body = randomBytes(2 * MB)
-  await full.put('new', body)
-  await other.ask('DELETE', '/old')
+  await other.put('new', body)
+  await other.remove('old')
   const wanted = [hashOf(body.subarray(0, MB)), hashOf(body.subarray(MB))].sort()
   await eventually(
     () => `only the new chunks, not ${full.chunks}`,

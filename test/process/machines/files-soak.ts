@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { appendFileSync, chmodSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { cleanUp, eventually, temporaryDirectory } from '../harness.ts'
+import { cleanUp, eventually, raft, temporaryDirectory } from '../harness.ts'
 import { hashOf, mountDisk, type StoreMachine } from './file-store.ts'
 import { Files, runTrial, type Trial } from './files-trial.ts'
 
@@ -35,17 +35,28 @@ function untilGone(ids: readonly string[], machines: readonly StoreMachine[]): P
 }
 
 async function fillDisk(machines: readonly StoreMachine[]): Promise<void> {
-  const [full, other] = machines as [StoreMachine, StoreMachine]
+  const [full, ...others] = machines as [StoreMachine, StoreMachine, ...StoreMachine[]]
+  const [other] = others
+  // A machine with a full disk does not count for the quorum, and neither do the two that were killed.
+  for (const name of ['n4', 'n5']) {
+    let said = ''
+    const isRemoved = async (): Promise<boolean> => {
+      const { code, stderr } = await raft(['members', 'remove', name, '--data', other.data])
+      said = stderr
+      return code === 0
+    }
+    await eventually(() => `the removal of ${name}: ${said}`, isRemoved)
+  }
   const old = [...files.hashes.keys()].slice(0, 8)
   const filler = join(full.data, 'filler')
   const zeros = Buffer.alloc(1 << 22)
   assert.throws(() => {
     for (;;) appendFileSync(filler, zeros)
   }, /ENOSPC/)
-  for (const [at, machine] of machines.entries()) {
+  for (const [at, machine] of others.entries()) {
     await files.put(machine, `full/${at}`, randomBytes(4 * trial.chunkBytes))
   }
-  await files.check(machines)
+  await files.check(others)
   const removed: string[] = []
   for (const name of old) removed.push(...(await files.remove(other, name)))
   await untilGone(removed, machines)
@@ -92,6 +103,8 @@ async function replaceWhileRead(machines: readonly StoreMachine[]): Promise<void
 process.env.RAFT_P2P_DHT = 'private'
 const diskBytes = Math.ceil(1.3 * trial.bytes) + 4 * READ_BYTES + LOG_BYTES
 const unmount = mountDisk(join(trial.place, 'n1'), diskBytes)
+process.once('exit', () => unmount?.())
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 try {
   assert.ok(unmount, 'the soak mounts a small disk: run it as root')
   const machines = await runTrial(trial, files)

@@ -122,8 +122,7 @@ export class Files {
 
   /** Resolves with the chunks that it had. */
   async remove(machine: StoreMachine, name: string): Promise<string[]> {
-    const isGone = async () => [204, 404].includes((await machine.ask('DELETE', `/${name}`)).status)
-    await eventually(`the removal of ${name}`, isGone, this.#trial.deadlineMs)
+    await machine.remove(name)
     const chunks = [...(this.#chunks.get(name)?.keys() ?? [])]
     this.hashes.delete(name)
     this.#chunks.delete(name)

@@ -1,95 +1,91 @@
 /**
- * The client library for Node, Bun and Deno: the same as for browsers, with the WebSocket of the package `ws` (Node 20 has no global
- * one), and with links for clients that know the topic.
+ * The client library for Node, Bun and Deno: the same as for browsers. What a program leaves open, addresses or credentials, comes from the
+ * environment and from the nodes of its user, as for commands.
  */
-import { hostname } from 'node:os'
-import { WebSocket } from 'ws'
-import { loadNativeCode } from '../protocol/native-code.ts'
-import { ANY, checkOptions, oneOf, type Rules } from '../protocol/options/check.ts'
-import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
-import { openTls } from '../protocol/secure/node-tls.ts'
-import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
-import {
-  type Client,
-  type ConnectOptions as CommonOptions,
-  connect as connectWith,
-  type Ticks,
-} from './client.ts'
-import { CONNECT } from './options/methods.ts'
+import { checkOptions } from '../protocol/options/check.ts'
+import type { Client } from './client.ts'
+import { CONNECT_IN_NODE, type ConnectOptions, connectTo } from './connect-to.ts'
+import type { LocalAccess } from './connection/local-web-socket.ts'
 
 export { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 export type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 export * from './client.ts'
+export type { ConnectOptions }
 
-/** Also has all options of the browser entry, such as `token` and `followLeader`. */
-export interface ConnectOptions extends CommonOptions {
-  /** Which certificates count for wss:// addresses; by default those of the runtime's own list of authorities. */
-  readonly tls?: TlsTrust | undefined
-  /**
-   * The cluster's topic, as text or as the bytes of a topic file, or its link capability (32 bytes). Node and client prove it to each other and speak encrypted, without a token
-   * or a certificate. Takes the place of `token`, `tls` and `WebSocket`.
-   */
-  readonly topic?: string | Uint8Array | undefined
-  /** With a topic: what this client may do. Default `write`. */
-  readonly role?: ClientRole | undefined
-}
-
-const CONNECT_IN_NODE: Rules<ConnectOptions> = {
-  topic: ANY,
-  role: oneOf(...CLIENT_ROLES),
-  tls: ANY,
-  ...CONNECT,
-}
-const TLS: Rules<TlsTrust> = { ca: ANY, fingerprints: ANY }
+const CREDENTIAL_VARIABLES = [
+  'RAFT_P2P_TOKEN',
+  'RAFT_P2P_TOPIC',
+  'RAFT_P2P_TOPIC_FILE',
+  'RAFT_P2P_DEFAULT_TOPIC_FILE',
+  'RAFT_P2P_CONFIG',
+]
 
 /**
- * Connects to the cluster that the node at any of `urls` belongs to. It fails as `connect` of the browser entry does, and throws TopicError
- * when the topic is malformed. `{ WebSocket }` still overrides.
+ * Connects to the cluster that the node at any of `urls` belongs to. Without `urls` it is the cluster that a command would use: that of
+ * `RAFT_P2P_DATA`, `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved context, else that of this user's nodes. Without `token` and `topic`,
+ * those of the environment count, and a node of this user is shown the token from its data directory. It fails as `connect` of the browser
+ * entry does, and throws TopicError when the topic is malformed.
  */
 export async function connect(
-  urls: string | readonly string[],
-  all: ConnectOptions = {},
+  urls?: string | readonly string[] | ConnectOptions,
+  options: ConnectOptions = {},
 ): Promise<Client> {
-  checkOptions('connect', all, CONNECT_IN_NODE)
-  const { topic, role = 'write', tls = {}, ...given } = all
-  checkOptions('tls', tls, TLS)
-  const options = { cron: readCron, pid: process.pid, caller: callerName(), ...given }
-  if (topic === undefined) {
-    return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? webSocketWith(tls) })
+  if (typeof urls === 'string') return connect([urls], options)
+  if (isOptions(urls)) return connect(undefined, urls)
+  if (urls !== undefined && !leavesSomethingOpen(options)) {
+    return connectTo(urls, options, afterRefusal(options, options.tls))
   }
-  // With native code, which clients without a topic do not load.
-  await loadNativeCode()
-  const { connectByTopic } = await import('./connection/topic-client.ts')
-  const { token: _, ...others } = options
-  const access = { role, operator: options.operator }
-  return connectByTopic(topic, access, (WebSocket) => connectWith(urls, { ...others, WebSocket }))
+  checkOptions('connect', options, CONNECT_IN_NODE)
+  const found = await (await surroundings()).destinationOf(urls ?? null, options)
+  return connectTo(
+    found.urls,
+    found.options,
+    found.local ?? afterRefusal(found.options, options.tls),
+  )
 }
 
-function callerName(): string {
-  // Deno would ask the user for the permission to read the name of the host.
-  return 'Deno' in globalThis ? `pid ${process.pid}` : `${hostname()}, pid ${process.pid}`
+/** False for a list, and for what is neither, such as a URL: that must fail, and not lead to another cluster. */
+function isOptions(given: unknown): given is ConnectOptions {
+  return Object.prototype.toString.call(given) === '[object Object]'
 }
 
-/** In UTC: the ticks must be the same on all machines. */
-async function readCron(expression: string): Promise<Ticks> {
-  const { Cron } = await import('croner')
-  return new Cron(expression, { timezone: 'UTC' })
+function leavesSomethingOpen({ token, topic, tls, role }: ConnectOptions): boolean {
+  if (topic !== undefined) return false
+  if (tls === undefined && isSet('RAFT_P2P_TLS_CA')) return true
+  return token === undefined && (role === 'admin' || CREDENTIAL_VARIABLES.some(isSet))
 }
 
-/**
- * A mask keeps chosen bytes from the caches on the way (RFC 6455, 10.3), and costs both ends a pass over each byte. No cache lies between two
- * programs of one machine, so the mask is zero there.
- */
-const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
+function isSet(variable: string): boolean {
+  return isGranted({ name: 'env', variable }) && Boolean(process.env[variable])
+}
 
-function webSocketWith(trust: TlsTrust) {
-  const createConnection = openTls(trust) as never
-  return class extends WebSocket {
-    constructor(url: string, protocols: string[] = []) {
-      const encryption = url.startsWith('wss:') ? { createConnection } : {}
-      const mask = NEEDS_NO_MASK.test(url) ? { generateMask: () => {} } : {}
-      // Small frames, compressed one by one, cost more than they save.
-      super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask })
-    }
+/** Deno would ask the user for a permission that the program has not been given. */
+function isGranted(permission: object): boolean {
+  const { Deno } = globalThis as {
+    Deno?: { permissions: { querySync(permission: object): { state: string } } }
   }
+  return Deno === undefined || Deno.permissions.querySync(permission).state === 'granted'
+}
+
+/** Where the kernel vouches for the program, as on Linux, no file is read and no token is sent. */
+function afterRefusal(
+  { token, topic }: ConnectOptions,
+  tls: ConnectOptions['tls'],
+): LocalAccess | undefined {
+  if ((token ?? topic) !== undefined || !isGranted({ name: 'read' })) return undefined
+  return {
+    onlyWithPass: [],
+    async passAt(url) {
+      const pass = await surroundings().then(
+        ({ writePassAt }) => writePassAt(url),
+        () => null,
+      )
+      // The program has said itself which certificates count.
+      return tls === undefined ? pass : pass && { ...pass, fingerprint: undefined }
+    },
+  }
+}
+
+function surroundings() {
+  return import('../cli/connect/program-target.ts')
 }

@@ -243,9 +243,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   /** A client without a socket and without a token, which may do everything. It is closed when the node stops. */
   async client(options: CallOptions = {}): Promise<Client> {
-    const { connect } = await import('../client/node.ts')
+    const { connectTo } = await import('../client/connect-to.ts')
     const WebSocket = this.#gateway.localWebSocket()
-    const client = await connect(this.url, { ...options, followLeader: false, WebSocket })
+    const client = await connectTo(this.url, { ...options, followLeader: false, WebSocket })
     void this.stopped.then(() => client.close())
     return client
   }

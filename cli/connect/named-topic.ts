@@ -115,9 +115,9 @@ export function refusesTopic(
 }
 
 async function prove(wanted: Wanted, urls: readonly string[], topic: string): Promise<void> {
-  const { connect } = await import('../../client/node.ts')
+  const { connectTo } = await import('../../client/connect-to.ts')
   const { linkCapability } = await derive(topic, wanted.io.env)
   const how = { role: 'read', timeoutMs: timeoutOf(wanted), operator: true } as const
-  const client = await connect(urls, { ...how, topic: linkCapability, followLeader: false })
+  const client = await connectTo(urls, { ...how, topic: linkCapability, followLeader: false })
   client.close()
 }

@@ -10,7 +10,7 @@ import { timeoutOf } from './wanted.ts'
 
 export { durationOf, timeoutOf } from './wanted.ts'
 
-export interface ClientTarget extends Pick<Target, 'urls' | 'token' | 'tls'> {
+export interface ClientTarget extends Pick<Target, 'urls' | 'token' | 'tls' | 'local'> {
   /** Default: the command does not know the topic. */
   readonly proof?: Target['proof'] | undefined
   /** What the command may do. A token has its role in itself. */
@@ -26,15 +26,15 @@ export const OPERATOR = { operator: true } as const
 
 /** Loads the client library only here: commands that need no connection start without it. */
 export async function openClient(target: ClientTarget): Promise<Client> {
-  const library = await import('../../client/node.ts')
+  const library = await import('../../client/connect-to.ts')
   // A full node is as unavailable as one that does not answer. Any other overload is a plain error.
-  const connect: typeof library.connect = (...given) =>
-    library.connect(...given).catch((error) => {
+  const connect: typeof library.connectTo = (...given) =>
+    library.connectTo(...given).catch((error) => {
       throw error?.code === 'overloaded' ? Object.assign(error, { isUnavailable: true }) : error
     })
   const { urls, token, tls, proof, role, timeoutMs, followLeader, operator } = target
   const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator }
-  if (token !== null) return connect(urls, { ...options, token })
+  if (token !== null) return connect(urls, { ...options, token }, target.local)
   const topic = (await proof?.()) ?? null
   return connect(urls, topic === null ? options : { ...options, topic, role })
 }

@@ -19,7 +19,7 @@ export type WebSocketConstructor = new (
 ) => { close(code?: number, reason?: string): void }
 
 /** What all of them share, as far as it is used here. */
-interface Socket {
+export interface Socket {
   binaryType: string
   readonly bufferedAmount: number
   onopen: (() => void) | null

@@ -6,7 +6,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { type Client, connect } from '../../client/node.ts'
+import type { Client } from '../../client/client.ts'
+import { connectTo } from '../../client/connect-to.ts'
 import type { FromFunction, ToFunction } from './function-process.ts'
 import { secretValue } from './secret-value.ts'
 
@@ -44,7 +45,7 @@ if (urls.length === 0) {
   tell({ type: 'ready', port: 0, exports })
   await new Promise(() => {})
 }
-const db = await connect(urls, { token, tls })
+const db = await connectTo(urls, { token, tls })
 const increment = db.increment.bind(db)
 // In a text or a sum, the result stands for its value.
 db.increment = async (...args) => {

@@ -13,12 +13,12 @@ import type { Source } from './source.ts'
 
 /** The variables that are no flag of `join`. Null: one process of the product passes it to another. */
 const VARIABLES: Readonly<Record<string, string | null>> = {
-  RAFT_P2P_TOPIC: 'The topic, for `join` and for commands.',
+  RAFT_P2P_TOPIC: 'The topic, for `join`, commands and the client library.',
   RAFT_P2P_CONFIG: 'For `join` and for commands: `--config`.',
-  RAFT_P2P_CONNECT: 'For commands: `--connect`.',
-  RAFT_P2P_TOKEN: 'For commands: `--token`.',
-  RAFT_P2P_TLS_CA: 'For commands: `--tls-ca`.',
-  RAFT_P2P_CONTEXT: 'For commands: `--context`.',
+  RAFT_P2P_CONNECT: 'For commands and the client library: `--connect`.',
+  RAFT_P2P_TOKEN: 'For commands and the client library: `--token`.',
+  RAFT_P2P_TLS_CA: 'For commands and the client library: `--tls-ca`.',
+  RAFT_P2P_CONTEXT: 'For commands and the client library: `--context`.',
   RAFT_P2P_DATA_ROOT:
     'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
   XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',

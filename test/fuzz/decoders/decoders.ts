@@ -103,6 +103,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/raft/change.ts#isJoint': 'a rule over a configuration that was read before',
   'node/storage/lock-holder.ts': "searches the kernel's list of sockets for one name",
   'node/storage/lock.ts#isLocked': 'asks the system for a socket',
+  'cli/connect/program-target.ts': 'takes an address apart that the program gave',
+  'cli/connect/known-cluster.ts#findKnownCluster': 'reads files that have rows',
   'cli/connect/find-cluster.ts#findCluster': 'asks other processes; what they answer has rows',
   'cli/node/exhaustion.ts#isExhaustion': 'compares the code of an error with two others',
   'node/gateway/requests/read-turns.ts#Reader': 'a client whose reads wait, and no reader of bytes',

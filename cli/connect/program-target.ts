@@ -1,0 +1,100 @@
+/**
+ * Where `connect` of the client library goes, and with which credentials: as a command would in the same environment. The one file of cli/
+ * that the library loads, and only when the program leaves something open. It must never reach discovery, which is native code.
+ */
+import type { ConnectOptions, Destination } from '../../client/connect-to.ts'
+import { clientUrl } from '../../client/connection/addresses.ts'
+import type { LocalPass } from '../../client/connection/local-web-socket.ts'
+import { namesHere } from '../../discovery/hint-rules.ts'
+import { loadConfigFile } from '../../node/local/given-options.ts'
+import { runsInOtherContainer } from '../../node/options/pid-namespace.ts'
+import { processExists } from '../../node/storage/lock-holder.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { CLIENT_PATH } from '../../protocol/protocol.ts'
+import { CommandError, failureOf } from '../command.ts'
+import {
+  findKnownCluster,
+  localNodes,
+  namesDirectory,
+  nodesOfUser,
+  type Target,
+} from './known-cluster.ts'
+import { endpointsOf, passAmong } from './local-pass.ts'
+import { withContext } from './saved-contexts.ts'
+import type { Wanted } from './wanted.ts'
+
+const ADVICE =
+  'Give connect an address, or set RAFT_P2P_CONNECT; for a node of this machine, RAFT_P2P_DATA or RAFT_P2P_TOPIC'
+
+/** `urls` null: the program gave none. What it gave wins over the environment. */
+export async function destinationOf(
+  urls: readonly string[] | null,
+  given: ConnectOptions,
+): Promise<Destination> {
+  const { token, topic, role, timeoutMs } = given
+  const flags = {
+    connect: urls?.map(nodeUrlOf).join(),
+    topic:
+      urls === null && typeof topic === 'string' && !process.env.RAFT_P2P_CONNECT
+        ? topic
+        : undefined,
+    token,
+    timeout: timeoutMs === undefined ? undefined : String(Math.ceil(timeoutMs)),
+  }
+  const target = await findKnownCluster(await wantedWith(flags), null).catch(explain)
+  const place = { urls: urls ?? target.urls, options: { ...given, tls: given.tls ?? target.tls } }
+  if (topic !== undefined) return place
+  // Without a token the kernel may vouch for the program, which then has the write role. A pass gives no more.
+  if (target.local !== undefined && role !== 'admin') return place
+  // The program's own class would show the token to whatever listens there later.
+  if (target.local !== undefined && given.WebSocket !== undefined) return place
+  const credentials =
+    target.token === null ? { topic: await topicOf(target) } : { token: target.token }
+  return { ...place, options: { ...place.options, ...credentials }, local: target.local }
+}
+
+/** The write token of the node that listens there, if it is this user's and runs in this container. Never rejects. */
+export async function writePassAt(url: string): Promise<LocalPass | null> {
+  try {
+    const wanted = await wantedWith({})
+    const named = namesDirectory(wanted) ? await localNodes(wanted) : []
+    const running = endpointsOf([...named, ...(await nodesOfUser(process.env))]).filter(
+      // A node of 0.1.0 keeps the record of its killed predecessor until it listens.
+      (endpoint) => !runsInOtherContainer(endpoint) && processExists(endpoint.pid),
+    )
+    return passAmong(running, url, 'write')
+  } catch {
+    return null
+  }
+}
+
+/** A bundled program cannot prove a topic that is in its environment. It may need none. */
+async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined> {
+  try {
+    return (await proof()) ?? undefined
+  } catch (error) {
+    if (failureOf(error).code === 'native-code' && urls.some(namesHere)) return undefined
+    throw error
+  }
+}
+
+/** As `--connect` takes it. */
+function nodeUrlOf(address: string): string {
+  const { origin, pathname } = new URL(clientUrl(address))
+  return origin + pathname.slice(0, -CLIENT_PATH.length)
+}
+
+async function wantedWith(flags: Wanted['flags']): Promise<Wanted> {
+  const { env } = process
+  const config = env.RAFT_P2P_CONFIG ? { config: await loadConfigFile(env.RAFT_P2P_CONFIG) } : {}
+  return withContext({ flags, io: { env }, ...config })
+}
+
+/** The advice of a command names its flags. */
+function explain(cause: unknown): never {
+  if (!(cause instanceof CommandError)) throw cause
+  if (cause.code !== 'unreachable' && !cause.message.includes('--data DIR')) throw cause
+  const message = `${cause.message.replace(/: say which.*/s, '')}. ${ADVICE}`
+  if (cause.code !== 'unreachable') throw new CommandError(cause.code, message)
+  throw new RaftError({ code: 'unreachable', message, retriable: true, maybeApplied: false, cause })
+}

@@ -1,0 +1,107 @@
+/**
+ * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given: with the WebSocket of the package `ws` (Node
+ * 20 has no global one), and with links for clients that know the topic. It must never read the environment.
+ */
+import { hostname } from 'node:os'
+import { WebSocket } from 'ws'
+import { loadNativeCode } from '../protocol/native-code.ts'
+import { ANY, checkOptions, oneOf, type Rules } from '../protocol/options/check.ts'
+import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
+import { openTls } from '../protocol/secure/node-tls.ts'
+import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
+import {
+  type Client,
+  type ConnectOptions as CommonOptions,
+  connect as connectWith,
+  type Ticks,
+} from './client.ts'
+import type { Socket } from './connection/connection.ts'
+import { type LocalAccess, localWebSocket, type OpenSocket } from './connection/local-web-socket.ts'
+import { CONNECT } from './options/methods.ts'
+
+/** Also has all options of the browser entry, such as `token` and `followLeader`. */
+export interface ConnectOptions extends CommonOptions {
+  /** Which certificates count for wss:// addresses; by default those of the runtime's own list of authorities. */
+  readonly tls?: TlsTrust | undefined
+  /**
+   * The cluster's topic, as text or as the bytes of a topic file, or its link capability (32 bytes). Node and client prove it to each other and speak encrypted, without a token
+   * or a certificate. Takes the place of `token`, `tls` and `WebSocket`.
+   */
+  readonly topic?: string | Uint8Array | undefined
+  /** With a topic: what this client may do. Default `write`. Without one, `admin` takes that token from a node of this user. */
+  readonly role?: ClientRole | undefined
+}
+
+export const CONNECT_IN_NODE: Rules<ConnectOptions> = {
+  topic: ANY,
+  role: oneOf(...CLIENT_ROLES),
+  tls: ANY,
+  ...CONNECT,
+}
+const TLS: Rules<TlsTrust> = { ca: ANY, fingerprints: ANY }
+
+/** The arguments of `connectTo`. */
+export interface Destination {
+  readonly urls: readonly string[]
+  readonly options: ConnectOptions
+  readonly local?: LocalAccess | undefined
+}
+
+/** `local`: where the tokens of this user's nodes are found. `{ WebSocket }` overrides. */
+export async function connectTo(
+  urls: string | readonly string[],
+  all: ConnectOptions = {},
+  local?: LocalAccess,
+): Promise<Client> {
+  checkOptions('connect', all, CONNECT_IN_NODE)
+  const { topic, role = 'write', tls = {}, ...given } = all
+  checkOptions('tls', tls, TLS)
+  const options = { cron: readCron, pid: process.pid, caller: callerName(), ...given }
+  if (topic === undefined) {
+    const own = local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
+    return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
+  }
+  // With native code, which clients without a topic do not load.
+  await loadNativeCode()
+  const { connectByTopic } = await import('./connection/topic-client.ts')
+  const { token: _, ...others } = options
+  const access = { role, operator: options.operator }
+  return connectByTopic(topic, access, (WebSocket) => connectWith(urls, { ...others, WebSocket }))
+}
+
+function callerName(): string {
+  // Deno would ask the user for the permission to read the name of the host.
+  return 'Deno' in globalThis ? `pid ${process.pid}` : `${hostname()}, pid ${process.pid}`
+}
+
+/** In UTC: the ticks must be the same on all machines. */
+async function readCron(expression: string): Promise<Ticks> {
+  const { Cron } = await import('croner')
+  return new Cron(expression, { timezone: 'UTC' })
+}
+
+/**
+ * A mask keeps chosen bytes from the caches on the way (RFC 6455, 10.3), and costs both ends a pass over each byte. No cache lies between two
+ * programs of one machine, so the mask is zero there.
+ */
+const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
+
+function openerWith(trust: TlsTrust): OpenSocket {
+  const Usual = webSocketWith(trust)
+  return (url, protocols, fingerprint) => {
+    const Class = fingerprint === undefined ? Usual : webSocketWith({ fingerprints: [fingerprint] })
+    return new Class(url, protocols) as unknown as Socket
+  }
+}
+
+function webSocketWith(trust: TlsTrust) {
+  const createConnection = openTls(trust) as never
+  return class extends WebSocket {
+    constructor(url: string, protocols: string[] = []) {
+      const encryption = url.startsWith('wss:') ? { createConnection } : {}
+      const mask = NEEDS_NO_MASK.test(url) ? { generateMask: () => {} } : {}
+      // Small frames, compressed one by one, cost more than they save.
+      super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask })
+    }
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * The WebSocket class that shows a node of this user the token from that node's data directory. The token is looked up anew for each
+ * connection: it must never go to another address, nor to a program that has taken the port of a node that has ended.
+ */
+import { TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
+import type { Socket, WebSocketConstructor } from './connection.ts'
+
+/** What a running node has left in its data directory. */
+export interface LocalPass {
+  /** Where it listens. For `localhost` that is 127.0.0.1: another program may have the port on ::1. */
+  readonly url: string
+  readonly token: string
+  readonly fingerprint: string | undefined
+}
+
+export interface LocalAccess {
+  /** Null unless a node of this user listens at this client URL now. Never rejects. */
+  passAt(url: string): Promise<LocalPass | null>
+  /** These client URLs are dialled only with a pass. Any other gets one after it has refused the client. */
+  readonly onlyWithPass: readonly string[]
+}
+
+/** `fingerprint`: of one more certificate that counts. */
+export type OpenSocket = (url: string, protocols: string[], fingerprint?: string) => Socket
+
+type ErrorEvent = Parameters<NonNullable<Socket['onerror']>>[0]
+
+const CLOSE_ABNORMAL = 1006
+
+export function localWebSocket(open: OpenSocket, access: LocalAccess): WebSocketConstructor {
+  return class extends LocalWebSocket {
+    constructor(url: string, protocols: string[] = []) {
+      super({ url, protocols, open, access })
+    }
+  }
+}
+
+interface Dial {
+  readonly url: string
+  readonly protocols: string[]
+  readonly open: OpenSocket
+  readonly access: LocalAccess
+}
+
+class LocalWebSocket implements Socket {
+  binaryType = 'arraybuffer'
+  onopen: Socket['onopen'] = null
+  onmessage: Socket['onmessage'] = null
+  onerror: Socket['onerror'] = null
+  onclose: Socket['onclose'] = null
+  readonly #dial: Dial
+  /** Null while the pass is looked up. */
+  #socket: Socket | null = null
+  #isClosed = false
+
+  constructor(dial: Dial) {
+    this.#dial = dial
+    const { url, protocols, open, access } = dial
+    if (access.onlyWithPass.includes(url)) {
+      void this.#showPass({ message: 'no node of this user listens there' })
+      return
+    }
+    const socket = this.#use(open(url, protocols))
+    socket.onerror = (event) => {
+      if (!isRefusal(event)) return this.onerror?.(event)
+      socket.onclose = null
+      this.#socket = null
+      void this.#showPass(event)
+    }
+  }
+
+  get bufferedAmount(): number {
+    return this.#socket?.bufferedAmount ?? 0
+  }
+
+  send(frame: Uint8Array): void {
+    this.#socket?.send(frame)
+  }
+
+  close(code?: number, reason?: string): void {
+    this.#isClosed = true
+    this.#socket?.close(code, reason)
+  }
+
+  terminate(): void {
+    this.#isClosed = true
+    this.#socket?.terminate?.()
+  }
+
+  /** `failure`: what the owner hears if there is no pass. */
+  async #showPass(failure: ErrorEvent): Promise<void> {
+    const { url, protocols, open, access } = this.#dial
+    const pass = await access.passAt(url)
+    if (pass !== null && !this.#isClosed) {
+      const others = protocols.filter((one) => !one.startsWith(TOKEN_SUBPROTOCOL_PREFIX))
+      this.#use(
+        open(pass.url, [...others, TOKEN_SUBPROTOCOL_PREFIX + pass.token], pass.fingerprint),
+      )
+      return
+    }
+    this.onerror?.(failure)
+    this.onclose?.({ code: CLOSE_ABNORMAL, reason: '' })
+  }
+
+  #use(socket: Socket): Socket {
+    this.#socket = socket
+    socket.binaryType = 'arraybuffer'
+    socket.onopen = () => this.onopen?.()
+    socket.onmessage = (event) => this.onmessage?.(event)
+    socket.onerror = (event) => this.onerror?.(event)
+    socket.onclose = (event) => this.onclose?.(event)
+    return socket
+  }
+}
+
+/** For want of a token, or because of the node's certificate. Bun does not name the status. */
+function isRefusal({ message, error }: ErrorEvent): boolean {
+  return error?.code === 'untrusted' || /: 401\b|Expected 101/.test(String(message))
+}

@@ -12,6 +12,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^tmpfs mount: not permitted here$/,
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
+  /^ps is not installed here$/,
   /^(zsh|fish) is not installed here$/,
   /^(nginx|caddy|javac) is not installed here$/,
   /^BusyBox is not installed here$/,

@@ -33,7 +33,11 @@ async function isHeld(pid: number | undefined, madeMs?: number): Promise<boolean
   return isLocked(disk, await refusingLock(`${pid}-0a.sock`, madeMs))
 }
 
-test('it is held while its process lives, and not by a later process with that id', async () => {
+const hasPs = fs.existsSync('/bin/ps')
+if (!hasPs) console.log('SKIP ps is not installed here')
+const withPs = hasPs ? test : test.skip
+
+withPs('it is held while its process lives, and not by a later process with that id', async () => {
   const child = spawn('sleep', ['60'])
   try {
     assert.is(await isHeld(child.pid), true)
@@ -47,7 +51,7 @@ test('it is held while its process lives, and not by a later process with that i
   assert.is(await isHeld(child.pid), false)
 })
 
-test('a killed process that nobody has waited for holds nothing', async () => {
+withPs('a killed process that nobody has waited for holds nothing', async () => {
   const parent = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'])
   try {
     const pid = Number(String(await once(parent.stdout, 'data')))

@@ -11,6 +11,7 @@ import { SimNetwork } from '../../node/testing/sim-network.ts'
 import { Timeline } from '../../node/testing/timeline.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
 import { checkProgress } from './apps/app-progress.ts'
+import { checkSchedules } from './apps/app-schedules.ts'
 import { Apps } from './apps/apps.ts'
 import { VirtualGlobals } from './apps/virtual-globals.ts'
 import { BusyCluster, type BusyWorld } from './busy-cluster.ts'
@@ -324,14 +325,16 @@ export class SimWorld {
     this.#clients.finish()
     this.#apps.finish()
     await this.#healing.run()
-    await checkProgress(options, {
+    const healed: Parameters<typeof checkProgress>[1] = {
       ...{ timeline, machines, network: this.#network, globals: this.#globals },
       until: (atUs) => this.#until(atUs, () => false),
       failed: (error) => this.#failed(error),
       hasFailed: () => this.#failure !== null,
       count: (what) => this.#count(what),
       tell: (text) => this.#say(text),
-    })
+    }
+    await checkSchedules(options, healed)
+    await checkProgress(options, healed)
   }
 
   #checkHistory(): void {

@@ -1,9 +1,10 @@
 /** Applications that run functions with `once` and `schedule`, and what docs/guide/locks.md promises them. */
-import type { Tick } from '../../../client/client.ts'
+import { RaftError, type Tick } from '../../../client/client.ts'
 import type { Timeline } from '../../../node/testing/timeline.ts'
 import { type KvModel, wordOf } from '../../support/kv-model.ts'
 import { SimFailure, wrong } from '../failure.ts'
 import { type AppContext, failOnlyWith, pause } from './app-context.ts'
+import { ended } from './app-schedules.ts'
 
 interface Run {
   number: number
@@ -89,7 +90,11 @@ export class RunJudge {
       await pause(dice.magnitude(1, 4000))
     }
     const lateMs = dice.pick([1000, 60_000, Number.POSITIVE_INFINITY])
-    await db.schedule(name, { nextRun }, work, { lateMs, signal: stopped })
+    const onError = (error: unknown): void => {
+      if (!(error instanceof RaftError)) throw error
+      count(`app: a schedule reports ${error.code}`)
+    }
+    await db.schedule(name, { nextRun }, work, { lateMs, onError, signal: stopped }).catch(ended)
   }
 
   #ticked(name: string, { at, previous, token }: Tick, by: string): void {
@@ -107,7 +112,9 @@ export class RunJudge {
     const [now, then] = [taken?.item ?? null, before].map((item) => {
       return item === null ? '' : wordOf(item.value).slice(0, STAMP_CHARS)
     })
-    if (now !== stamp || then !== previous.toISOString()) {
+    // A registration by a clock that is far ahead counts for nothing.
+    const isVoid = before?.value.length === STAMP_CHARS && previous < new Date(then ?? '')
+    if (now !== stamp || (then !== previous.toISOString() && !isVoid)) {
       const told = `${stamp} after ${previous.toISOString()}`
       wrong('schedule', `${by} runs ${told} of "${name}", and the log says ${now} after ${then}`)
     }

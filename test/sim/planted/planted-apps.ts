@@ -174,6 +174,33 @@ export const APP_BUGS: readonly PlantedBug[] = [
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
   },
+  {
+    name: 'a full state ends a schedule',
+    file: 'client/coordination/schedule.ts',
+    find: "this.#tell('full', error)",
+    replace: 'throw error',
+    preset: 'apps',
+    breaks: 'docs/guide/locks.md, schedules',
+    check: 'schedule',
+  },
+  {
+    name: 'a clock that is a year ahead stops a schedule silently',
+    file: 'client/coordination/schedule.ts',
+    find: 'const AHEAD_MS_MAX = 60_000\n',
+    replace: 'const AHEAD_MS_MAX = Number.POSITIVE_INFINITY\n',
+    preset: 'apps',
+    breaks: 'docs/guide/locks.md, schedules',
+    check: 'schedule',
+  },
+  {
+    name: "a schedule takes a user's value for a time",
+    file: 'client/coordination/schedule-keys.ts',
+    find: '  const timeMs = Date.parse(time)\n',
+    replace: '  const timeMs = Date.parse(new TextDecoder().decode(item.value).slice(0, 24))\n',
+    preset: 'apps',
+    breaks: 'docs/guide/locks.md, schedules',
+    check: 'schedule',
+  },
   // --- the client library -----------------------------------------------------------------------------------------
   {
     name: 'a write that is sent again gets another number',

@@ -120,8 +120,10 @@ export class KeptLease {
   async #run(): Promise<void> {
     while (this.isAlive()) {
       if (!this.#isAsking && this.#elapsedMs() >= this.#ttlMs * KEEP_SHARE) void this.#keep()
-      const lookMs = Math.min(this.#leftMs(), this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
-      await this.#clock.wait(lookMs, this.signal)
+      // All callers look at the same moments of the wall clock, so the renewals of a thousand waiters share a few log entries.
+      const everyMs = Math.min(this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
+      const lookMs = everyMs - (this.#clock.now() % everyMs)
+      await this.#clock.wait(Math.min(this.#leftMs(), lookMs), this.signal)
     }
   }
 

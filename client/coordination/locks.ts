@@ -167,8 +167,9 @@ export async function waitForLock(
       if (claim === null) continue
       const { lease, token } = claim
       try {
-        if (!outlivesProcess) await wait.race(db.endLeaseWith(lease.id, []))
+        const told = outlivesProcess ? null : db.endLeaseWith(lease.id, [])
         const isHeld = claim.isHeld || (await isTurn(claim, places, wait))
+        if (told !== null) await wait.race(told)
         if (isHeld && (await lease.rely(wait, options))) {
           void watchClaim(claim, clock)
           const proof = [prefix + lease.id, 'createRevision', '=', token] as const

@@ -21,17 +21,21 @@ export class ProcessLeases {
   #connection = 0
   #isSeen = true
   #telling: Promise<void> | null = null
+  /** Resolves when the last request has left. */
+  #sent: Promise<void> = Promise.resolve()
 
   constructor(pid: number, send: (name: string, json: Uint8Array) => Promise<unknown>) {
     this.#pid = pid
     this.#send = send
   }
 
-  /** Resolves when the node knows. A process that dies after that is noticed, however soon. */
+  /** Resolves when the node knows, or is sure to read it. A process that dies after that is noticed, however soon. */
   add(lease: number, others: readonly number[] = []): Promise<void> {
     this.#leases.set(lease, others)
     this.#note(lease)
-    return this.#tell()
+    const told = this.#tell()
+    // The node has verified this process, and reads a request before the end of its connection. Further processes it must still find.
+    return this.#takesChanges && others.length === 0 ? this.#sent : told
   }
 
   /** Has ended. The node learns it with the next one: to end a lease twice does nothing. */
@@ -54,7 +58,12 @@ export class ProcessLeases {
   /** Once for all changes of a turn. Never fails: if the node was not told, the time to live counts. */
   #tell(): Promise<void> {
     if (!this.#isSeen) return Promise.resolve()
-    this.#telling ??= Promise.resolve().then(async () => {
+    if (this.#telling !== null) return this.#telling
+    let sent = (): void => {}
+    this.#sent = new Promise((resolve) => {
+      sent = resolve
+    })
+    this.#telling = Promise.resolve().then(async () => {
       this.#telling = null
       const connection = this.#connection
       const changed = this.#takesChanges && this.#changed !== null ? [...this.#changed] : null
@@ -63,7 +72,10 @@ export class ProcessLeases {
       const leases = live.slice(-TOLD_MAX).map((one) => [one, ...(this.#leases.get(one) ?? [])])
       const ended = changed?.filter((lease) => !this.#leases.has(lease)) ?? null
       const json = encodeJson({ pid: this.#pid, leases, ended })
-      const answer = await this.#send(HOLD_LEASES, json).catch(() => true)
+      const asked = this.#send(HOLD_LEASES, json).catch(() => true)
+      // Behind the microtask in which the calls of this turn are written.
+      queueMicrotask(sent)
+      const answer = await asked
       if (connection !== this.#connection) return
       this.#takesChanges = answer === HOLDS_CHANGES
       this.#isSeen = this.#takesChanges || answer === true

@@ -35,7 +35,7 @@ export interface PutAttributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number | undefined
   /**
-   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second later. Not together with `lease`. Fails
+   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second later. Ignored beside `lease`. Fails
    * with `unsupported` until every member runs 0.2.0 or later.
    */
   readonly ttlMs?: number | undefined
@@ -219,7 +219,8 @@ export function toPut(
     throw new TypeError(`${lease} is not a lease`)
   }
   const put = { type: 'put', key: bytesOf(key), value: bytesOf(value), condition } as const
-  if (ttlMs !== undefined) {
+  // Programs pass a listed lease as options, and its `ttlMs` is that of the lease.
+  if (ttlMs !== undefined && !lease) {
     const mistake = ttlMistake(ttlMs, lease)
     if (mistake !== null) throw new TypeError(mistake)
     return { ...put, ttlMs, ...(mediaType && { mediaType }) }

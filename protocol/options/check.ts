@@ -61,6 +61,7 @@ export function oneOf(...words: readonly string[]): Kind {
  */
 const HANDED_OUT: readonly (readonly string[])[] = [
   ['lease'],
+  ['lease', 'ttlMs', 'remainingMs', 'keys'],
   ['token', 'signal', 'proof', 'lease'],
   ['token', 'signal', 'proof', 'lease', 'resign'],
   ['token', 'value'],
@@ -95,6 +96,7 @@ export function checkFields(where: string, fields: unknown, rules: AnyRules): vo
 }
 
 function inspect(where: string, options: object, rules: AnyRules, isStrict: boolean): void {
+  if ('lease' in rules && 'ttlMs' in rules) warnOfTwoLifetimes(where, options)
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name]
     if (value === undefined) continue
@@ -112,6 +114,11 @@ function inspect(where: string, options: object, rules: AnyRules, isStrict: bool
     if (!isTolerated) throw new TypeError(mistake)
     warn(mistake)
   }
+}
+
+function warnOfTwoLifetimes(where: string, options: { lease?: unknown; ttlMs?: unknown }): void {
+  if (!options.lease || options.ttlMs === undefined || isHandedOut(options, 'ttlMs')) return
+  if (isNew(where, 'lease and ttlMs')) warn(`${where} ignores "ttlMs": the key ends with its lease`)
 }
 
 function isHandedOut(options: object, name: string): boolean {

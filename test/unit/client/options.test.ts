@@ -41,6 +41,16 @@ async function refusal(call: Promise<unknown>): Promise<string> {
   return error.message
 }
 
+test('a listed lease serves as options; any other ttlMs beside a lease is warned of', async () => {
+  const { lease } = await db.grantLease(60_000)
+  const listed = (await db.leases()).leases.find((one) => one.lease === lease)
+  await db.put('leased/a', '1', listed)
+  assert.equal(warnings, [])
+  await db.put('leased/b', '1', { lease, ttlMs: 1 })
+  assert.equal(warnings, ['put ignores "ttlMs": the key ends with its lease'])
+  for (const key of ['leased/a', 'leased/b']) assert.is((await db.getItem(key))?.lease, lease)
+})
+
 test('a transaction honours compare and then', async () => {
   const steps = [['put', 'guarded', '1']] as const
   const compare = [['guarded', 'exists']] as const

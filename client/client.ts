@@ -33,7 +33,7 @@ import {
   toTransaction,
   writtenBy,
 } from '../protocol/kv/transaction.ts'
-import { checkOptions } from '../protocol/options/check.ts'
+import { checkOptions, type Rules } from '../protocol/options/check.ts'
 import {
   CLAIM_KINDS,
   type ClaimOperation,
@@ -102,7 +102,7 @@ import { queuesUnder } from './coordination/queues.ts'
 import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
 import { ticksOf } from './coordination/ticks.ts'
 import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
-import { CONNECT, checkMethod, type Method } from './options/methods.ts'
+import { CONNECT, checkMethod, METHODS, type Method, type MethodRules } from './options/methods.ts'
 import { checkedTransaction, checkRange, type TransactionInput } from './options/transaction.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
@@ -239,6 +239,9 @@ const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(ty
 /** Every operation of the key-value machine has a method of its name; that of a transaction is `txn`. */
 type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown> &
   Record<Exclude<OperationType, 'transaction'> | 'txn', (...given: never[]) => unknown>
+
+METHODS satisfies MethodRules<Client>
+CONNECT satisfies Rules<ConnectOptions>
 
 /** A connection to a cluster. Made by `connect`; `close` it, or it keeps the process alive. */
 export class Client implements OperationMethods {

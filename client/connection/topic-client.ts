@@ -1,4 +1,5 @@
 /** Connects a client that knows the topic. Loaded late: it brings native code. */
+import { warn } from '../../protocol/options/warn.ts'
 import { linkCapabilityOf, parseTopic, rootKeyOf } from '../../protocol/secure/topic.ts'
 import {
   FORMER_WARNING,
@@ -21,7 +22,7 @@ export function connectByTopic<Client>(
   const written = writtenTopic(topic)
   return underEitherReading(written, async (reading) => {
     const client = await prove(linkCapabilityOf(await rootKeyOf(parseTopic(reading), null)))
-    if (reading === written.former) process.emitWarning(FORMER_WARNING, 'RaftP2pWarning')
+    if (reading === written.former) warn(FORMER_WARNING)
     return client
   })
 }

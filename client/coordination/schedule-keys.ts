@@ -6,9 +6,20 @@
  *
  * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the second key.
  */
-import type { Client } from '../client.ts'
+import type { Step, TransactionParts } from '../../protocol/kv/transaction.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
 
-export type ScheduleClient = Pick<Client, 'txn' | 'listBytes' | 'closed'>
+/** What a schedule needs of the client. */
+export interface ScheduleClient {
+  readonly closed: AbortSignal
+  txn(
+    transaction: TransactionParts<readonly Step[], readonly []>,
+  ): Promise<{ readonly succeeded: boolean; readonly revision: number }>
+  listBytes(
+    prefix: string,
+    options: { readonly limit: number; readonly signal: AbortSignal },
+  ): Promise<{ readonly items: readonly KvItem[] }>
+}
 
 export interface Stamp {
   /** Of the key; 0 when it is absent. */

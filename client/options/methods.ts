@@ -12,7 +12,6 @@ import {
   SIGNAL,
   TEXT,
 } from '../../protocol/options/check.ts'
-import type { Client, ConnectOptions } from '../client.ts'
 import { LIST_RANGE, PUT_ATTRIBUTES } from './transaction.ts'
 
 /** The last parameter of a method, if that is an object with an optional `signal`. */
@@ -24,7 +23,7 @@ type OptionsOf<Method> = Method extends (...given: infer Given) => unknown
     : never
   : never
 
-type MethodRules = {
+export type MethodRules<Client> = {
   readonly [Name in Exclude<keyof Client, Internal> as [OptionsOf<Client[Name]>] extends [never]
     ? never
     : Name]: Rules<OptionsOf<Client[Name]>>
@@ -39,7 +38,7 @@ const PUT = { ...PUT_ATTRIBUTES, ...CALL }
 const HOLD = { ttlMs: MS, waitMs: lenient(MS), signal: SIGNAL }
 const LOCK = { ...HOLD, outlivesProcess: FLAG, caller: TEXT }
 
-const METHODS: MethodRules = {
+export const METHODS = {
   put: PUT,
   putMany: PUT,
   append: CALL,
@@ -75,7 +74,7 @@ const METHODS: MethodRules = {
   snapshot: CALL,
 }
 
-export const CONNECT: Rules<ConnectOptions> = {
+export const CONNECT = {
   token: TEXT,
   WebSocket: FUNCTION,
   clusterId: TEXT,
@@ -87,7 +86,7 @@ export const CONNECT: Rules<ConnectOptions> = {
   ...CALL,
 }
 
-export type Method = keyof MethodRules
+export type Method = keyof typeof METHODS
 
 export function checkMethod(method: Method, options: unknown): void {
   checkOptions(method, options, METHODS[method])

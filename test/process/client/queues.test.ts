@@ -55,7 +55,7 @@ async function open(
 function untilQueued(db: Client, name: string, count: number) {
   return eventually(`${count} claims of ${name}`, async () => {
     const { items } = await db.listBytes(`lock/${name}/`)
-    return items.length === count && items.sort((a, b) => a.revision - b.revision)
+    return items.length === count && [...items].sort((a, b) => a.revision - b.revision)
   })
 }
 

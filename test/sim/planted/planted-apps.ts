@@ -32,10 +32,10 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a watch that goes on at another node begins with the present',
     file: 'client/connection/dispatcher.ts',
-    find: '        const { cursor } = request\n',
+    find: 'writeRequest(frame, { ...request, requestId })',
     replace:
-      '        const isMoved = call.askedAt !== connection.url\n' +
-      '        const cursor = isMoved ? { ...request.cursor, from: 0 } : request.cursor\n',
+      "writeRequest(frame, request.type === 'watch' && call.askedAt !== connection.url" +
+      ' ? { ...request, cursor: { ...request.cursor, from: 0 }, requestId } : { ...request, requestId })',
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',

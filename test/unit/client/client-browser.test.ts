@@ -11,7 +11,7 @@ import type { LeaderInfo as ServiceLeaderInfo } from '../../../node/service.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 
-const ANY_IMPORT = /(?:from|import)\s*\(?\s*'([^']+)'/g
+const ANY_IMPORT = /(?:from|import\s*\(?)\s*'([^']+)'/g
 /** Without `import('...')`, which loads a file only when it is needed. */
 const STATIC_IMPORT = /(?:from|import)\s*'([^']+)'/g
 

@@ -310,9 +310,12 @@ export class Client implements OperationMethods {
   ): Promise<{ -readonly [Position in keyof Items]: { revision: number } }> {
     checkMethod('putMany', options)
     // Before the first one is sent: a key that is none fails them all.
-    const puts = items.map(({ key, value, ttlMs }) =>
-      toPut(key, value, ttlMs === undefined ? options : { ...options, ttlMs }),
-    )
+    const puts = items.map(({ key, value, ttlMs }) => {
+      if (ttlMs === undefined) return toPut(key, value, options)
+      const own = { ...options, ttlMs }
+      checkMethod('putMany', own)
+      return toPut(key, value, own)
+    })
     const read = readerOf('put')
     const ends = await Promise.allSettled(
       puts.map((put) => this.#write('putMany', () => put, options, read)),

@@ -48,7 +48,9 @@ test('a listed lease serves as options; any other ttlMs beside a lease is warned
   assert.equal(warnings, [])
   await db.put('leased/b', '1', { lease, ttlMs: 1 })
   assert.equal(warnings, ['put ignores "ttlMs": the key ends with its lease'])
-  for (const key of ['leased/a', 'leased/b']) assert.is((await db.getItem(key))?.lease, lease)
+  await db.putMany([{ key: 'leased/c', value: '1', ttlMs: 1 }], { lease })
+  assert.is(warnings[1], 'putMany ignores "ttlMs": the key ends with its lease')
+  for (const key of ['leased/a', 'leased/c']) assert.is((await db.getItem(key))?.lease, lease)
 })
 
 test('a transaction honours compare and then', async () => {

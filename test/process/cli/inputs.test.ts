@@ -68,7 +68,11 @@ test.before(async () => {
   node = new NodeProcess({ topic: TOPIC, env, args })
   url = await node.ready()
 })
-test.after(cleanUp)
+test.after(async () => {
+  // The host of its functions outlives a killed node by seconds.
+  await node.stop()
+  await cleanUp()
+})
 
 // --- topics ---------------------------------------------------------------------------------------
 

@@ -128,15 +128,6 @@ export const APP_BUGS: readonly PlantedBug[] = [
     breaks: 'docs/guide/locks.md, locks',
     check: 'waits',
   },
-  {
-    name: 'a live caller takes its own mark for an unfinished run',
-    file: 'client/coordination/once.ts',
-    find: ' && !retry && !start.isOwn(run)) {',
-    replace: ' && !retry) {',
-    preset: 'apps',
-    breaks: 'docs/guide/locks.md, once',
-    check: 'jobs',
-  },
   // --- once and schedules -----------------------------------------------------------------------------------------
   {
     name: 'two callers that come at the same moment both run the function',

@@ -80,7 +80,8 @@ const SYSTEMS = {
     preload: `const fs = require('node:fs'), { existsSync } = fs
 Object.defineProperty(process, 'platform', { value: 'linux' })
 fs.existsSync = (path) => path === '/etc/alpine-release' || existsSync(path)`,
-    cause: /this system has musl/,
+    // sodium-native 5.2 has a binary for musl, which fails on this system's C library.
+    cause: /this system has musl|libc\.(so|musl)/,
   },
 }
 

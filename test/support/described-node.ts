@@ -46,7 +46,7 @@ export interface Call {
 const GENERAL = new Set([
   ...['connection', 'keep-alive', 'date', 'transfer-encoding', 'content-length', 'content-type'],
   ...['cache-control', 'x-content-type-options', 'content-security-policy'],
-  ...['x-frame-options', 'referrer-policy'],
+  ...['x-frame-options', 'referrer-policy', 'x-accel-buffering'],
 ])
 
 export class DescribedNode {

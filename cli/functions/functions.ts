@@ -8,6 +8,7 @@ import {
   type FunctionRecord,
   isFunctionName,
   keyOf,
+  NO_BINDINGS,
   NOT_ON_BUN,
 } from '../../node/functions/record.ts'
 import { storedSecret } from '../../node/functions/secret-value.ts'
@@ -66,7 +67,10 @@ export const deploy: Run = async (invocation) => {
   if (file === undefined) return functions({ ...invocation, args: ['rollback', name] })
   const code = readCode(file)
   const chosen = (flag: 'cron' | 'watch', present: FunctionRecord | null): string | null => {
-    const value = textFlag(invocation, flag) ?? present?.[flag] ?? null
+    const value =
+      textFlag(invocation, flag) ??
+      (flag === 'cron' ? present?.crons[0]?.text : present?.watch) ??
+      null
     return value === NONE ? null : value
   }
   const given = { cron: chosen('cron', null), watch: chosen('watch', null) }
@@ -76,12 +80,18 @@ export const deploy: Run = async (invocation) => {
     const access = await accessOf(client)
     const record = await addVersion(access, name, (present) => ({
       code,
-      cron: chosen('cron', present),
+      bundle: null,
+      bindings: NO_BINDINGS,
+      port: null,
+      hosts: [],
+      crons: [chosen('cron', present) ?? []].flat().map((text) => ({ text, expression: text })),
       watch: chosen('watch', present),
       ...variablesOf(present),
     }))
     const urls = (await hostsOf(access)).map(({ url }) => `${url}/fn/${name}/`)
-    const idle = TRIGGERS.filter(([name, flag]) => exports.includes(name) && record[flag] === null)
+    const idle = TRIGGERS.filter(
+      ([name, flag]) => exports.includes(name) && chosen(flag, record) === null,
+    )
     return report(invocation, { ...shown(record), urls }, [
       `deployed ${name}, version ${record.version}`,
       ...(urls.length === 0 ? [NO_HOST] : urls.map((url) => `  ${url}`)),
@@ -193,10 +203,10 @@ async function list(invocation: Invocation, access: Access): Promise<number> {
 
 function summaryOf(record: FunctionRecord | null): string {
   if (record === null) return 'not signed by an administrator: deploy it again'
-  const { version, cron, watch, settings, secrets } = record
+  const { version, crons, watch, settings, secrets } = record
   const parts = [
     `version ${version}`,
-    cron && `at ${cron}`,
+    ...crons.map(({ text }) => `at ${text}`),
     watch && `on changes of ${watch}`,
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),
@@ -216,7 +226,7 @@ function variablesOf(record: FunctionRecord | null): Pick<FunctionRecord, 'setti
 }
 
 function shown({ code: _, secrets, ...record }: FunctionRecord): object {
-  return { ...record, secrets: Object.keys(secrets) }
+  return { ...record, cron: record.crons[0]?.text ?? null, secrets: Object.keys(secrets) }
 }
 
 // --- the module ---------------------------------------------------------------------------------------------------

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
-import { FUNCTIONS_PREFIX, type FunctionRecord, keyOf, textOf } from './record.ts'
+import { FUNCTIONS_PREFIX, type FunctionRecord, keyOf, scheduleNameOf, textOf } from './record.ts'
 
 export interface FunctionParts {
   /** How functions reach the cluster. */
@@ -114,15 +114,18 @@ export class DeployedFunction {
     this.#events.abort()
     this.#events = new AbortController()
     const { signal } = this.#events
-    const { cron, watch, name } = this.deployment.record
+    const { record } = this.deployment
+    const { crons, watch, name } = record
     const { client } = this.deployment.access
     const { log } = this.#parts
     const failed = (error: unknown): void => {
       if (!signal.aborted) log(name, `${error}`)
     }
-    if (cron !== null) {
-      const run = ({ at }: { readonly at: Date }) => this.#run('scheduled', { cron, at })
-      client.schedule(keyOf(name), cron, run, { signal, onError: failed }).catch(failed)
+    for (const cron of crons) {
+      const run = ({ at }: { readonly at: Date }) => this.#run('scheduled', { cron: cron.text, at })
+      client
+        .schedule(scheduleNameOf(record, cron), cron.expression, run, { signal, onError: failed })
+        .catch(failed)
     }
     if (watch !== null) this.#following = this.#followChanges(watch, signal, failed)
   }

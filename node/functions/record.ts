@@ -4,19 +4,56 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../protocol/json.ts'
+import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
 
 export type Variables = Readonly<Record<string, string>>
+
+export interface Cron {
+  /** As its author wrote it, and as the function gets it. */
+  readonly text: string
+  /** The same times for `Client.schedule`. Cloudflare counts weekdays differently. */
+  readonly expression: string
+}
+
+export interface Assets {
+  /** Lists the files, each of which is a blob. */
+  readonly manifest: BlobId
+  /** The name in `env`; null: none. */
+  readonly binding: string | null
+  readonly htmlHandling:
+    | 'auto-trailing-slash'
+    | 'force-trailing-slash'
+    | 'drop-trailing-slash'
+    | 'none'
+  readonly notFoundHandling: 'single-page-application' | '404-page' | 'none'
+  readonly runWorkerFirst: boolean | readonly string[]
+}
+
+/** From the project's configuration. They belong to the code, so a rollback restores them. */
+export interface Bindings {
+  /** JSON values. */
+  readonly vars: Readonly<Record<string, unknown>>
+  /** The namespace of each binding. */
+  readonly kv: Variables
+  readonly assets: Assets | null
+}
 
 export interface FunctionRecord {
   readonly name: string
   readonly version: number
   /** The version that brought this code: an earlier one after a rollback or a new setting. */
   readonly codeOf: number
-  /** One ES module. */
+  /** One ES module; empty if there is a `bundle`. Read it with `sourceOf`. */
   readonly code: string
-  /** When `scheduled` runs; null: never. */
-  readonly cron: string | null
+  readonly bundle: BlobId | null
+  readonly bindings: Bindings
+  /** When `scheduled` runs. */
+  readonly crons: readonly Cron[]
+  /** The function's own port on each machine; null: none. */
+  readonly port: number | null
+  /** Host names, in lower case, whose requests to the shared port are the function's. */
+  readonly hosts: readonly string[]
   /** Of which keys `changed` hears; null: of none. */
   readonly watch: string | null
   readonly settings: Variables
@@ -30,6 +67,15 @@ export const FUNCTIONS_PREFIX = 'functions/'
 /** Leaves room for the record in a value of 1 MiB. */
 export const CODE_BYTES_MAX = 900_000
 export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
+export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
+/** A host of 0.1.0 runs `code`, `cron` and `watch`, and ignores all else. It gets these in place of a version that it would run wrongly. */
+const REFUSAL = {
+  code: `const text = 'this version of the function needs raft-p2p 0.2.0: upgrade this node'
+console.error(text)
+export default { fetch: () => new Response(text + '\\n', { status: 503 }) }`,
+  cron: null,
+  watch: null,
+}
 const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/
 
 export function isFunctionName(name: string): boolean {
@@ -45,6 +91,11 @@ export function keyOfVersion(name: string, version: number): string {
   return `${FUNCTIONS_PREFIX}${name}/versions/${version}`
 }
 
+/** The name for `Client.schedule`. A sole schedule has the name that a host of 0.1.0 uses. */
+export function scheduleNameOf({ name, crons }: FunctionRecord, cron: Cron): string {
+  return crons.length === 1 ? keyOf(name) : `${keyOf(name)}/${cron.expression}`
+}
+
 /** The key of a present version has no further slash. */
 export function nameIn(key: string): string | null {
   const name = key.slice(FUNCTIONS_PREFIX.length)
@@ -54,7 +105,7 @@ export function nameIn(key: string): string | null {
 /** `adminToken`: the present one of the cluster. */
 export function sealRecord(record: FunctionRecord, adminToken: string): string {
   const secrets = encrypt(record.secrets, keyOf(record.name), adminToken)
-  const json = JSON.stringify({ ...record, secrets })
+  const json = JSON.stringify({ ...storedForm(record), secrets })
   return `${signatureOf(json, adminToken)}\n${json}`
 }
 
@@ -72,7 +123,32 @@ export function openRecord(
   const record = decodeJsonObject(new TextEncoder().encode(json))
   if (record?.name !== name) return null
   const secrets = decrypt(`${record.secrets}`, keyOf(name), adminToken)
-  return secrets === undefined ? null : ({ ...record, secrets } as unknown as FunctionRecord)
+  return secrets === undefined ? null : recordFrom({ ...record, secrets } as unknown as Stored)
+}
+
+/** Whether a host of 0.1.0 runs it. A version with bindings always has a bundle. */
+export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
+  return bundle === null && crons.length <= 1
+}
+
+type Later = Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
+/** The command line of 0.1.0 keeps the fields that it does not know when it changes a setting or rolls back. */
+type Stored = Omit<FunctionRecord, 'bundle' | 'bindings' | 'crons' | 'port' | 'hosts'> &
+  Partial<Pick<FunctionRecord, 'port' | 'hosts'>> & {
+    readonly cron: string | null
+    readonly later?: Later
+  }
+
+function storedForm(record: FunctionRecord): Stored {
+  const { code, bundle, bindings, crons, watch, ...rest } = record
+  if (runsOnFirstRelease(record))
+    return { ...rest, code, cron: crons[0]?.expression ?? null, watch }
+  return { ...rest, ...REFUSAL, later: { code, bundle, bindings, crons, watch } }
+}
+
+function recordFrom({ cron, later, ...rest }: Stored): FunctionRecord {
+  const crons = cron === null ? [] : [{ text: cron, expression: cron }]
+  return { bundle: null, bindings: NO_BINDINGS, crons, port: null, hosts: [], ...rest, ...later }
 }
 
 export function textOf(bytes: Uint8Array): string {

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decrypt, encrypt } from '../../../../node/functions/cipher.ts'
-import { nameIn, openRecord, sealRecord } from '../../../../node/functions/record.ts'
+import { NO_BINDINGS, nameIn, openRecord, sealRecord } from '../../../../node/functions/record.ts'
 
 const TOKEN = 'the admin token'
 const record = {
@@ -11,7 +11,11 @@ const record = {
   version: 3,
   codeOf: 3,
   code: 'export default {}\n',
-  cron: null,
+  bundle: null,
+  bindings: NO_BINDINGS,
+  crons: [],
+  port: null,
+  hosts: [],
   watch: 'a/',
   settings: { COLOUR: 'green' },
   secrets: { PASSWORD: 'open sesame' },

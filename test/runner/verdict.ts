@@ -10,6 +10,7 @@ import type { Finished } from './run-file.ts'
 const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^network namespaces: not permitted here$/,
   /^tmpfs mount: not permitted here$/,
+  /^nftables with NAT is not available here$/,
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
   /^ps is not installed here$/,

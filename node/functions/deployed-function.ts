@@ -82,11 +82,11 @@ export class DeployedFunction {
     const { urls, tls, log } = this.#parts
     const { deployment } = this
     const { record, access } = deployment
-    const { name, code, settings, secrets } = record
+    const { name } = record
     for (let waitMs = RESTART_MS_MIN; ; waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
       try {
         const started = new FunctionProcess({
-          start: { type: 'start', code, urls, token: access.writeToken, tls, settings, secrets },
+          start: { ...record, type: 'start', urls, token: access.writeToken, tls },
           printed: (line) => log(name, line),
         })
         await started.ready

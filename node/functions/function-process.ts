@@ -7,31 +7,10 @@ import { request as httpRequest, type IncomingMessage, type ServerResponse } fro
 import { createInterface } from 'node:readline'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
-import type { TlsTrust } from '../../client/node.ts'
-import { NOT_ON_BUN, type Variables } from './record.ts'
+import type { FromFunction, FunctionEvent, Runnable, ToFunction } from './messages.ts'
+import { NOT_ON_BUN } from './record.ts'
 
-export type ToFunction =
-  | {
-      readonly type: 'start'
-      readonly code: string
-      /** None: the module is only loaded. */
-      readonly urls: readonly string[]
-      readonly token: string
-      readonly tls: TlsTrust
-      readonly settings: Variables
-      readonly secrets: Variables
-    }
-  | { readonly type: 'ping' }
-  | {
-      readonly type: 'event'
-      readonly id: number
-      readonly event: 'scheduled' | 'changed'
-      readonly about: unknown
-    }
-export type FromFunction =
-  | { readonly type: 'ready'; readonly port: number; readonly exports: readonly string[] }
-  | { readonly type: 'pong'; readonly memoryMb: number }
-  | { readonly type: 'done'; readonly id: number; readonly error: string | null }
+export type { FromFunction, ToFunction }
 
 export interface FunctionProcessParts {
   readonly start: ToFunction & { readonly type: 'start' }
@@ -129,11 +108,11 @@ export class FunctionProcess {
   }
 
   /** Resolves with what the function threw, or null. */
-  async run(event: 'scheduled' | 'changed', about: unknown): Promise<string | null> {
+  async run(event: FunctionEvent['event'], about: unknown): Promise<string | null> {
     this.#open++
     const id = ++this.#lastId
     const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
-    this.#tell({ type: 'event', id, event, about })
+    this.#tell({ type: 'event', id, event, about } as ToFunction)
     const late = setTimeout(() => this.kill(`${event} did not end in time`), EVENT_MS_MAX)
     try {
       return await Promise.race([done, this.ended])
@@ -153,7 +132,7 @@ export class FunctionProcess {
   }
 
   kill(problem = ''): void {
-    this.#problem ||= problem
+    if (problem !== '') this.#problem = problem
     this.#child.kill('SIGKILL')
   }
 
@@ -170,7 +149,8 @@ export class FunctionProcess {
 
   #hear(message: Exclude<FromFunction, { type: 'ready' }>): void {
     this.#heardMs = performance.now()
-    if (message.type === 'done') {
+    if (message.type === 'failed') this.kill(this.#withoutSecrets(message.reason))
+    else if (message.type === 'done') {
       this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
     } else if (message.memoryMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB`)
   }
@@ -197,16 +177,9 @@ export class FunctionProcess {
 }
 
 /** Loads the module as a host would. Resolves with what it has, and rejects with the reason why it cannot be loaded. */
-export async function exportsOf(code: string): Promise<readonly string[]> {
-  const start = {
-    type: 'start',
-    code,
-    urls: [],
-    token: '',
-    tls: {},
-    settings: {},
-    secrets: {},
-  } as const
+export async function exportsOf(module: string | Runnable): Promise<readonly string[]> {
+  const runnable = typeof module === 'string' ? { code: module, settings: {}, secrets: {} } : module
+  const start = { ...runnable, type: 'start', urls: [], token: '', tls: {} } as const
   const process = new FunctionProcess({ start, printed: () => {} })
   await process.ready
   process.kill()

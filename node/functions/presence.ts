@@ -7,6 +7,19 @@ export interface Presence {
   /** The name of the node beside the host. */
   readonly node: string
   readonly url: string
+  /** By name. A host of 0.1.0 does not report them. */
+  readonly functions?: Readonly<Record<string, FunctionStatus>>
+}
+
+export interface FunctionStatus {
+  /** The version that answers new requests; null: none. */
+  readonly version: number | null
+  /** Where it answers on this host, the best address first. */
+  readonly urls: readonly string[]
+  /** The newest version, if it does not start here. */
+  readonly failed: { readonly version: number; readonly reason: string } | null
+  /** Why its own port or one of its host names is not served here. */
+  readonly problems: readonly string[]
 }
 
 /** No function has such a name. */

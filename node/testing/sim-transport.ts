@@ -42,6 +42,8 @@ export interface Wire {
 
 export class SimLink implements Link {
   readonly linkId: number
+  readonly carrier = 'direct'
+  readonly relayKey = null
   rttMs: number | null = null
   hello: Hello
   readonly wire: Wire
@@ -59,6 +61,7 @@ export class SimTransport implements Transport {
   events: TransportEvents | null = null
   /** Machines that were never yet dialled to an end. */
   readonly undialled = new Set<number>()
+  readonly unreached = []
   readonly #network: SimNetwork
   readonly #wires = new Map<number, Wire>()
   readonly #byKey = new Map<string, Wire>()

@@ -48,7 +48,7 @@ interface Target extends DialTarget {
 /** Members are dialled beyond the limit of hints, up to this many times as much: a flood of hints must not keep them apart. */
 const MEMBER_DIALS_FACTOR = 4
 /** A link that lived this long was a good one: its loss is no reason for patience. */
-const STEADY_MS = 5000
+export const STEADY_MS = 5000
 /**
  * Limits of what strangers can make a node dial: attempts at once, and then attempts a second. Addresses of members and of the operator
  * do not count.
@@ -207,8 +207,7 @@ export class Dialer {
   }
 
   #pause(failures: number): number {
-    const { redialMsMin, redialMsMax } = this.#options
-    return this.#jittered(Math.min(redialMsMax, redialMsMin * 2 ** Math.max(0, failures - 1)))
+    return this.#jittered(redialPauseMs(this.#options, failures))
   }
 
   #jittered(pauseMs: number): number {
@@ -278,6 +277,13 @@ export class Dialer {
     // The end of a dial makes room and schedules again.
     if (!full) this.#schedule()
   }
+}
+
+export function redialPauseMs(
+  { redialMsMin, redialMsMax }: Pick<TransportLimits, 'redialMsMin' | 'redialMsMax'>,
+  failures: number,
+): number {
+  return Math.min(redialMsMax, redialMsMin * 2 ** Math.max(0, failures - 1))
 }
 
 function keyOf(target: Target): string | null {

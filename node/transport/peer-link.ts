@@ -3,6 +3,7 @@
  * proved that it knows the topic, it must never report a frame, or send more than its key.
  */
 
+import type { Carrier } from '../../protocol/carriers.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import {
   CLIENT_WELCOME,
@@ -86,6 +87,8 @@ export class PeerLink implements Link {
   readonly isInitiator: boolean
   /** The address that was dialled; null for an inbound link. */
   readonly url: string | null
+  readonly carrier: Carrier
+  readonly relayKey: string | null
   rttMs: number | null = null
   /** When a pong last came. */
   answeredMs: number
@@ -129,6 +132,8 @@ export class PeerLink implements Link {
     isInitiator: boolean
     url: string | null
     expectedKey: string | null
+    carrier: Carrier
+    relayKey: string | null
     /** Called once, however this link ends up. */
     dialEnded: (result: DialResult, nodeKey: string | null) => void
     options: LinkOptions
@@ -137,6 +142,8 @@ export class PeerLink implements Link {
     this.linkId = parts.linkId
     this.isInitiator = parts.isInitiator
     this.url = parts.url
+    this.carrier = parts.carrier
+    this.relayKey = parts.relayKey
     this.#expectedKey = parts.expectedKey
     this.#options = parts.options
     this.#events = parts.events

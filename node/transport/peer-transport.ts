@@ -5,12 +5,14 @@
 
 import type { WorkingAddresses } from '../../discovery/addresses.ts'
 import { isOnlyHere, namesHere } from '../../discovery/hint-rules.ts'
+import { type Carrier, isBetterCarrier } from '../../protocol/carriers.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import type { Clock } from './clock.ts'
 import { Dialer, type DialTarget } from './dialer.ts'
 import { ExchangeTurns } from './exchange-turns.ts'
+import { KeyDialer } from './key-dialer.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { LinkAddresses, type Route } from './link-addresses.ts'
 import { LinkTable } from './link-table.ts'
@@ -23,7 +25,9 @@ import type {
   RefusalReason,
   Transport,
   TransportEvents,
+  UnreachedNode,
 } from './transport.ts'
+import { UnreachedNodes } from './unreached.ts'
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000
@@ -55,9 +59,32 @@ export interface Network {
   close(): Promise<void>
 }
 
+/** A further carrier, which reaches nodes by key instead of by address. */
+export interface KeyedNetwork {
+  readonly carrier: Carrier
+  /** As `Network.connect`, within a time limit of its own. This end is the initiator of the channel. */
+  connect(nodeKey: string, connected: (channel: Channel | null) => void): () => void
+  /** Idempotent; resolves when nothing of it is open any more. */
+  close(): Promise<void>
+}
+
+/** What a KeyedNetwork tells the transport. */
+export interface KeyedNetworkEvents {
+  /** The node can be dialled from now on. Repeat it when there is a new way to the node: that ends the back-off. */
+  offer(nodeKey: string): void
+  withdraw(nodeKey: string): void
+  /** A channel that a node or a client has opened. `proved` as in `PeerTransport.accept`. */
+  accept(channel: Channel, proved?: () => void): void
+}
+
 /** How long a closing transport waits for the system to take what is queued. */
 const FLUSH_MS_MAX = 250
 const FLUSH_POLL_MS = 5
+
+type LinkOrigin = Pick<
+  ConstructorParameters<typeof PeerLink>[0],
+  'isInitiator' | 'carrier' | 'url' | 'expectedKey' | 'dialEnded'
+>
 
 export class PeerTransport implements Transport {
   readonly #options: TransportOptions
@@ -65,6 +92,8 @@ export class PeerTransport implements Transport {
   readonly #network: Network
   readonly #nodeKey: string
   readonly #dialer: Dialer
+  readonly #keyed = new Map<KeyedNetwork, KeyDialer>()
+  readonly #unreached: UnreachedNodes
   readonly #table: LinkTable
   readonly #linkOptions: Omit<LinkOptions, 'hello'>
   readonly #addresses = new LinkAddresses(() => this.links)
@@ -103,20 +132,35 @@ export class PeerTransport implements Transport {
       random: options.random,
       clock,
       dial: (target) => this.#dial(target),
-      isLinked: (nodeKey) => nodeKey === this.#nodeKey || this.#table.linkTo(nodeKey) !== undefined,
+      isLinked: (nodeKey) => this.#isLinked(nodeKey),
     })
+    this.#unreached = new UnreachedNodes(clock)
     this.#table = new LinkTable({
       nodeKey: this.#nodeKey,
       bootId: options.bootId,
       clock,
       clusterId,
-      lost: (nodeKey, livedMs) => this.#dialer.lost(nodeKey, livedMs),
-      refused: (nodeKey) => this.#dialer.refused(nodeKey),
+      lost: (nodeKey, livedMs) => {
+        this.#unreached.lost(nodeKey)
+        for (const dialer of this.#dialers) dialer.lost(nodeKey, livedMs)
+      },
+      refused: (nodeKey) => {
+        for (const dialer of this.#dialers) dialer.refused(nodeKey)
+      },
     })
   }
 
   get pendingDials(): number {
-    return this.#dialer.pending
+    const untried = [...this.#keyed.values()].flatMap((dialer) => dialer.untried)
+    return this.#dialer.pending + untried.filter((nodeKey) => !this.#isLinked(nodeKey)).length
+  }
+
+  get unreached(): readonly UnreachedNode[] {
+    return this.#unreached.list(this.#members, (nodeKey) => this.#isLinked(nodeKey))
+  }
+
+  get #dialers(): (Dialer | KeyDialer)[] {
+    return [this.#dialer, ...this.#keyed.values()]
   }
 
   get links(): readonly Link[] {
@@ -136,18 +180,52 @@ export class PeerTransport implements Transport {
     if (this.#started || this.#closing !== null) return
     this.#started = true
     this.#table.start(events)
-    this.#dialer.start()
+    for (const dialer of this.#dialers) dialer.start()
     this.#beatMs = this.#network.clock.nowMs()
     this.#scheduleBeat()
   }
 
+  /** Its nodes are dialled side by side with their addresses. The transport closes the network when it closes itself. */
+  addNetwork(network: KeyedNetwork): KeyedNetworkEvents {
+    const { carrier } = network
+    const dialer = new KeyDialer({
+      ...this.#limits,
+      random: this.#options.random,
+      clock: this.#network.clock,
+      isWanted: (nodeKey) => {
+        const link = this.#table.linkTo(nodeKey)
+        return link === undefined || isBetterCarrier(carrier, link.carrier)
+      },
+      dial: (nodeKey, dialEnded) => {
+        const how = { carrier, url: null, expectedKey: nodeKey, dialEnded }
+        this.#connect((connected) => network.connect(nodeKey, connected), how)
+      },
+    })
+    this.#keyed.set(network, dialer)
+    if (this.accepts) dialer.start()
+    return {
+      offer: (nodeKey) => {
+        if (nodeKey === this.#nodeKey) return
+        this.#unreached.named(nodeKey)
+        dialer.offer(nodeKey)
+      },
+      withdraw: (nodeKey) => dialer.withdraw(nodeKey),
+      accept: (channel, proved) =>
+        this.accepts ? this.accept(channel, proved, carrier) : channel.close(),
+    }
+  }
+
   hint(hint: DialHint): void {
-    if (hint.nodeKey !== this.#nodeKey && this.#closing === null) this.#dialer.hint(hint)
+    if (hint.nodeKey === this.#nodeKey || this.#closing !== null) return
+    if (hint.nodeKey !== null) this.#unreached.named(hint.nodeKey)
+    this.#dialer.hint(hint)
   }
 
   keep(peers: readonly { nodeKey: string; urls: readonly string[] }[]): void {
     if (this.#closing !== null) return
     const others = peers.filter(({ nodeKey }) => nodeKey !== this.#nodeKey)
+    for (const { nodeKey } of others)
+      if (!this.#members.has(nodeKey)) this.#unreached.named(nodeKey)
     this.#members = new Set(others.map(({ nodeKey }) => nodeKey))
     if (isOnlyHere(this.#options.urls())) return this.#dialer.keep(others)
     // What a member says of itself may not lead to services of this machine. Members on this machine are found by local discovery.
@@ -193,21 +271,21 @@ export class PeerTransport implements Transport {
   }
 
   /** A connection that a peer has made. `proved` is called when the peer has proved the topic, or the key of a member. */
-  accept(channel: Channel, proved?: () => void): void {
+  accept(channel: Channel, proved?: () => void, carrier: Carrier = 'direct'): void {
     this.#table.makeRoom(this.#limits.unprovenMax)
-    const how = { isInitiator: false, url: null, expectedKey: null, dialEnded: () => {} }
+    const how = { isInitiator: false, carrier, url: null, expectedKey: null, dialEnded: () => {} }
     this.#add(channel, how, proved)
   }
 
   async #close(): Promise<void> {
-    this.#dialer.stop()
+    for (const dialer of this.#dialers) dialer.stop()
     this.#cancelBeat()
     for (const abort of [...this.#aborts]) abort()
     await this.#flushed()
     this.#table.deferEvents(() => {
       for (const link of this.#table.all) this.#table.close(link, 'closed-by-us')
     })
-    await this.#network.close()
+    await Promise.all([this.#network, ...this.#keyed.keys()].map((network) => network.close()))
   }
 
   /** What is queued should still leave, such as answers to requests and the name of the next leader. */
@@ -224,33 +302,39 @@ export class PeerTransport implements Transport {
     })
   }
 
+  #isLinked(nodeKey: string): boolean {
+    return nodeKey === this.#nodeKey || this.#table.linkTo(nodeKey) !== undefined
+  }
+
   #dial(target: DialTarget): void {
     const { url, expectedKey } = target
     const dialEnded = (result: DialResult, nodeKey: string | null): void =>
       this.#dialer.ended(target, result, nodeKey)
     const isTrusted = target.isTrusted || isOnlyHere(this.#options.urls())
-    const abort = this.#network.connect({ url, expectedKey, isTrusted }, (channel) => {
+    const how = { carrier: 'direct', url, expectedKey, dialEnded } as const
+    this.#connect((done) => this.#network.connect({ url, expectedKey, isTrusted }, done), how)
+  }
+
+  #connect(
+    connect: (connected: (channel: Channel | null) => void) => () => void,
+    how: Omit<LinkOrigin, 'isInitiator'>,
+  ): void {
+    const abort = connect((channel) => {
       this.#aborts.delete(abort)
       if (channel !== null && this.#closing === null) {
-        return this.#add(channel, { isInitiator: true, url, expectedKey, dialEnded })
+        return this.#add(channel, { ...how, isInitiator: true })
       }
       channel?.close()
-      dialEnded('failed', null)
+      how.dialEnded('failed', null)
     })
     this.#aborts.add(abort)
   }
 
-  #add(
-    channel: Channel,
-    how: Pick<
-      ConstructorParameters<typeof PeerLink>[0],
-      'isInitiator' | 'url' | 'expectedKey' | 'dialEnded'
-    >,
-    proved?: () => void,
-  ): void {
+  #add(channel: Channel, how: LinkOrigin, proved?: () => void): void {
     const route = this.#network.routeOf?.(channel) ?? {}
     const link = new PeerLink({
       ...how,
+      relayKey: null,
       linkId: this.#nextLinkId++,
       channel,
       options: { ...this.#linkOptions, hello: () => this.#ownHello(route) },

@@ -4,6 +4,7 @@
  * never sees an unproven peer. The WebSocket and the memory implementation pass one contract suite.
  */
 import type { Hint } from '../../discovery/discovery.ts'
+import type { Carrier } from '../../protocol/carriers.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import type { Hello } from './hello.ts'
@@ -17,6 +18,17 @@ export interface Link {
   readonly hello: Hello
   /** Smoothed time from a ping to its pong in ms, null before the first. */
   readonly rttMs: number | null
+  readonly carrier: Carrier
+  /** The node key of the relay; null unless the carrier is `relayed`. */
+  readonly relayKey: string | null
+}
+
+/** A node that a member list, discovery or a neighbour has named, and to which no carrier gives a link. It may also be stopped. */
+export interface UnreachedNode {
+  readonly nodeKey: string
+  readonly isMember: boolean
+  /** Since it was first named, or since its last link ended. */
+  readonly forMs: number
 }
 
 export type LinkDownReason =
@@ -84,6 +96,7 @@ export interface Transport {
   readonly pendingDials: number
   /** All links up now. */
   readonly links: readonly Link[]
+  readonly unreached: readonly UnreachedNode[]
   /**
    * Queues frames for a peer; all frames of one turn leave in one write, raft heartbeats first. Returns false when there is no link or
    * its queue is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.

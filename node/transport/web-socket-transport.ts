@@ -37,7 +37,7 @@ const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
   ENETUNREACH: 'unreachable',
 }
 
-export interface WebSocketTransport extends Transport {
+export interface WebSocketTransport extends Transport, Pick<PeerTransport, 'addNetwork'> {
   /** For upgrades of the HTTP server on PEER_PATH. `proved` is called when the peer has proved the topic, or the key of a member. */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
   /** How the last dial of this address failed. Null: it did not, or earlier, or in another way. */

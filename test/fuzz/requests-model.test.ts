@@ -261,7 +261,7 @@ function linkOf(id: { nodeKey: string; storageId: string }, urls: readonly strin
     name: '',
     urls,
   }
-  return { linkId: ++linkCount, hello, rttMs: null }
+  return { linkId: ++linkCount, hello, rttMs: null, carrier: 'direct', relayKey: null }
 }
 
 function memberOf(peer: number, disk: number, urls: readonly string[]): Member {

@@ -218,6 +218,7 @@ class Member {
       hint: () => {},
       keep: () => {},
       pendingDials: 0,
+      unreached: [],
       links: [],
       send: (_peer, frames) => {
         for (const frame of frames) if (frame.type === 'raft') this.sent.push(frame.message.type)
@@ -233,7 +234,7 @@ class Member {
   #link(id: number): Link {
     const said = { bootId: `${id}`, bootCounter: 1, clusterId: '0'.repeat(32), featureLevel: 1 }
     const hello = { ...memberIdentity(id), ...said, name: '', urls: [] }
-    return { linkId: id, hello, rttMs: null }
+    return { linkId: id, hello, rttMs: null, carrier: 'direct', relayKey: null }
   }
 
   hear(id: number, message: object): void {

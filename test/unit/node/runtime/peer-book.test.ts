@@ -17,7 +17,7 @@ function linkOf(linkId: number): Link {
     clusterId: null,
     urls: [`ws://seen-${linkId}`],
   }
-  return { linkId, hello, rttMs: null } as Link
+  return { linkId, hello, rttMs: null, carrier: 'direct', relayKey: null }
 }
 
 function memberOf(linkId: number): Member {

@@ -4,6 +4,7 @@ import type { TlsTrust } from '../../client/node.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
 import { FUNCTIONS_PREFIX, type FunctionRecord, keyOf, scheduleNameOf, textOf } from './record.ts'
+import { sourceOf } from './source.ts'
 
 export interface FunctionParts {
   /** How functions reach the cluster. */
@@ -86,7 +87,14 @@ export class DeployedFunction {
     for (let waitMs = RESTART_MS_MIN; ; waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
       try {
         const started = new FunctionProcess({
-          start: { ...record, type: 'start', urls, token: access.writeToken, tls },
+          start: {
+            ...record,
+            ...(await sourceOf(access.client, record)),
+            type: 'start',
+            urls,
+            token: access.writeToken,
+            tls,
+          },
           printed: (line) => log(name, line),
         })
         await started.ready
@@ -122,7 +130,8 @@ export class DeployedFunction {
       if (!signal.aborted) log(name, `${error}`)
     }
     for (const cron of crons) {
-      const run = ({ at }: { readonly at: Date }) => this.#run('scheduled', { cron: cron.text, at })
+      const run = ({ at }: { readonly at: Date }) =>
+        this.#run('scheduled', { cron: cron.text, at, scheduledTime: +at })
       client
         .schedule(scheduleNameOf(record, cron), cron.expression, run, { signal, onError: failed })
         .catch(failed)

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
 import type { FromFunction, FunctionEvent, Runnable, ToFunction } from './messages.ts'
-import { NOT_ON_BUN } from './record.ts'
+import { NO_BINDINGS, NOT_ON_BUN } from './record.ts'
 
 export type { FromFunction, ToFunction }
 
@@ -178,7 +178,17 @@ export class FunctionProcess {
 
 /** Loads the module as a host would. Resolves with what it has, and rejects with the reason why it cannot be loaded. */
 export async function exportsOf(module: string | Runnable): Promise<readonly string[]> {
-  const runnable = typeof module === 'string' ? { code: module, settings: {}, secrets: {} } : module
+  const runnable =
+    typeof module === 'string'
+      ? {
+          code: module,
+          sourceMap: null,
+          name: '',
+          bindings: NO_BINDINGS,
+          settings: {},
+          secrets: {},
+        }
+      : module
   const start = { ...runnable, type: 'start', urls: [], token: '', tls: {} } as const
   const process = new FunctionProcess({ start, printed: () => {} })
   await process.ready

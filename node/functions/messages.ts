@@ -1,10 +1,9 @@
 /** The IPC messages between the host (function-process.ts) and a function's process (host-link.ts). */
 import type { TlsTrust } from '../../client/node.ts'
 import type { FunctionRecord } from './record.ts'
+import type { Source } from './source.ts'
 
-/** A host sends the whole record. `deploy` loads a module before it has one. */
-export type Runnable = Pick<FunctionRecord, 'code' | 'settings' | 'secrets'> &
-  Partial<FunctionRecord>
+export type Runnable = Source & Pick<FunctionRecord, 'name' | 'bindings' | 'settings' | 'secrets'>
 
 export type StartMessage = Runnable & {
   readonly type: 'start'

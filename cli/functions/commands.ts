@@ -40,6 +40,6 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
       'listen HOST:PORT': 'where to serve them (default: 127.0.0.1, and 7790 or a free port)',
       ...CLIENT,
     },
-    load: async () => (await import('./functions.ts')).serve,
+    load: async () => (await import('./serve.ts')).serve,
   },
 ]

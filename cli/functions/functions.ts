@@ -1,4 +1,4 @@
-/** `raft-p2p deploy`, `functions` and `serve`: code that runs on the machines of the cluster (node/functions/). */
+/** `raft-p2p deploy` and `functions`: code that runs on the machines of the cluster (node/functions/). */
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
 import { ticksOf } from '../../client/coordination/ticks.ts'
 import { type Access, accessOf } from '../../node/functions/access.ts'
@@ -9,16 +9,13 @@ import {
   isFunctionName,
   keyOf,
   NO_BINDINGS,
-  NOT_ON_BUN,
 } from '../../node/functions/record.ts'
 import { storedSecret } from '../../node/functions/secret-value.ts'
 import { addVersion, earlierCode, functionNames, recordAt } from '../../node/functions/versions.ts'
-import { parseHostPort } from '../../node/options/config.ts'
 import { decodeSource } from '../../protocol/text/decode.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../../protocol/text/read.ts'
 import {
   CommandError,
-  EXIT,
   type Invocation,
   type Run,
   report,
@@ -26,10 +23,7 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
-import { openClient, timeoutOf, withClient } from '../connect/with-client.ts'
-import { harmless } from '../output/words.ts'
-import { onEndingSignal } from '../signals.ts'
+import { withClient } from '../connect/with-client.ts'
 import { logs, NO_HOST } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 
@@ -120,36 +114,6 @@ export const functions: Run = async (invocation) => {
     }
     return action(invocation, access, name ?? '')
   })
-}
-
-export const serve: Run = async (invocation) => {
-  if ('Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
-  const text = textFlag(invocation, 'listen') ?? '127.0.0.1'
-  const hasPort = /(^|:)\d+$/.test(text)
-  const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
-  if (listen === null) throw new UsageError(`--listen takes HOST or HOST:PORT, not "${text}"`)
-  const { FunctionHost } = await import('../../node/functions/host.ts')
-  const { urls, tls = {} } = await findCluster(invocation)
-  const { io } = invocation
-  const log = (name: string, line: string): void => {
-    io.stdout.write(`${name}: ${harmless(line, 'layout')}\n`)
-  }
-  const how = { role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false } as const
-  const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })
-  const host = new FunctionHost({ connect, urls, tls, log })
-  try {
-    const url = await host.start({ host: listen.host, port: hasPort ? listen.port : null })
-    io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)
-    await new Promise<void>((resolve) => {
-      onEndingSignal(() => resolve())
-      // The node that has started this process has ended, perhaps by kill -9.
-      process.once('disconnect', resolve)
-      if (process.send !== undefined && !process.connected) resolve()
-    })
-    return EXIT.ok
-  } finally {
-    await host.close()
-  }
 }
 
 // --- actions -------------------------------------------------------------------------------------

@@ -13,6 +13,7 @@ import {
   Body,
   bytesOf,
   type FrameOf,
+  flag,
   type Layout,
   layoutsOf,
   MalformedFrame,
@@ -44,6 +45,8 @@ const CONTROL_FRAMES = {
   pong: { code: 4, fields: { nonce: u32 } },
   /** The last frame of a link that its sender refuses to keep: why. Only after the proofs. */
   goodbye: { code: 5, fields: { reason: oneOf(REFUSAL_REASONS) } },
+  /** The next bytes of a large frame, which has `sizeBytes` in all (frame-parts.ts). */
+  part: { code: 6, fields: { isChunk: flag, sizeBytes: u32, body: rest } },
 }
 
 export type ControlFrame = FrameOf<typeof CONTROL_FRAMES>

@@ -14,16 +14,17 @@ import {
 import { TopicProof } from '../../protocol/secure/topic-proof.ts'
 import type { Clock } from './clock.ts'
 import {
+  type Batch,
   decodeBatch,
-  encodeBatch,
   FRAME_BYTES_MAX,
-  FRAMES_MAX,
   frameBytes,
   MalformedFrame,
   type WireFrame,
 } from './codec.ts'
 import type { ExchangeTurns } from './exchange-turns.ts'
+import { PARTS_LEVEL, PartJoiner } from './frame-parts.ts'
 import { decodeHello, encodeHello } from './hello.ts'
+import { SendQueue, WAITING_FRAME_BYTES } from './send-queue.ts'
 import type { Hello, Link, PeerFrame, RefusalReason } from './transport.ts'
 
 export interface LinkOptions {
@@ -62,8 +63,6 @@ const GOODBYES: Partial<Record<RefusalReason, string>> = {
 }
 /** A refused peer gets what was already written to it, so that it can tell its operator the reason. */
 const GOODBYE_MS = 300
-/** What a frame that waits costs besides its bytes. */
-const WAITING_FRAME_BYTES = 64
 
 /** `leaving`: refused, and open only so that the other end can learn why. */
 type Stage = 'noise' | 'proof' | 'hello' | 'up' | 'leaving' | 'closed'
@@ -94,8 +93,6 @@ export class PeerLink implements Link {
   answeredMs: number
   /** When anything last came in. */
   receivedMs: number
-  /** When anything last left: a link whose other end only listens must not look dead to it. */
-  sentMs = 0
   #receivedBytes = 0
   /** When it was greeted. */
   upMs = 0
@@ -115,12 +112,8 @@ export class PeerLink implements Link {
   /** Set while the other end waits for an exchange that this node may not afford yet. */
   #cancelExchange: (() => void) | null = null
   #hello: Hello | null = null
-  /** Frames that wait while the channel has no room. Heartbeats and votes leave before Appends and requests, and those before snapshots and streams. */
-  #urgent: WireFrame[] = []
-  #bulk: WireFrame[] = []
-  #chunks: WireFrame[] = []
-  #waitingBytes = 0
-  #blocked = false
+  readonly #queue: SendQueue
+  readonly #parts = new PartJoiner()
   #pingNonce = 0
   /** When each unanswered ping left: on a slow link several are under way. */
   readonly #pingsSent = new Map<number, number>()
@@ -148,6 +141,7 @@ export class PeerLink implements Link {
     this.#options = parts.options
     this.#events = parts.events
     this.#channel = parts.channel
+    this.#queue = new SendQueue(parts.channel, parts.options)
     let reported = false
     this.#dialEnded = (result, nodeKey) => {
       if (!reported) parts.dialEnded(result, nodeKey)
@@ -162,10 +156,7 @@ export class PeerLink implements Link {
     this.#channel.start({
       open: (nodeKey, handshakeHash) => this.#opened(nodeKey, handshakeHash),
       message: (bytes) => this.#received(bytes),
-      drain: () => {
-        this.#blocked = false
-        this.#flush()
-      },
+      drain: () => this.#queue.drained(),
       broken: (detail) => this.refuse('malformed', detail),
       closed: (wasReset) => {
         this.wasReset = wasReset
@@ -199,7 +190,12 @@ export class PeerLink implements Link {
   }
 
   get queuedBytes(): number {
-    return this.#waitingBytes + this.#channel.pendingBytes
+    return this.#queue.bytes
+  }
+
+  /** When anything last left: a link whose other end only listens must not look dead to it. */
+  get sentMs(): number {
+    return this.#queue.sentMs
   }
 
   reportDial(result: DialResult): void {
@@ -222,7 +218,7 @@ export class PeerLink implements Link {
       bytes += size + WAITING_FRAME_BYTES
     }
     if (this.queuedBytes + bytes > this.#options.queueBytesMax) return false
-    this.#enqueue(frames, bytes)
+    this.#queue.push(frames, bytes)
     return true
   }
 
@@ -261,10 +257,7 @@ export class PeerLink implements Link {
     this.#cancelTimer()
     this.#cancelExchange?.()
     this.#channel.close()
-    this.#urgent = []
-    this.#bulk = []
-    this.#chunks = []
-    this.#waitingBytes = 0
+    this.#queue.clear()
     this.#events.closed(this)
     this.#dialEnded('failed', this.#nodeKey)
     const probes = this.#probes
@@ -316,15 +309,18 @@ export class PeerLink implements Link {
     }
     this.receivedMs = this.#options.clock.nowMs()
     try {
-      const { clusterId, frames } = decodeBatch(bytes)
-      for (const frame of frames) {
-        this.#onAnyFrame(frame, clusterId)
-        // A frame may have closed the link.
-        if (!PROVED.has(this.#stage)) return
-      }
+      this.#onBatch(decodeBatch(bytes))
     } catch (error) {
       if (!(error instanceof MalformedFrame)) throw error
       this.refuse(error.reason, error.message)
+    }
+  }
+
+  #onBatch({ clusterId, frames }: Batch): void {
+    for (const frame of frames) {
+      this.#onAnyFrame(frame, clusterId)
+      // A frame may have closed the link.
+      if (!PROVED.has(this.#stage)) return
     }
   }
 
@@ -391,6 +387,7 @@ export class PeerLink implements Link {
       return this.refuse('malformed', 'the hello names another node than the one before')
     }
     this.#hello = hello
+    this.#queue.maySplit = hello.featureLevel >= PARTS_LEVEL
     if (before !== null) return this.#events.helloChanged(this)
     this.#stage = 'up'
     this.upMs = this.#options.clock.nowMs()
@@ -402,11 +399,14 @@ export class PeerLink implements Link {
   #onFrame(frame: Exclude<WireFrame, { type: 'goodbye' }>, clusterId: string | null): void {
     switch (frame.type) {
       case 'ping':
-        // Through the limit of the queue: a peer that asks and never reads must not fill the memory.
-        this.send([{ type: 'pong', nonce: frame.nonce }])
-        return
+        return this.#queue.answerPing(frame.nonce)
       case 'pong':
-        return this.#onPong(frame.nonce)
+        this.#onPong(frame.nonce)
+        return this.#queue.pongCame(frame.nonce)
+      case 'part': {
+        const batch = this.#parts.add(frame)
+        return batch === null ? undefined : this.#onBatch(batch)
+      }
       case 'hello':
         return this.#onHello(frame.body)
       case 'founding':
@@ -429,9 +429,10 @@ export class PeerLink implements Link {
     const nowMs = this.#options.clock.nowMs()
     this.answeredMs = nowMs
     const sample = nowMs - sentMs
-    // A fast answer shows the true round trip. A slow one may show only that one end was busy for a moment.
+    // A fast answer shows the true round trip. A slow one may show only that one end was busy for a moment, or that
+    // the ping stood behind this link's own data.
     if (this.rttMs === null || sample < this.rttMs) this.rttMs = sample
-    else this.rttMs += (sample - this.rttMs) / 8
+    else if (this.#queue.isLight) this.rttMs += (sample - this.rttMs) / 8
     for (const finish of [...this.#probes]) finish(true)
   }
 
@@ -439,61 +440,7 @@ export class PeerLink implements Link {
 
   /** The link's own frames: few, small, and not subject to the limit of the queue. */
   #sendControl(frame: WireFrame): void {
-    if (PROVED.has(this.#stage)) this.#enqueue([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
-  }
-
-  #enqueue(frames: readonly WireFrame[], bytes: number): void {
-    for (const frame of frames) this.#laneOf(frame).push(frame)
-    this.#waitingBytes += bytes
-    this.#flush()
-  }
-
-  /**
-   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view: with heartbeats
-   * alone a follower would take itself for up to date while committed entries wait in the queue.
-   */
-  #laneOf(frame: WireFrame): WireFrame[] {
-    switch (frame.type) {
-      case 'ping':
-      case 'pong':
-      case 'leaderView':
-      case 'report':
-        return this.#urgent
-      case 'raft':
-        return frame.message.type === 'append' ? this.#bulk : this.#urgent
-      case 'snapshotChunk':
-      case 'stream':
-        return this.#chunks
-      default:
-        return this.#bulk
-    }
-  }
-
-  #flush(): void {
-    while (!this.#blocked && this.#urgent.length + this.#bulk.length + this.#chunks.length > 0) {
-      const batch = encodeBatch(this.#options.clusterId(), this.#take(), this.#channel)
-      this.sentMs = this.#options.clock.nowMs()
-      this.#blocked = !this.#channel.write(batch)
-    }
-  }
-
-  /** What fits into one batch, urgent frames first, at least one. */
-  #take(): WireFrame[] {
-    const taken: WireFrame[] = []
-    let bytes = 0
-    for (const lane of [this.#urgent, this.#bulk, this.#chunks]) {
-      let count = 0
-      for (; count < lane.length && taken.length < FRAMES_MAX; count++) {
-        const frame = lane[count] as WireFrame
-        const size = frameBytes(frame)
-        if (taken.length > 0 && bytes + size > this.#options.batchBytesMax) break
-        taken.push(frame)
-        bytes += size
-      }
-      lane.splice(0, count)
-    }
-    this.#waitingBytes -= bytes + taken.length * WAITING_FRAME_BYTES
-    return taken
+    if (PROVED.has(this.#stage)) this.#queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
   }
 }
 

@@ -330,6 +330,12 @@ const controlFrame: fc.Arbitrary<ControlFrame> = fc.oneof(
   fc.record({ type: fc.constant('hello' as const), body: bytes }),
   fc.record({ type: fc.constantFrom('ping' as const, 'pong' as const), nonce: u32 }),
   fc.record({
+    type: fc.constant('part' as const),
+    isChunk: fc.boolean(),
+    sizeBytes: u32,
+    body: bytes,
+  }),
+  fc.record({
     type: fc.constant('goodbye' as const),
     reason: fc.constantFrom(
       'wrong-topic' as const,

@@ -119,6 +119,7 @@ const frame: fc.Arbitrary<WireFrame> = fc.oneof(
   fc.record({ type: fc.constant('hello' as const), body }),
   fc.record({ type: fc.constant('founding' as const), body }),
   fc.record({ type: fc.constantFrom('ping' as const, 'pong' as const), nonce: u32 }),
+  fc.record({ type: fc.constant('part' as const), isChunk: fc.boolean(), sizeBytes: u32, body }),
   fc.record({
     type: fc.constant('goodbye' as const),
     reason: fc.constantFrom(
@@ -218,7 +219,7 @@ codec('a batch comes back as it was', () => {
     }),
     { numRuns: 500 },
   )
-  assert.is(seen.size, 26, `every kind of frame was tried: ${[...seen]}`)
+  assert.is(seen.size, 27, `every kind of frame was tried: ${[...seen]}`)
 })
 
 codec('a decoded batch stands at any offset of its buffer', () => {

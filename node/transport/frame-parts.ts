@@ -1,0 +1,58 @@
+/**
+ * A large frame in parts, between which other frames travel. The parts of a frame are the bytes of a batch that holds only that frame.
+ * Each of the two lanes that are not urgent (send-queue.ts) may have one frame under way.
+ */
+import {
+  BATCH_HEADER_BYTES,
+  type Batch,
+  decodeBatch,
+  encodeBatch,
+  FRAME_BYTES_MAX,
+  MalformedFrame,
+  type WireFrame,
+} from './codec.ts'
+
+/** The feature level from which a peer reads them. */
+export const PARTS_LEVEL = 2
+
+export type Part = WireFrame & { readonly type: 'part' }
+
+/** The frame as a single part. */
+export function firstPart(clusterId: string | null, frame: WireFrame, isChunk: boolean): Part {
+  const body = encodeBatch(clusterId, [frame])
+  return { type: 'part', isChunk, sizeBytes: body.length, body }
+}
+
+export function splitPart(part: Part, atBytes: number): [Part, Part] {
+  const { body } = part
+  return [
+    { ...part, body: body.subarray(0, atBytes) },
+    { ...part, body: body.subarray(atBytes) },
+  ]
+}
+
+export class PartJoiner {
+  /** By `isChunk`. */
+  readonly #open = new Map<boolean, { readonly bytes: Uint8Array; filled: number }>()
+
+  /** Null until the last part has come. Throws MalformedFrame. */
+  add({ isChunk, sizeBytes, body }: Part): Batch | null {
+    if (sizeBytes > BATCH_HEADER_BYTES + FRAME_BYTES_MAX) {
+      throw new MalformedFrame('a frame in parts is too large')
+    }
+    const open = this.#open.get(isChunk) ?? { bytes: new Uint8Array(sizeBytes), filled: 0 }
+    if (open.bytes.length !== sizeBytes || open.filled + body.length > sizeBytes) {
+      throw new MalformedFrame('a part does not fit its frame')
+    }
+    open.bytes.set(body, open.filled)
+    open.filled += body.length
+    this.#open.set(isChunk, open)
+    if (open.filled < sizeBytes) return null
+    this.#open.delete(isChunk)
+    const batch = decodeBatch(open.bytes)
+    if (batch.frames.some(({ type }) => type === 'part')) {
+      throw new MalformedFrame('a part holds parts')
+    }
+    return batch
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Bounds the bytes of one link that are in flight: in the socket, in a router's queue, in a relay. A heartbeat cannot overtake them, and
+ * a socket accepts megabytes, which are seconds on a home's uplink. Pings acknowledge them: a pong shows that the peer has read
+ * everything before its ping. The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and shrinks
+ * when they come later.
+ */
+
+/** Of an idle link, whose line may have become slower meanwhile. It takes a quarter of a second at 1 Mbit/s. */
+const FIRST_BYTES = 32 * 1024
+const BYTES_MIN = 16 * 1024
+const BYTES_MAX = 32 * 1024 * 1024
+const IDLE_MS = 1000
+/** The target is two round trips, because a lost packet delays what follows it by one more, and this much queueing. */
+const QUEUE_MS = 200
+/** In one round trip the window grows by at most this many times itself. */
+const GROWTH_MAX = 3
+const PIECES = 8
+const PIECE_BYTES_MIN = 4 * 1024
+
+interface Mark {
+  readonly nonce: number
+  readonly sentMs: number
+  /** Bytes of this link that were written before the ping. */
+  readonly position: number
+  readonly inFlightBytes: number
+}
+
+export class SendWindow {
+  #sizeBytes = FIRST_BYTES
+  #written = 0
+  #marked = 0
+  #acknowledged = 0
+  /** Unanswered pings, oldest first. */
+  #marks: Mark[] = []
+  /** When a piece was last completed. */
+  #busyMs = Number.NEGATIVE_INFINITY
+  /** The round trip without a queue. */
+  #baseMs = Number.POSITIVE_INFINITY
+
+  /** How much may be written in one go, and between two pings. */
+  get pieceBytes(): number {
+    return Math.max(PIECE_BYTES_MIN, Math.floor(this.#sizeBytes / PIECES))
+  }
+
+  get isFull(): boolean {
+    return this.#marks.length > 0 && this.#written - this.#acknowledged >= this.#sizeBytes
+  }
+
+  /** Too little is in flight to delay a ping. */
+  get isLight(): boolean {
+    return this.#marked - this.#acknowledged <= BYTES_MIN
+  }
+
+  get wantsPing(): boolean {
+    return this.#written - this.#marked >= this.pieceBytes
+  }
+
+  /** Call it before writing. */
+  resume(nowMs: number): void {
+    if (this.#marks.length > 0 || nowMs - this.#busyMs < IDLE_MS) return
+    this.#sizeBytes = Math.min(this.#sizeBytes, FIRST_BYTES)
+    this.#marked = this.#acknowledged = this.#written
+  }
+
+  wrote(bytes: number): void {
+    this.#written += bytes
+  }
+
+  /** A ping follows what was written. */
+  pinged(nonce: number, nowMs: number): void {
+    if (this.wantsPing) this.#busyMs = nowMs
+    const position = this.#written
+    this.#marked = position
+    this.#marks.push({
+      nonce,
+      sentMs: nowMs,
+      position,
+      inFlightBytes: position - this.#acknowledged,
+    })
+  }
+
+  answered(nonce: number, nowMs: number): void {
+    const at = this.#marks.findIndex((one) => one.nonce === nonce)
+    const mark = this.#marks[at]
+    if (mark === undefined) return
+    this.#marks.splice(0, at + 1)
+    const bytes = mark.position - this.#acknowledged
+    this.#acknowledged = mark.position
+    const rttMs = Math.max(1, nowMs - mark.sentMs)
+    // A delay that remains with the smallest window is not this link's queue: the route has changed, or the peer is busy.
+    if (rttMs < this.#baseMs) this.#baseMs = rttMs
+    else if (mark.inFlightBytes <= BYTES_MIN + PIECE_BYTES_MIN) {
+      this.#baseMs += (rttMs - this.#baseMs) / 4
+    }
+    const ratio = (2 * this.#baseMs + QUEUE_MS) / rttMs
+    const wanted = this.#sizeBytes + bytes * Math.min(GROWTH_MAX, ratio - 1)
+    // A window that is not used must not grow beyond the rate that the line has shown.
+    const shown = Math.max(this.#sizeBytes, mark.inFlightBytes * ratio)
+    this.#sizeBytes = Math.max(BYTES_MIN, Math.min(wanted, shown, BYTES_MAX))
+  }
+}

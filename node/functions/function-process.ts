@@ -221,6 +221,7 @@ function commandLine(): string[] {
     // Since Node 25 the network needs a permission.
     ...(known.has('--allow-net') ? ['--allow-net'] : []),
     `--max-old-space-size=${HEAP_MB_MAX}`,
+    '--experimental-vm-modules',
     '--no-warnings',
     child,
   ]

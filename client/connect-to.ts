@@ -10,7 +10,7 @@ import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.t
 import { openTls } from '../protocol/secure/node-tls.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import {
-  type Client,
+  Client,
   type ConnectOptions as CommonOptions,
   connect as connectWith,
   type Ticks,
@@ -56,7 +56,7 @@ export async function connectTo(
   checkOptions('connect', all, CONNECT_IN_NODE)
   const { topic, role = 'write', tls = {}, ...given } = all
   checkOptions('tls', tls, TLS)
-  const options = { cron: readCron, pid: process.pid, caller: callerName(), ...given }
+  const options = { ...defaults(), ...given }
   if (topic === undefined) {
     const own = local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
@@ -67,6 +67,18 @@ export async function connectTo(
   const { token: _, ...others } = options
   const access = { role, operator: options.operator }
   return connectByTopic(topic, access, (WebSocket) => connectWith(urls, { ...others, WebSocket }))
+}
+
+/** As `connectTo` with a token, but it does not wait for a node: the first call does. */
+export function openClient(
+  urls: readonly string[],
+  { token, tls }: { readonly token: string; readonly tls: TlsTrust },
+): Client {
+  return new Client(urls, { ...defaults(), token, WebSocket: webSocketWith(tls) })
+}
+
+function defaults(): CommonOptions {
+  return { cron: readCron, pid: process.pid, caller: callerName() }
 }
 
 function callerName(): string {

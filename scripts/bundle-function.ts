@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const PACKAGES = ['ws', 'croner']
+const PACKAGES = ['ws', 'croner', '@hono/node-server', 'hono']
 
 /** A function connects with a token, so it never loads the code for topics, which is native. */
 const withoutTopics: Plugin = {

@@ -78,9 +78,13 @@ imports('nothing of the product imports test or bench', () => {
 imports('every package that the product imports is a dependency', () => {
   const declared = JSON.parse(read('package.json')) as Record<string, Record<string, string>>
   const dependencies = { ...declared.dependencies, ...declared.peerDependencies }
+  // The build puts it into the program of a function, and emits that folder in no other form.
+  const isBundled = (path: string, target: string): boolean =>
+    path.startsWith('node/functions/worker/') && target === '@hono/node-server'
   const undeclared = code.flatMap((path) =>
     importsOf(path, read(path))
       .filter(({ specifier, target }) => !/^(\.|node:)/.test(specifier) && !dependencies[target])
+      .filter(({ target }) => !isBundled(path, target))
       .map(({ target }) => `${path} -> ${target}`),
   )
   assert.equal(undeclared, [])

@@ -12,6 +12,6 @@ export interface Bound {
 }
 
 /** `name`: of the function. */
-export async function bind(_name: string, { vars }: Bindings, _db: Client): Promise<Bound> {
+export async function bind(_name: string, { vars }: Bindings, _db: Client | null): Promise<Bound> {
   return { env: vars, route: null }
 }

@@ -1,0 +1,187 @@
+/** What `Request` and `Response` share. A body becomes a stream only on demand, because a stream costs more than all the rest of a small request. */
+import { randomUUID } from 'node:crypto'
+import { Readable } from 'node:stream'
+
+const { Request: NativeRequest, Response: NativeResponse } = globalThis
+
+/** A `Request` is the adapter's, and stands for an upload that nobody has touched. */
+export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | Request | null
+
+/** Of streams whose length is known, such as an upload: passed on, they keep their Content-Length. */
+export const streamLengths = new WeakMap<ReadableStream, number>()
+
+export abstract class Body {
+  abstract readonly headers: Headers
+  #content: Content
+  #isTaken = false
+
+  constructor(content: Content) {
+    this.#content = content
+  }
+
+  /** Hands the content to its one reader. */
+  static take(body: Body): Content {
+    const content = Body.#unused(body)
+    body.#isTaken = content !== null
+    return content
+  }
+
+  /** The content for a clone. */
+  static copy(body: Body): Content {
+    const content = Body.#unused(body)
+    if (!(content instanceof ReadableStream || content instanceof NativeRequest)) return content
+    const length = lengthOf(content)
+    const [own, other] = streamOf(content).tee()
+    if (length !== undefined) streamLengths.set(own, length).set(other, length)
+    body.#content = own
+    return other
+  }
+
+  static #unused(body: Body): Content {
+    const content = body.#content
+    if (body.bodyUsed || (content instanceof ReadableStream && content.locked)) {
+      throw new TypeError('Body has already been used. Use clone() if you need to read it twice.')
+    }
+    return content
+  }
+
+  get body(): ReadableStream<Uint8Array> | null {
+    if (this.#content === null || this.#content instanceof ReadableStream) return this.#content
+    this.#content = streamOf(this.#isTaken ? '' : this.#content)
+    if (this.#isTaken) void this.#content.cancel()
+    return this.#content
+  }
+
+  get bodyUsed(): boolean {
+    return this.#isTaken || (this.#content instanceof ReadableStream && isDisturbed(this.#content))
+  }
+
+  async arrayBuffer(): Promise<ArrayBuffer> {
+    const content = Body.take(this)
+    if (content instanceof NativeRequest) return content.arrayBuffer()
+    const source = content instanceof ReadableStream ? ofBytes(content) : content
+    return new NativeResponse(source as BodyInit).arrayBuffer()
+  }
+
+  async bytes(): Promise<Uint8Array> {
+    return new Uint8Array(await this.arrayBuffer())
+  }
+
+  async text(): Promise<string> {
+    return new TextDecoder().decode(await this.arrayBuffer())
+  }
+
+  async json(): Promise<unknown> {
+    return JSON.parse(await this.text())
+  }
+
+  async blob(): Promise<Blob> {
+    return new Blob([await this.arrayBuffer()], { type: this.headers.get('content-type') ?? '' })
+  }
+
+  async formData(): Promise<FormData> {
+    const headers = { 'content-type': this.headers.get('content-type') ?? '' }
+    return new NativeResponse(await this.arrayBuffer(), { headers }).formData()
+  }
+}
+
+/** Reads what a constructor was given, and adds its Content-Type to `headers` unless they have one. */
+export function contentOf(given: unknown, headers: Headers): Content {
+  const typed = (content: Content, type: string): Content => {
+    if (type !== '' && !headers.has('content-type')) headers.set('content-type', type)
+    return content
+  }
+  if (given === undefined || given === null) return null
+  if (typeof given !== 'object') return typed(`${given}`, 'text/plain;charset=UTF-8')
+  if (given instanceof ArrayBuffer || ArrayBuffer.isView(given)) return bytesOf(given).slice()
+  if (given instanceof ReadableStream) {
+    if (isDisturbed(given)) throw new TypeError('This ReadableStream has already been read from.')
+    return given
+  }
+  if (given instanceof Blob) return typed(given, given.type)
+  if (given instanceof URLSearchParams) {
+    return typed(`${given}`, 'application/x-www-form-urlencoded;charset=UTF-8')
+  }
+  if (given instanceof FormData) {
+    const boundary = randomUUID()
+    return typed(multipart(given, boundary), `multipart/form-data; boundary=${boundary}`)
+  }
+  if (Symbol.asyncIterator in given) return new NativeResponse(given as BodyInit).body
+  return contentOf(`${given}`, headers)
+}
+
+/** In bytes. Undefined: it shows only at the end. */
+export function lengthOf(content: NonNullable<Content>): number | undefined {
+  if (typeof content === 'string') return Buffer.byteLength(content)
+  if (content instanceof Uint8Array) return content.byteLength
+  if (content instanceof Blob) return content.size
+  if (content instanceof ReadableStream) return streamLengths.get(content)
+  const length = content.headers.get('content-length')
+  if (length !== null) return Number(length)
+  return content.headers.has('transfer-encoding') ? undefined : 0
+}
+
+export function streamOf(content: NonNullable<Content>): ReadableStream<Uint8Array> {
+  if (content instanceof ReadableStream) return content
+  const holder =
+    content instanceof NativeRequest ? content : new NativeResponse(content as BodyInit)
+  const stream = holder.body as ReadableStream<Uint8Array>
+  const length = lengthOf(content)
+  if (length !== undefined) streamLengths.set(stream, length)
+  return stream
+}
+
+/** In workerd a body may also consist of ArrayBuffers and other views. */
+export function ofBytes(stream: ReadableStream): ReadableStream<Uint8Array> {
+  return streamLengths.has(stream) ? stream : stream.pipeThrough(new IdentityTransformStream())
+}
+
+export function bytesOf(data: string | ArrayBuffer | ArrayBufferView): Uint8Array {
+  if (typeof data === 'string') return new TextEncoder().encode(data)
+  if (data instanceof ArrayBuffer) return new Uint8Array(data)
+  if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
+  throw new TypeError('expected a string, an ArrayBuffer or a view of one')
+}
+
+export class IdentityTransformStream extends TransformStream<BufferSource | string, Uint8Array> {
+  constructor() {
+    super({ transform: (chunk, output) => output.enqueue(bytesOf(chunk)) })
+  }
+}
+
+export class FixedLengthStream extends TransformStream<BufferSource | string, Uint8Array> {
+  constructor(length: number | bigint) {
+    let left = Number(length)
+    super({
+      transform(chunk, output) {
+        const bytes = bytesOf(chunk)
+        left -= bytes.length
+        if (left < 0) throw new TypeError('too many bytes for this FixedLengthStream')
+        output.enqueue(bytes)
+      },
+      flush() {
+        if (left > 0) throw new TypeError('too few bytes for this FixedLengthStream')
+      },
+    })
+    streamLengths.set(this.readable, left)
+  }
+}
+
+function isDisturbed(stream: ReadableStream): boolean {
+  return Readable.isDisturbed(stream as never)
+}
+
+/** The runtime would make a stream of unknown length, and many servers refuse a chunked form. */
+function multipart(form: FormData, boundary: string): Blob {
+  const quoted = (name: string): string => `"${name.replace(/["\r\n]/g, encodeURIComponent)}"`
+  const parts = [...form].flatMap(([name, value]) => [
+    `--${boundary}\r\nContent-Disposition: form-data; name=${quoted(name)}`,
+    typeof value === 'string'
+      ? ''
+      : `; filename=${quoted(value.name)}\r\nContent-Type: ${value.type || 'application/octet-stream'}`,
+    '\r\n\r\n',
+    value,
+    '\r\n',
+  ])
+  return new Blob([...parts, `--${boundary}--\r\n`])
+}

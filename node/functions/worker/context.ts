@@ -1,0 +1,81 @@
+/** The `ctx` of a request or event, and the module `cloudflare:workers`. */
+import { stayFor } from '../host-link.ts'
+import type { Exports } from './load.ts'
+
+/** As in workerd. Here the work is not cancelled; it only keeps the process no longer. */
+const WAIT_SECONDS_MAX = 30
+
+export class ExecutionContext {
+  readonly props = {}
+  readonly #keep: (work: unknown) => void
+
+  constructor(keep: (work: unknown) => void = waitUntil) {
+    this.#keep = keep
+  }
+
+  waitUntil(work: unknown): void {
+    this.#keep(work)
+  }
+
+  /** A function has no origin server behind it, so an exception still gives 500. */
+  passThroughOnException(): void {}
+}
+
+export function waitUntil(work: unknown): void {
+  stayFor(
+    new Promise<void>((resolve) => {
+      let seconds = 0
+      // It counts ticks, so that a pause of the machine does not use up the time.
+      const timer = setInterval(() => {
+        if (++seconds < WAIT_SECONDS_MAX) return
+        console.warn(
+          `waitUntil: not done after ${WAIT_SECONDS_MAX} s; the process may now be stopped`,
+        )
+        resolve(clearInterval(timer))
+      }, 1000)
+      void Promise.resolve(work)
+        .catch((error) => console.error('waitUntil:', error))
+        .then(() => resolve(clearInterval(timer)))
+    }),
+  )
+}
+
+/** Runs an event to its end, which includes its `waitUntil`. Rejects with the first failure. */
+export async function runEvent(handler: (ctx: ExecutionContext) => unknown): Promise<void> {
+  const errors: unknown[] = []
+  const open: Promise<unknown>[] = []
+  const keep = (work: unknown): void => {
+    const noted = Promise.resolve(work).catch((error) => {
+      console.error(error)
+      errors.push(error)
+    })
+    open.push(noted)
+  }
+  keep((async () => handler(new ExecutionContext(keep)))())
+  // The array grows while it is walked.
+  for (const work of open) await work
+  if (errors.length > 0) throw errors[0]
+}
+
+class WorkerEntrypoint {
+  readonly ctx: ExecutionContext
+  readonly env: object
+
+  constructor(ctx: ExecutionContext, env: object) {
+    this.ctx = ctx
+    this.env = env
+  }
+}
+
+export function workersModule(env: object): Exports {
+  // Libraries extend these whether or not an app uses that part.
+  const missing = ['DurableObject', 'WorkflowEntrypoint', 'RpcTarget'].map((name) => [
+    name,
+    class {
+      constructor() {
+        throw new Error(`${name} is not supported`)
+      }
+    },
+  ])
+  return { env, waitUntil, WorkerEntrypoint, ...Object.fromEntries(missing) }
+}

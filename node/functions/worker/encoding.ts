@@ -1,0 +1,88 @@
+/**
+ * In workerd a body is always plain: `fetch` decompresses it, and the runtime compresses a response as its Content-Encoding says. A function
+ * for version 0.1.0 did that itself, so a body that is already compressed goes out unchanged.
+ */
+import { once } from 'node:events'
+import type { Duplex } from 'node:stream'
+import zlib from 'node:zlib'
+import { bytesOf } from './body.ts'
+
+const { Z_SYNC_FLUSH, BROTLI_OPERATION_FLUSH, BROTLI_PARAM_QUALITY } = zlib.constants
+/** The default of 11 is for files that are compressed once. */
+const BROTLI_QUALITY = 4
+const SAMPLE_BYTES = 256
+
+interface Coding {
+  /** Flushes after each chunk, so that events arrive at once. */
+  readonly compressor: () => Duplex
+  /** Throws unless the bytes can begin a compressed body. */
+  readonly tryOn: (start: Uint8Array) => unknown
+}
+
+const CODINGS: ReadonlyMap<string, Coding> = new Map([
+  [
+    'gzip',
+    {
+      compressor: () => zlib.createGzip({ flush: Z_SYNC_FLUSH }),
+      tryOn: (start) => zlib.gunzipSync(start, { finishFlush: Z_SYNC_FLUSH }),
+    },
+  ],
+  [
+    'deflate',
+    {
+      compressor: () => zlib.createDeflate({ flush: Z_SYNC_FLUSH }),
+      tryOn: (start) => zlib.inflateSync(start, { finishFlush: Z_SYNC_FLUSH }),
+    },
+  ],
+  [
+    'br',
+    {
+      compressor: () =>
+        zlib.createBrotliCompress({
+          flush: BROTLI_OPERATION_FLUSH,
+          params: { [BROTLI_PARAM_QUALITY]: BROTLI_QUALITY },
+        }),
+      tryOn: (start) => zlib.brotliDecompressSync(start, { finishFlush: BROTLI_OPERATION_FLUSH }),
+    },
+  ],
+])
+
+/** Bodies that `fetch` has decompressed. They are plain even if they look compressed, as an archive does. */
+export const decompressed = new WeakSet<ReadableStream>()
+
+export function isKnownEncoding(encoding: string): boolean {
+  return CODINGS.has(encoding.toLowerCase())
+}
+
+export function encoded(body: ReadableStream, encoding: string): ReadableStream<Uint8Array> {
+  const coding = CODINGS.get(encoding.toLowerCase()) as Coding
+  const made: Uint8Array[] = []
+  const compressor = coding.compressor().on('data', (chunk) => made.push(chunk))
+  let isPlain: boolean | undefined = decompressed.has(body) || undefined
+  const compress = new TransformStream<BufferSource, Uint8Array>({
+    async transform(chunk, output) {
+      const bytes = bytesOf(chunk)
+      if (bytes.length === 0) return
+      isPlain ??= !isCompressed(bytes.subarray(0, SAMPLE_BYTES), coding)
+      if (!isPlain) return output.enqueue(bytes)
+      await new Promise((resolve) => compressor.write(bytes, resolve))
+      output.enqueue(Buffer.concat(made.splice(0)))
+    },
+    async flush(output) {
+      await once(compressor.end(), 'end')
+      if (isPlain !== false) output.enqueue(Buffer.concat(made))
+    },
+  })
+  return body.pipeThrough(compress)
+}
+
+function isCompressed(start: Uint8Array, coding: Coding): boolean {
+  // Brotli has no magic number, and some text is a valid start. The end may cut a character.
+  if (!new TextDecoder().decode(start, { stream: true }).includes('\ufffd')) return false
+  try {
+    coding.tryOn(start)
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,81 @@
+/** `fetch` as in workerd, over the runtime's own: a request can be passed on as it came, and so can its response. */
+import { WebSocket } from 'ws'
+import { Body, lengthOf, ofBytes, streamLengths, streamOf } from './body.ts'
+import { decompressed, isKnownEncoding } from './encoding.ts'
+import { FRAMING, fromWire, wirePairs } from './headers.ts'
+import { WorkerRequest, type WorkerRequestInit } from './request.ts'
+import { WorkerResponse } from './response.ts'
+import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
+
+const { fetch: nativeFetch, Request: NativeRequest } = globalThis
+
+/** The runtime cancels a body once its response is garbage. */
+const owners = new WeakMap<ReadableStream, Response>()
+
+export async function workerFetch(
+  input: WorkerRequest | URL | string,
+  init?: WorkerRequestInit,
+): Promise<WorkerResponse> {
+  const request = new WorkerRequest(input, init)
+  const { url, method, redirect, signal } = request
+  const headers = [...wirePairs(request.headers)].filter(([name]) => isPassedOn(name))
+  if (request.headers.get('upgrade')?.toLowerCase() === 'websocket')
+    return upgrade(request, headers)
+  headers.push(['accept-encoding', acceptedEncodings(request.headers)])
+  const content = Body.take(request)
+  const isStream = content instanceof ReadableStream || content instanceof NativeRequest
+  const length = isStream ? lengthOf(content) : undefined
+  if (length) headers.push(['content-length', `${length}`])
+  const body = length === 0 ? null : isStream ? ofBytes(streamOf(content)) : content
+  const options = { method, headers, redirect, signal, body, duplex: 'half' }
+  return received(await nativeFetch(url, options as RequestInit))
+}
+
+function isPassedOn(name: string): boolean {
+  return !FRAMING.has(name) && !['host', 'expect', 'accept-encoding'].includes(name)
+}
+
+/** The runtime would ask for gzip, which the caller may not know; and only some runtimes decompress zstd. */
+function acceptedEncodings(headers: Headers): string {
+  const asked = (headers.get('accept-encoding') ?? '').split(',').map((one) => one.trim())
+  return asked.filter((one) => isKnownEncoding(one.replace(/;.*/, ''))).join(', ') || 'identity'
+}
+
+function received(response: Response): WorkerResponse {
+  const { status, statusText, url, redirected, body } = response
+  const headers = fromWire([...response.headers].flat())
+  if (body !== null) {
+    owners.set(body, response)
+    const length = headers.get('content-length')
+    if (isKnownEncoding(headers.get('content-encoding') ?? '')) decompressed.add(body)
+    else if (length !== null && !headers.has('content-encoding')) streamLengths.set(body, +length)
+  }
+  const made = new WorkerResponse([204, 205, 304].includes(status) ? null : body, { headers })
+  // A server may send what the constructor refuses, such as the status 999.
+  return Object.assign(made, { status, statusText, url, redirected })
+}
+
+/** Resolves with a response that has the `webSocket`, or with the server's refusal. */
+function upgrade(request: WorkerRequest, pairs: [string, string][]): Promise<WorkerResponse> {
+  const headers = Object.fromEntries(pairs.filter(([name]) => !name.startsWith('sec-websocket-')))
+  const protocols = request.headers.get('sec-websocket-protocol')?.split(/ *, */)
+  const options = { headers, signal: request.signal, maxPayload: MESSAGE_BYTES_MAX }
+  const socket = new WebSocket(request.url.replace(/^http/, 'ws'), protocols, options)
+  return new Promise((resolve, reject) => {
+    let answer: Headers
+    socket.on('error', reject)
+    socket.once('upgrade', ({ rawHeaders }) => {
+      answer = fromWire(rawHeaders)
+    })
+    socket.once('open', () => {
+      const { 0: webSocket, 1: far } = new WebSocketPair()
+      couple(far, socket)
+      resolve(new WorkerResponse(null, { status: 101, headers: answer, webSocket }))
+    })
+    socket.once('unexpected-response', (_, refusal) => {
+      const status = refusal.statusCode as number
+      const made = new WorkerResponse(refusal, { headers: fromWire(refusal.rawHeaders) })
+      resolve(Object.assign(made, { status, statusText: refusal.statusMessage }))
+    })
+  })
+}

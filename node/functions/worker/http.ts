@@ -1,0 +1,189 @@
+/** Serves a `fetch` handler over node:http. @hono/node-server reads and writes the messages; this file adds what workerd does differently. */
+import { type IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { getRequestListener } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
+import { WebSocketServer } from 'ws'
+import type { Handlers } from '../host-link.ts'
+import { AdapterResponse } from './adapter.ts'
+import { Body, bytesOf, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
+import { encoded, isKnownEncoding } from './encoding.ts'
+import { FRAMING, isAscii, wirePairs } from './headers.ts'
+import { Arrival, WorkerRequest } from './request.ts'
+import { WorkerResponse } from './response.ts'
+import { abandon, couple, MESSAGE_BYTES_MAX, type PairedSocket } from './web-socket.ts'
+
+export type FetchHandler = (request: Request) => unknown
+
+/** Until the response begins, counted from the last byte of the request. */
+const ANSWER_SECONDS_MAX = 30
+
+/** The bytes after the head of each request for a WebSocket. */
+const upgrades = new WeakMap<IncomingMessage, Buffer>()
+
+export function httpHandlers(handler: FetchHandler): Pick<Handlers, 'request' | 'upgrade'> {
+  const listener = getRequestListener(
+    (adapted, { incoming, outgoing }) =>
+      answer(handler, adapted, incoming as IncomingMessage, outgoing as ServerResponse),
+    // Its own cleanup closes the connection of an upload that takes longer than 500 ms.
+    { hostname: 'localhost', autoCleanupIncoming: false, overrideGlobalObjects: false },
+  )
+  const request = (incoming: IncomingMessage, outgoing: ServerResponse): unknown => {
+    // The adapter refuses what the URL parser would resolve.
+    if (/^\/[^?]*(\\|%2e)/i.test(incoming.url ?? '')) {
+      const { pathname, search } = new URL(`http://host${incoming.url}`)
+      incoming.url = pathname + search
+    }
+    return listener(incoming, outgoing)
+  }
+  const upgrade = (incoming: IncomingMessage, socket: Duplex, head: Buffer): unknown => {
+    const outgoing = new ServerResponse(incoming)
+    outgoing.shouldKeepAlive = false
+    outgoing.assignSocket(socket.on('error', () => socket.destroy()) as Socket)
+    outgoing.once('finish', () => socket.end(() => socket.destroy()))
+    upgrades.set(incoming, head)
+    return request(incoming, outgoing)
+  }
+  return { request, upgrade }
+}
+
+function answer(
+  handler: FetchHandler,
+  adapted: Request,
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+): Response | Promise<Response> {
+  const request = new WorkerRequest(new Arrival(adapted, incoming))
+  if (request.method !== 'GET') watchUpload(request, incoming, outgoing)
+  const send = (response: unknown): Response => sendable(response, incoming, outgoing)
+  try {
+    const result = handler(request as unknown as Request)
+    if (result instanceof WorkerResponse) return send(result)
+    return inTime(Promise.resolve(result), incoming).then(send).catch(failed)
+  } catch (error) {
+    return failed(error)
+  }
+}
+
+function failed(error: unknown): Response {
+  console.error(error)
+  return new AdapterResponse('the function failed\n', { status: 500 })
+}
+
+/** It counts ticks, so that a pause of the machine does not use up the time. */
+function inTime(result: Promise<unknown>, { socket }: IncomingMessage): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    let [seconds, bytesRead] = [0, 0]
+    const timer = setInterval(() => {
+      if (bytesRead !== socket.bytesRead) [seconds, bytesRead] = [0, socket.bytesRead]
+      if (++seconds < ANSWER_SECONDS_MAX) return
+      clearInterval(timer)
+      console.error(`fetch gave no response within ${ANSWER_SECONDS_MAX} s`)
+      resolve(new WorkerResponse('the function did not answer\n', { status: 502 }))
+    }, 1000)
+    result.then(resolve, reject).then(() => clearInterval(timer))
+  })
+}
+
+/** After the response, the rest of an upload that nobody reads is discarded, so that the connection can take the next request. */
+function watchUpload(request: Body, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  // Else node:http discards it, and a late reader takes a part for the whole.
+  incoming.read(0)
+  const discard = (): void => {
+    if (incoming.complete) return
+    const error = new TypeError("Can't read from request stream after response has been sent.")
+    if (incoming.listenerCount('data') === 0) void request.body
+    incoming.on('error', () => {}).emit('error', error)
+    incoming.removeAllListeners('data').resume()
+  }
+  outgoing.once('finish', () => {
+    if (incoming.readableFlowing === true) incoming.once('pause', () => setImmediate(discard))
+    else discard()
+  })
+}
+
+function sendable(
+  response: unknown,
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+): Response {
+  if (!(response instanceof WorkerResponse) || response.status === 0) {
+    throw new TypeError('fetch returned no Response')
+  }
+  const headers: Record<string, string | string[]> = Object.create(null)
+  let isPlainHead = true
+  for (const [name, value] of wirePairs(response.headers)) {
+    if (FRAMING.has(name)) continue
+    headers[name] = name === 'set-cookie' ? [...(headers[name] ?? []), value] : value
+    isPlainHead &&= isAscii(value)
+  }
+  if (response.webSocket !== null) return switchProtocols(response.webSocket, headers, outgoing)
+  const { status, statusText } = response
+  let content = Body.take(response)
+  const encoding = headers['content-encoding'] as string | undefined
+  if (encoding && isKnownEncoding(encoding) && !WorkerResponse.encodesItself(response)) {
+    content = content === null ? null : encoded(streamOf(content), encoding)
+  }
+  const length = announcedLength(response, content, incoming)
+  // Last, or node:http decodes a Content-Disposition once more.
+  if (length !== undefined) headers['content-length'] = `${length}`
+  if (content instanceof ReadableStream && incoming.method === 'HEAD') {
+    content.cancel().catch(() => {})
+    content = null
+  } else if (content instanceof ReadableStream) content = ofBytes(content)
+  if (!isPlainHead) {
+    // Together with a string, node:http would encode the head as UTF-8 once more.
+    if (typeof content === 'string') content = bytesOf(content)
+    outgoing.flushHeaders = () => outgoing.write('', 'latin1')
+  }
+  outgoing.statusMessage = statusText
+  return new AdapterResponse(content as BodyInit, { status, headers: headers as never })
+}
+
+/** The header of the response counts only for HEAD: it is often copied from a response with another body. */
+function announcedLength(
+  { status, headers }: WorkerResponse,
+  content: Content,
+  { method }: IncomingMessage,
+): number | string | undefined {
+  if (status === 204 || status === 304) return undefined
+  if (method !== 'HEAD') return content === null ? 0 : lengthOf(content)
+  return (
+    (content === null ? undefined : lengthOf(content)) ?? headers.get('content-length') ?? undefined
+  )
+}
+
+function switchProtocols(
+  end: PairedSocket,
+  headers: Readonly<Record<string, string | string[]>>,
+  outgoing: ServerResponse,
+): Response {
+  const { req: incoming } = outgoing
+  const { socket } = incoming
+  const head = upgrades.get(incoming)
+  if (head === undefined || socket.destroyed) abandon(end)
+  if (head === undefined) {
+    throw new TypeError('a response has a webSocket, but its request has no "Upgrade: websocket"')
+  }
+  outgoing.detachSocket(socket)
+  const server = new WebSocketServer({
+    noServer: true,
+    maxPayload: MESSAGE_BYTES_MAX,
+    handleProtocols: () => (headers['sec-websocket-protocol'] as string | undefined) ?? false,
+  })
+  server.on('headers', (lines) => {
+    for (const [name, values] of Object.entries(headers)) {
+      if (name.startsWith('sec-websocket-')) continue
+      // ws writes them as UTF-8.
+      for (const value of [values].flat()) lines.push(`${name}: ${Buffer.from(value, 'latin1')}`)
+    }
+  })
+  const refused = (): void => abandon(end)
+  socket.once('close', refused)
+  server.handleUpgrade(incoming, socket, head, (connection) => {
+    socket.off('close', refused)
+    couple(end, connection)
+  })
+  return RESPONSE_ALREADY_SENT
+}

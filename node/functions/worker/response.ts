@@ -1,0 +1,82 @@
+/** `Response` as in workerd: it has `webSocket` with the status 101, `encodeBody` and `cf`. */
+import { STATUS_CODES } from 'node:http'
+import { Body, contentOf } from './body.ts'
+import { WorkerHeaders } from './headers.ts'
+import type { PairedSocket } from './web-socket.ts'
+
+export interface WorkerResponseInit extends ResponseInit {
+  readonly webSocket?: PairedSocket | null
+  /** `manual`: the body is already compressed as its Content-Encoding says. */
+  readonly encodeBody?: 'automatic' | 'manual'
+  readonly cf?: unknown
+}
+
+const WITHOUT_BODY = [101, 204, 205, 304]
+const REDIRECTS = [301, 302, 303, 307, 308]
+
+export class WorkerResponse extends Body {
+  readonly status: number
+  readonly statusText: string
+  readonly headers: WorkerHeaders
+  readonly webSocket: PairedSocket | null
+  readonly cf: unknown
+  readonly url: string = ''
+  readonly redirected: boolean = false
+  readonly type: string = 'default'
+  readonly #encodeBody: 'automatic' | 'manual'
+
+  constructor(body?: unknown, init?: WorkerResponseInit | null) {
+    const headers = new WorkerHeaders(init?.headers)
+    const status = Math.trunc(init?.status ?? 200)
+    const webSocket = init?.webSocket ?? null
+    if (webSocket === null ? !(status >= 200 && status <= 599) : status !== 101) {
+      throw new RangeError('The status must be from 200 to 599, or 101 with a webSocket.')
+    }
+    const mayHaveBody = !WITHOUT_BODY.includes(status)
+    if (!mayHaveBody && (body ?? '') !== '') {
+      throw new TypeError(`A Response with the status ${status} cannot have a body.`)
+    }
+    if (init?.statusText && /[^\t -~\x80-\xff]/.test(init.statusText)) {
+      throw new TypeError('Invalid statusText')
+    }
+    super(mayHaveBody ? contentOf(body, headers) : null)
+    this.status = status
+    this.statusText = init?.statusText ?? STATUS_CODES[status] ?? ''
+    this.headers = headers
+    this.webSocket = webSocket
+    this.cf = init?.cf
+    this.#encodeBody =
+      (init instanceof WorkerResponse ? init.#encodeBody : init?.encodeBody) ?? 'automatic'
+  }
+
+  static json(value: unknown, init?: WorkerResponseInit): WorkerResponse {
+    const response = new WorkerResponse(JSON.stringify(value) ?? 'undefined', init)
+    if (!new WorkerHeaders(init?.headers).has('content-type')) {
+      response.headers.set('content-type', 'application/json')
+    }
+    return response
+  }
+
+  static redirect(url: string | URL, status = 302): WorkerResponse {
+    if (!REDIRECTS.includes(status)) throw new RangeError(`${status} is not a redirect status.`)
+    return new WorkerResponse(null, { status, headers: { location: new URL(url).href } })
+  }
+
+  static error(): WorkerResponse {
+    return Object.assign(new WorkerResponse(), { status: 0, statusText: '', type: 'error' })
+  }
+
+  static encodesItself(response: WorkerResponse): boolean {
+    return response.#encodeBody === 'manual'
+  }
+
+  get ok(): boolean {
+    return this.status >= 200 && this.status <= 299
+  }
+
+  clone(): WorkerResponse {
+    if (this.webSocket !== null) throw new TypeError('Cannot clone a response with a webSocket.')
+    const { url, redirected } = this
+    return Object.assign(new WorkerResponse(Body.copy(this), this), { url, redirected })
+  }
+}

@@ -1,0 +1,30 @@
+/** Stack traces with the files and lines of the project, in the log and in `error.stack`. */
+import { inspect } from 'node:util'
+import { SourceLookup } from './source-lookup.ts'
+
+/** The name of the module in a frame that has no mapping. */
+export const MODULE_NAME = 'function.js'
+
+/** Bun names a module by a number. */
+const PLACE = /(?:function\.js|\[source:\d+\]):(\d+):(\d+)/
+const PROGRAM = import.meta.url.replace(/^.*\//, '')
+
+/** Frames of this program are left out. The map is parsed when the first stack is read. */
+export function mapStacks(sourceMap: string | null): void {
+  let lookup: SourceLookup | undefined
+  const mapped = (_: string, line: string, column: string): string => {
+    if (sourceMap !== null) lookup ??= new SourceLookup(sourceMap)
+    return lookup?.find(Number(line), Number(column)) ?? `${MODULE_NAME}:${line}:${column}`
+  }
+  Error.prepareStackTrace = (error, sites) => {
+    const frames = sites.map(String).filter((frame) => !frame.includes(PROGRAM))
+    const lines = frames.map((frame) => `\n    at ${frame.replace(PLACE, mapped)}`)
+    return Error.prototype.toString.call(error) + lines.join('')
+  }
+}
+
+/** Why a module did not load: the message and the frames of the project. */
+export function reasonOf(error: unknown): string {
+  const text = error instanceof Error ? (error.stack ?? `${error}`) : `it threw ${inspect(error)}`
+  return text.replace(/\n {4}at (.* \()?(async )?(node:|ext:|native).*/g, '')
+}

@@ -36,6 +36,10 @@ export interface Socket {
   close(code?: number, reason?: string): void
   /** Only in `ws`. */
   terminate?(): void
+  /** Only in `ws`: the TCP socket. */
+  readonly _socket?: { readonly bytesRead?: number } | null
+  /** Only with the topic: all that has arrived, also of a message that is not complete. */
+  readonly receivedBytes?: number
 }
 
 /** Time to open the socket and to answer the first question. */
@@ -44,6 +48,8 @@ const DIAL_MS = 5_000
 const SILENCE_MS = 500
 /** No answer to that question for this long: look for another node. A stopped process keeps its connections. */
 const SUSPECT_MS = 250
+/** What TCP carries in a round trip when 1 % of the packets are lost. The question waits behind the requests in the socket. */
+const BYTES_PER_ROUND_TRIP = 16 * 1024
 /** Still nothing after this long: the node counts as gone. */
 const GONE_MS = 2_750
 /**
@@ -134,6 +140,10 @@ export class Connection {
   #heard = false
   #silence: 'none' | 'asked' | 'suspected' = 'none'
   #bufferedBytes = 0
+  #arrivedBefore = 0
+  #openedMs = 0
+  /** How long the node took for its introduction. */
+  #rttMs = 0
   /** The timer was set while only watches waited. */
   #isPatient = false
 
@@ -198,6 +208,11 @@ export class Connection {
   /** Requests that the node answers as soon as it can. A watch waits for a change. */
   get due(): number {
     return this.inFlight - this.#watches
+  }
+
+  /** Of the requests without an answer. */
+  get pendingBytes(): number {
+    return this.#pendingBytes
   }
 
   /** `window`: how many answers may be due. */
@@ -265,6 +280,7 @@ export class Connection {
   #opened(): void {
     if (this.#phase !== 'dialling') return
     this.#phase = 'open'
+    this.#openedMs = performance.now()
     // The dial timer runs until the node has answered this first request.
     this.ask(askStatus)
     this.flush()
@@ -332,6 +348,7 @@ export class Connection {
   /** The node's first answer is its status: its cluster, its id and the leader it knows. */
   #introduce(answer: Answer): void {
     this.#introduced = true
+    this.#rttMs = this.heardMs - this.#openedMs
     this.#stopTimer()
     const refusal = answer.type === 'error' ? readErrorBody(answer.json) : null
     if (refusal !== null && !refusal.retriable) {
@@ -352,18 +369,20 @@ export class Connection {
     this.#heard = false
     this.#isPatient = this.#onlyWatches && this.#silence === 'none'
     this.#bufferedBytes = this.#backlogBytes
+    this.#arrivedBefore = this.#arrivedBytes
     this.#timer = setTimeout(() => {
       this.#timer = null
-      // A large request that is still leaving over a slow line is no silence.
+      // A large request that is still leaving over a slow line is no silence, nor is a large answer that is arriving.
       const leaving = this.#backlogBytes !== this.#bufferedBytes
-      if (this.inFlight === 0 || this.#heard || leaving) {
+      const arriving = this.#arrivedBytes !== this.#arrivedBefore
+      if (this.inFlight === 0 || this.#heard || leaving || arriving) {
         this.#silence = 'none'
         if (this.inFlight > 0) this.#watch()
       } else if (this.#silence === 'none') {
         this.#silence = 'asked'
         this.ask(this.#onlyWatches ? askBriefly : askStatus)
         this.#sendFrame()
-        this.#watch(this.#onlyWatches ? WATCHING_SUSPECT_MS : SUSPECT_MS)
+        this.#watch((this.#onlyWatches ? WATCHING_SUSPECT_MS : SUSPECT_MS) + this.#travelMs)
       } else if (this.#silence === 'asked') {
         this.#silence = 'suspected'
         this.#watch(GONE_MS)
@@ -381,6 +400,17 @@ export class Connection {
   get #backlogBytes(): number {
     const { bufferedAmount } = this.#socket
     return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
+  }
+
+  /** Browsers do not tell. */
+  get #arrivedBytes(): number {
+    return this.#socket.receivedBytes ?? this.#socket._socket?.bytesRead ?? 0
+  }
+
+  /** What the line may add to a sign of life: the question's round trip, one more for a lost packet, and a frame of requests before it. */
+  get #travelMs(): number {
+    const bytes = Math.min(this.#pendingBytes, FRAME_BYTES_MAX)
+    return this.#rttMs * (2 + bytes / BYTES_PER_ROUND_TRIP)
   }
 
   get #onlyWatches(): boolean {

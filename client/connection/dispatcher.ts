@@ -30,13 +30,15 @@ import { askStatus, type Connection, type ConnectionFailure, notReached } from '
 import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
 import { Deadlines } from './deadlines.ts'
 import { SendWindow, WINDOW_MAX } from './flow-control.ts'
-import { requireSendable } from './request-size.ts'
+import { requireSendable, sizeOfRequest } from './request-size.ts'
 
 /**
  * What a node is given for one attempt: longer than an election, and short enough that a call outlives a node which is cut off
  * from the others but still talks to clients.
  */
 const ATTEMPT_MS = 4_000
+/** An attempt gets more time for the unanswered bytes, at this rate. On a slow line each repeat would be replicated again. */
+const ATTEMPT_BYTES_PER_MS = 64
 /** Between a passing refusal and the next attempt; doubles up to the second one, with jitter. */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500
@@ -405,7 +407,8 @@ export class Dispatcher implements ConnectorEvents {
     const { request } = call
     call.sentMs = nowMs
     const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - nowMs))
-    const timeoutMs = Math.min(remainingMs, ATTEMPT_MS)
+    const bytes = connection.pendingBytes + sizeOfRequest(request)
+    const timeoutMs = Math.min(remainingMs, ATTEMPT_MS + Math.floor(bytes / ATTEMPT_BYTES_PER_MS))
     call.inFlight = true
     call.askedAt ??= connection.url
     switch (request.type) {

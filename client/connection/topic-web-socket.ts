@@ -84,6 +84,10 @@ class TopicWebSocket {
     return this.#socket?.bufferedAmount ?? 0
   }
 
+  get receivedBytes(): number {
+    return this.#channel?.receivedBytes ?? 0
+  }
+
   send(frame: Uint8Array): void {
     this.#socket?.send(frame)
   }

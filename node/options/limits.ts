@@ -54,11 +54,11 @@ export const LIMITS = {
   snapshotTailBytes: 16 * 1024 * 1024,
   /** While a follower fetches a snapshot, the log after it is kept, as long as the whole log is smaller than this. */
   snapshotPinnedBytesMax: 512 * 1024 * 1024,
-  /** What one pull asks for. A heartbeat waits for at most one chunk, 5 ms at 100 Mbit/s. */
+  /** What one pull asks for. */
   snapshotChunkBytes: 64 * 1024,
-  /** Unanswered pulls: 4 fill 25 MB/s at 10 ms, and are all that the transfer ever adds to a leader's queues. */
-  snapshotPullsMax: 4,
-  /** A pull without an answer is sent again: a full queue may have dropped the answer. */
+  /** Unanswered pulls: 32 fill 100 Mbit/s at 150 ms, and are all that the transfer ever adds to a leader's queues. */
+  snapshotPullsMax: 32,
+  /** After this time without a chunk the pulls are sent again: a full queue may have dropped the answers. */
   snapshotPullAgainMs: 2000,
   /** Without a chunk for this time, the follower may take the snapshot of another node. */
   snapshotPatienceMs: 10_000,

@@ -49,6 +49,11 @@ export const NOT_LEADER = {
 
 /** After this many denials in a row a follower counts as having lost entries. */
 const REGRESSED_DENIALS = 3
+/**
+ * A probe with more payload goes without entries. A probe is repeated after each heartbeat response, and heartbeats overtake a large
+ * Append: on a slow line the copies would pile up.
+ */
+const PROBE_BYTES_MAX = 16 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
 
 export class Leadership {
@@ -387,7 +392,8 @@ export class Leadership {
     const entries = this.#hasEntriesFor(progress)
       ? this.#log.slice(progress.nextIndex, this.#log.lastIndex, this.#options.appendBytesMax)
       : []
-    this.#sendEntries(peer, progress, entries)
+    const isTooLarge = progress.state === 'probe' && payloadBytesOf(entries) > PROBE_BYTES_MAX
+    this.#sendEntries(peer, progress, isTooLarge ? [] : entries)
   }
 
   #sendEntries(peer: PeerId, progress: Progress, entries: readonly Entry[]): void {
@@ -396,8 +402,7 @@ export class Leadership {
     const commit = this.#log.commitIndex
     this.#send(peer, { type: 'append', term: this.#term, prevIndex, prevTerm, entries, commit })
     const lastIndex = prevIndex + entries.length
-    let bytes = 0
-    for (const entry of entries) bytes += entry.payload.length
+    const bytes = payloadBytesOf(entries)
     progress.sent({ lastIndex, count: entries.length, bytes, commit: Math.min(commit, lastIndex) })
   }
 
@@ -447,4 +452,10 @@ export class Leadership {
     // `sendDue` starts the next round: reads that arrive later in this turn join it.
     this.#readsReady.push(...this.#reads.confirm())
   }
+}
+
+function payloadBytesOf(entries: readonly Entry[]): number {
+  let bytes = 0
+  for (const entry of entries) bytes += entry.payload.length
+  return bytes
 }

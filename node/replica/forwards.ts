@@ -11,6 +11,8 @@ export interface Forward {
   readonly requests: (Pending | null)[]
   /** How many have no answer. */
   left: number
+  /** Of its writes. */
+  readonly bytes: number
   /** The tick at which it is sent again. */
   readonly againTick: number
 }
@@ -19,11 +21,14 @@ export interface Forward {
 const IDS_PER_LIFE = 2 ** 20
 /** The wait doubles at most this often. */
 const DOUBLINGS_MAX = 5
+/** The wait is longer by its own length for this many bytes of unanswered writes: they may all be in front of it on a slow line. */
+const BYTES_PER_PATIENCE = 64 * 1024
 
 export class Forwards {
   readonly #patienceTicks: number
   readonly #byId = new Map<number, Forward>()
   #nextId: number
+  #bytes = 0
 
   /** `life`: a random integer below 2^32, drawn by each process. */
   constructor(options: { readonly patienceTicks: number; readonly life: number }) {
@@ -40,15 +45,19 @@ export class Forwards {
     const id = this.#nextId++
     let repeats = 0
     let deadline = 0
+    let bytes = 0
     for (const pending of requests) {
       repeats = Math.max(repeats, pending.repeats)
+      if (pending.request.type === 'command') bytes += pending.request.command.length
       // A change of the members is never sent twice, and may take long: it waits until its deadline.
       if (pending.request.type === 'change') deadline = Math.max(deadline, pending.deadline)
     }
     // Wait longer before each repeat: the same work again and again makes a slow leader slower.
-    const patience = this.#patienceTicks * 2 ** Math.min(repeats, DOUBLINGS_MAX)
-    const againTick = Math.max(tick + patience, deadline)
-    this.#byId.set(id, { to, requests: [...requests], left: requests.length, againTick })
+    this.#bytes += bytes
+    const times =
+      2 ** Math.min(repeats, DOUBLINGS_MAX) + Math.floor(this.#bytes / BYTES_PER_PATIENCE)
+    const againTick = Math.max(tick + this.#patienceTicks * times, deadline)
+    this.#byId.set(id, { to, requests: [...requests], left: requests.length, bytes, againTick })
     return id
   }
 
@@ -62,11 +71,11 @@ export class Forwards {
     const pending = forward.requests[position] ?? null
     if (pending === null) return []
     if (pending.request.type === 'query') {
-      this.#byId.delete(id)
+      this.#delete(id, forward)
       return requestsOf(forward)
     }
     forward.requests[position] = null
-    if (--forward.left === 0) this.#byId.delete(id)
+    if (--forward.left === 0) this.#delete(id, forward)
     return [pending]
   }
 
@@ -74,10 +83,15 @@ export class Forwards {
     const taken: Forward[] = []
     for (const [id, forward] of this.#byId) {
       if (!lost(forward)) continue
-      this.#byId.delete(id)
+      this.#delete(id, forward)
       taken.push(forward)
     }
     return taken
+  }
+
+  #delete(id: number, { bytes }: Forward): void {
+    this.#byId.delete(id)
+    this.#bytes -= bytes
   }
 }
 

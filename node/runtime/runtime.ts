@@ -610,6 +610,7 @@ export class Runtime implements Service, TransportEvents {
       restorer: (use) => AppliedState.restorer(appliedOptions(machine, this.#limits), use),
       alarms: this.#alarms,
       send: (to, frames) => this.#outbox.send(to, frames),
+      servesMany: (peer) => (this.#peers.linkTo(peer)?.hello.featureLevel ?? 1) > 1,
       wake: () => this.#wake(),
       note: log,
       fatal: this.#parts.fatal,

@@ -41,6 +41,8 @@ export interface SnapshotDriverParts {
     clear(kind: string): void
   }
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
+  /** As in FetchingParts. */
+  readonly servesMany?: (peer: PeerId) => boolean
   /** There is something to drain. */
   readonly wake: () => void
   readonly note: (level: 'info' | 'warn' | 'error', event: string, fields: object) => void
@@ -117,6 +119,7 @@ export class SnapshotDriver {
       send,
       restorer: () => restorer('state'),
       ...chunks,
+      servesMany: parts.servesMany,
       pullAgainTicks: ticks(limits.snapshotPullAgainMs),
       patienceTicks: ticks(limits.snapshotPatienceMs),
       retryTicks: ticks(limits.snapshotRetryMs),

@@ -21,6 +21,9 @@ import { type LogStorage, StorageError } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }
 
+/** Unanswered pulls at the start of a transfer, and the most that a node of feature level 1 serves. */
+const PULLS_FIRST = 4
+
 export interface FetchingParts {
   readonly storage: SnapshotStorage
   readonly clusterId: string
@@ -28,6 +31,8 @@ export interface FetchingParts {
   readonly restorer: () => StateRestorer
   readonly chunkBytes: number
   readonly pullsMax: number
+  /** The node serves more than PULLS_FIRST at a time. Default: every node does. */
+  readonly servesMany?: ((peer: PeerId) => boolean) | undefined
   readonly pullAgainTicks: number
   readonly patienceTicks: number
   readonly retryTicks: number
@@ -42,8 +47,8 @@ interface Receiving {
   readonly offer: SnapshotOffer
   from: PeerId
   readonly receiver: SnapshotReceiver
-  /** Ticks since each pull left, by offset. */
-  readonly pulls: Map<number, number>
+  /** The offsets of unanswered pulls. */
+  readonly pulls: Set<number>
   /** Chunks that arrived before the ones in front of them. */
   readonly chunks: Map<number, Uint8Array>
   /** Everything before this offset was pulled. */
@@ -52,6 +57,8 @@ interface Receiving {
   position: number
   writing: boolean
   quietTicks: number
+  /** About how many chunks came in half the time after which a pull is repeated. */
+  recentChunks: number
 }
 
 export class SnapshotFetching {
@@ -105,6 +112,7 @@ export class SnapshotFetching {
       return mark('snapshots: an unexpected chunk')
     }
     receiving.chunks.set(offset, bytes)
+    receiving.recentChunks++
     receiving.quietTicks = 0
     this.#write(receiving)
   }
@@ -131,10 +139,10 @@ export class SnapshotFetching {
       mark('snapshots: a transfer stalls')
       return this.#stopReceiving()
     }
-    for (const [offset, ticks] of receiving.pulls) {
-      if (ticks + 1 < this.#parts.pullAgainTicks) receiving.pulls.set(offset, ticks + 1)
-      else this.#pull(receiving, offset)
-    }
+    const { pullAgainTicks } = this.#parts
+    receiving.recentChunks *= Math.max(0, 1 - 2 / pullAgainTicks)
+    // While chunks come, the other pulls only wait for their turn on a slow line: repeating them would send each chunk twice.
+    if (receiving.quietTicks % pullAgainTicks === 0) this.#askAgain(receiving)
   }
 
   close(): void {
@@ -153,12 +161,13 @@ export class SnapshotFetching {
       offer,
       from: offer.from,
       receiver,
-      pulls: new Map(),
+      pulls: new Set(),
       chunks: new Map(),
       nextOffset: position,
       position,
       writing: false,
       quietTicks: 0,
+      recentChunks: 0,
     }
     this.#receiving = receiving
     this.#parts.began()
@@ -176,21 +185,25 @@ export class SnapshotFetching {
   }
 
   #pull(receiving: Receiving, offset: number): void {
-    receiving.pulls.set(offset, 0)
+    receiving.pulls.add(offset)
     const { checksum } = receiving.offer
     const lengthBytes = this.#lengthAt(receiving, offset)
     this.#parts.send(receiving.from, { type: 'snapshotPull', checksum, offset, lengthBytes })
   }
 
   #askAgain(receiving: Receiving): void {
-    for (const offset of [...receiving.pulls.keys()]) this.#pull(receiving, offset)
+    for (const offset of [...receiving.pulls]) this.#pull(receiving, offset)
   }
 
-  /** Chunks that wait for the disk count as pulls, so that a slow disk bounds what comes. */
+  /**
+   * Pulls what the line has lately carried in about a second: that fills a long line, and little is repeated on a slow one. Chunks that
+   * wait for the disk count as pulls, so that a slow disk bounds what comes.
+   */
   #pump(receiving: Receiving): void {
-    const { pullsMax } = this.#parts
-    const { pulls, chunks, offer } = receiving
-    while (pulls.size + chunks.size < pullsMax && receiving.nextOffset < offer.sizeBytes) {
+    const { pullsMax, servesMany = () => true } = this.#parts
+    const { pulls, chunks, offer, from, recentChunks } = receiving
+    const wanted = Math.min(pullsMax, Math.max(PULLS_FIRST, servesMany(from) ? recentChunks : 0))
+    while (pulls.size + chunks.size < wanted && receiving.nextOffset < offer.sizeBytes) {
       const offset = receiving.nextOffset
       receiving.nextOffset += this.#lengthAt(receiving, offset)
       this.#pull(receiving, offset)

@@ -3,11 +3,13 @@
  * source has looked. What LAN and this machine know of DHT nodes feeds the private DHT.
  */
 import type { Endpoint } from './addresses.ts'
-import { DhtDiscovery } from './dht.ts'
+import { DhtDiscovery, type PunchEvents } from './dht.ts'
 import type { Discovery, Hint } from './discovery.ts'
 import { mayHint } from './hint-rules.ts'
 import { LanDiscovery } from './lan.ts'
 import { LocalDiscovery } from './local.ts'
+import { type NetworkView, UNKNOWN_NAT } from './nat.ts'
+import { failSoon, type Punched } from './punches.ts'
 import { createSeedsDiscovery } from './seeds.ts'
 
 export interface DiscoverOptions {
@@ -26,8 +28,16 @@ export interface DiscoverOptions {
 /** The same contract as one source, without a name of its own. */
 export type CombinedDiscovery = Omit<Discovery, 'name'>
 
-/** What the composition root calls. Nothing starts before `announce`. */
-export function discover(options: DiscoverOptions): CombinedDiscovery {
+export interface NetworkDiscovery extends CombinedDiscovery {
+  view(): NetworkView
+  /** A stream to a node that was offered. Returns the function that gives up. */
+  punch(nodeKey: string, punched: Punched): () => void
+  /** A node has agreed on a punch, which may take half a minute. */
+  isPunching(): boolean
+}
+
+/** What the composition root calls. Nothing starts before `announce`. Without `punch` no stream carries a link. */
+export function discover(options: DiscoverOptions, punch?: PunchEvents): NetworkDiscovery {
   let dht: DhtDiscovery | null = null
   let lan: LanDiscovery | null = null
   let local: LocalDiscovery | null = null
@@ -37,6 +47,7 @@ export function discover(options: DiscoverOptions): CombinedDiscovery {
       mode: options.dht,
       bootstrap: options.bootstrap,
       dhtPort: options.dhtPort,
+      punch,
       onAddress: () => {
         lan?.refresh()
         local?.refresh()
@@ -51,7 +62,12 @@ export function discover(options: DiscoverOptions): CombinedDiscovery {
   const seeds = options.seeds.length > 0 ? createSeedsDiscovery(options.seeds) : null
   // The cheap ones first: what they know is dialled while the DHT still loads.
   const parts = [seeds, local, lan, dht].filter((part) => part !== null)
-  return createDiscovery(parts)
+  return {
+    ...createDiscovery(parts),
+    view: () => dht?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
+    punch: (nodeKey, punched) => dht?.punch(nodeKey, punched) ?? failSoon(punched),
+    isPunching: () => dht?.isPunching ?? false,
+  }
 }
 
 /** Keeps the promises of `DiscoveryEvents`: no source has to remember what it has told, or that it is closed. */
@@ -86,8 +102,8 @@ export function createDiscovery(parts: readonly Discovery[]): CombinedDiscovery 
     eager(wanted) {
       for (const part of parts) part.eager(wanted)
     },
-    close() {
-      closing ??= Promise.allSettled(parts.map((part) => part.close())).then(() => {})
+    close(linksClosed) {
+      closing ??= Promise.allSettled(parts.map((part) => part.close(linksClosed))).then(() => {})
       return closing
     },
   }

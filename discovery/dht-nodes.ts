@@ -12,6 +12,11 @@ import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
 /** Nodes learned from LAN and this machine. Each dead one costs every query a packet or two. */
 const LEARNED_MAX = 32
 const BIND_ATTEMPTS = 4
+/**
+ * A punch with a router that randomises ports costs it 256 mappings, and the other router 50 a second. HyperDHT allows one every 20 s, so
+ * that three homes would need a minute to link, and a second command would wait for the first one's pause.
+ */
+const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
 
 /** Native streams work: true on Node only. Asked before anything that could touch the native package. */
 export const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
@@ -23,6 +28,8 @@ export interface DhtNodesOptions {
   readonly host: string
   /** UDP port of the storage node; null: any free one. */
   readonly port: number | null
+  /** Links are to be punched. */
+  readonly punches?: boolean
   warning(code: string, detail: string): void
 }
 
@@ -30,6 +37,8 @@ export interface DhtNodes {
   /** Null in public mode: an ordinary client of the public network stores nothing for certain. */
   readonly store: HyperDhtNode | null
   readonly client: HyperDhtNode
+  /** For Hyperswarm and for punching. Often the client itself. */
+  readonly streams: HyperDhtNode
   /** Where others find the storage node. */
   readonly address: Endpoint | null
   /** True when the node was not known and may be asked from now on. */
@@ -94,19 +103,27 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
   const self = { host: options.host, port: store.port }
   // `bootstrap` is never omitted: hyperdht would take the public list. An array as port keeps it from defaulting, too.
   const bootstrap = [self, ...others.filter((node) => !sameEndpoint(node, self))]
-  let client: { node: HyperDhtNode; udx: UdxOverDgram | null }
-  try {
-    client = await create(options.host, 0, (udx) => {
-      const more = { host: options.host, port: [0, 0], ephemeral: true, firewalled: false }
-      return new HyperDHT({ ...udx, ...more, adaptiveTimeout: {}, bootstrap })
-    })
-  } catch (error) {
-    await destroyNode(store.node)
-    store.udx?.close()
-    throw error
+  const made: Made[] = [store]
+  const destroy = async (): Promise<void> => {
+    for (const { node } of [...made].reverse()) await destroyNode(node)
+    for (const { udx } of made) udx?.close()
   }
-  const nodes = [store.node, client.node]
-  for (const node of nodes) {
+  const add = async (more: Record<string, unknown>): Promise<HyperDhtNode> => {
+    const usual = { host: options.host, port: [0, 0], ephemeral: true, adaptiveTimeout: {} }
+    const one = await create(options.host, 0, (udx) => {
+      return new HyperDHT({ ...udx, ...usual, ...RANDOM_PUNCHES, ...more })
+    }).catch(async (error) => {
+      await destroy()
+      throw error
+    })
+    made.push(one)
+    return one.node
+  }
+  const client = await add({ firewalled: false, bootstrap })
+  // A punch needs DHT nodes on the other side of the router. The own storage node and those of the LAN would name a private address.
+  const isApart = options.punches === true && others.length > 0
+  const streams = isApart ? await add({ bootstrap: others }) : client
+  for (const { node } of made) {
     giveUpSoon(node)
     const filter = node._filterNode
     node._filterNode = (candidate) => !isPublic(candidate.host) && filter?.(candidate) !== false
@@ -114,14 +131,15 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
   const learned: Endpoint[] = []
   return {
     store: store.node,
-    client: client.node,
+    client,
+    streams,
     address: self,
     addBootstrap(found) {
       if (!isHostIPv4(found.host) || isPublic(found.host)) return false
-      if (client.node.bootstrapNodes.some((known) => sameEndpoint(known, found))) return false
+      if (client.bootstrapNodes.some((known) => sameEndpoint(known, found))) return false
       learned.push(found)
       const dropped = learned.length > LEARNED_MAX ? learned.shift() : undefined
-      for (const node of nodes) {
+      for (const node of [store.node, client]) {
         node.bootstrapNodes = node.bootstrapNodes.filter((known) => known !== dropped)
         node.bootstrapNodes.push(found)
         node.addNode(found)
@@ -129,12 +147,7 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
       }
       return true
     },
-    async destroy() {
-      await destroyNode(client.node)
-      await destroyNode(store.node)
-      client.udx?.close()
-      store.udx?.close()
-    },
+    destroy,
   }
 }
 
@@ -142,7 +155,7 @@ async function openStore(
   HyperDHT: HyperDhtClass,
   options: DhtNodesOptions,
   others: readonly Endpoint[],
-): Promise<{ node: HyperDhtNode; udx: UdxOverDgram | null; port: number }> {
+): Promise<Made & { port: number }> {
   const { host } = options
   let wanted = options.port
   for (let attempt = 1; ; attempt++) {
@@ -177,11 +190,12 @@ async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Pr
     port = 0
   }
   const { node, udx } = await create(host, port, (udx) => {
-    return new HyperDHT({ ...udx, port: port === 0 ? [0, 0] : port, bootstrap })
+    return new HyperDHT({ ...udx, ...RANDOM_PUNCHES, port: port === 0 ? [0, 0] : port, bootstrap })
   })
   return {
     store: null,
     client: node,
+    streams: node,
     address: null,
     addBootstrap: () => false,
     async destroy() {
@@ -193,12 +207,17 @@ async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Pr
 
 // --- both ---------------------------------------------------------------------------------------------------------
 
+interface Made {
+  readonly node: HyperDhtNode
+  readonly udx: UdxOverDgram | null
+}
+
 /** Makes a node on the runtime's own datagrams and waits until its sockets are bound. */
 async function create(
   host: string,
   port: number,
   make: (udx: { udx?: UdxOverDgram }) => HyperDhtNode,
-): Promise<{ node: HyperDhtNode; udx: UdxOverDgram | null }> {
+): Promise<Made> {
   const udx = hasNativeUdx ? null : await udxOverDgram(host, port)
   const node = make(udx === null ? {} : { udx })
   node.on('error', () => {})

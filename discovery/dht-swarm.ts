@@ -1,17 +1,25 @@
 /**
- * Hyperswarm, on Node only: it reaches peers behind NATs, where the record of the DHT alone is of no use. Over each of
- * its authenticated streams both ends say once, in one line of JSON, where their WebSocket listens. Nothing else is
- * accepted; a node that knows the discovery key is still a stranger.
+ * Hyperswarm, on Node only: it reaches peers behind NATs, where the record of the DHT alone is of no use. A stream has one of two uses,
+ * and the first bytes of the end that dialled tell which. A request for a WebSocket makes it the carrier of a link (punches.ts). A node
+ * that carries no links, such as one of 0.1.0, says in one line of JSON where its WebSocket listens, and gets such a line back. Nothing
+ * else is accepted; a node that knows the discovery key is still a stranger.
  */
+import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
 import { decodeJsonObject } from '../protocol/json.ts'
 import { isHintUrl, isHostIPv4, isPort, urlOf } from './addresses.ts'
 import type { HyperDhtNode, KeyPair, Swarm, SwarmClass, SwarmStream } from './hyperdht-types.ts'
+import { SwarmSocket } from './swarm-socket.ts'
 
 const LINE_BYTES_MAX = 4096
 const URLS_MAX = 8
 /** Streams at a time. A cluster needs a few; each idle one costs a keep-alive every 5 s. */
 const PEERS_MAX = 32
+/** Streams that have not said yet what they are for, and how long they may take. */
+const SILENT_MAX = 64
+const SILENT_MS = 15_000
+/** HyperDHT keeps this many DHT nodes that pass handshakes on. */
+const RELAYS = 3
 
 export interface SwarmOptions {
   readonly client: HyperDhtNode
@@ -21,6 +29,8 @@ export interface SwarmOptions {
   introduction(): Introduction
   /** What a proven holder of `nodeKey` says about itself. */
   introduced(nodeKey: string, urls: readonly string[]): void
+  /** Takes the streams that ask for a link. Null: this node carries none, and dials its peers for their introductions. */
+  readonly accept: ((socket: Duplex) => void) | null
 }
 
 export interface Introduction {
@@ -31,29 +41,62 @@ export interface Introduction {
 export interface OpenSwarm {
   /** Announces and looks up once more; a query in flight is joined. */
   refresh(): void
+  /** Renews the way by which others dial this node: at once if it has moved, else if the DHT has more nodes for it by now. */
+  renew(dht: { readonly nodes: number } | 'moved'): void
   /** Destroys the client too, as hyperswarm does. */
   destroy(options: { force: boolean }): Promise<void>
 }
 
 export async function openSwarm(options: SwarmOptions): Promise<OpenSwarm> {
   const { default: Hyperswarm } = await import('hyperswarm')
-  const { client, keyPair } = options
+  const { client, keyPair, accept } = options
   const swarm: Swarm = new (Hyperswarm as SwarmClass)({ dht: client, keyPair, maxPeers: PEERS_MAX })
-  swarm.on('connection', (stream: SwarmStream) => introduce(stream, options))
-  const session = swarm.join(options.topic, { server: true, client: true })
+  const silent = new Set<SwarmStream>()
+  swarm.on('connection', (stream: SwarmStream) => {
+    stream.on('error', () => {})
+    if (accept === null) return introduce(stream, options)
+    firstBytes(stream, silent, (head) => {
+      if (b4a.toString(head, 'utf8', 0, 4) === 'GET ') accept(new SwarmSocket(stream, head))
+      else introduce(stream, options, head)
+    })
+  })
+  const session = swarm.join(options.topic, { server: true, client: accept === null })
   return {
     refresh: () => void session.refresh().catch(() => false),
+    renew(dht) {
+      const { server } = swarm
+      if (dht === 'moved' || server.relayAddresses.length < Math.min(RELAYS, dht.nodes)) {
+        server.refresh()
+      }
+    },
     destroy: ({ force }) => swarm.destroy({ force }),
   }
 }
 
-function introduce(stream: SwarmStream, options: SwarmOptions): void {
+function firstBytes(
+  stream: SwarmStream,
+  silent: Set<SwarmStream>,
+  came: (head: Uint8Array) => void,
+): void {
+  const timer = setTimeout(() => stream.destroy(), SILENT_MS)
+  const forget = (): void => {
+    clearTimeout(timer)
+    silent.delete(stream)
+  }
+  const [oldest] = silent.add(stream)
+  if (silent.size > SILENT_MAX) oldest?.destroy()
+  stream.once('close', forget).once('data', (head: Uint8Array) => {
+    forget()
+    came(head)
+  })
+}
+
+function introduce(stream: SwarmStream, options: SwarmOptions, head?: Uint8Array): void {
   const nodeKey: string = b4a.toString(stream.remotePublicKey, 'hex')
   const remoteHost = stream.rawStream?.remoteHost ?? null
   let received: Uint8Array = new Uint8Array(0)
   let finished = false
-  stream.on('error', () => {})
-  stream.on('data', (chunk: Uint8Array) => {
+  const read = (chunk: Uint8Array): void => {
     if (finished) return
     received = b4a.concat([received, chunk])
     const end = received.indexOf(0x0a)
@@ -70,8 +113,10 @@ function introduce(stream: SwarmStream, options: SwarmOptions): void {
         ? [urlOf({ host: remoteHost, port: said.port })]
         : []
     options.introduced(nodeKey, [...new Set([...said.urls, ...direct])])
-  })
+  }
+  stream.on('data', read)
   stream.write(encodeIntroduction(options.introduction()))
+  if (head !== undefined) read(head)
 }
 
 export function encodeIntroduction({ port, urls }: Introduction): Uint8Array {

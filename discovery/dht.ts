@@ -5,6 +5,7 @@
  * may outlive its node by 20 minutes.
  */
 import { createHash } from 'node:crypto'
+import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
 import {
   type Endpoint,
@@ -21,21 +22,31 @@ import {
   watchAddresses,
 } from './addresses.ts'
 import { type DhtNodes, hasNativeUdx, openDhtNodes, publicForbidden } from './dht-nodes.ts'
+import { decodeRecord, encodeRecord } from './dht-record.ts'
 import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
 import type { AnnouncedPeer, KeyPair } from './hyperdht-types.ts'
+import { type NetworkView, UNKNOWN_NAT } from './nat.ts'
+import { NatWatch } from './nat-watch.ts'
 import { Pace } from './pace.ts'
+import { failSoon, type Punched, Punches } from './punches.ts'
+import { type SeenEvents, SeenNodes } from './seen-nodes.ts'
+import { SwarmSocket } from './swarm-socket.ts'
 
 /** Records live 20 minutes on the storage nodes: the longest wait stays well below. */
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 const ROUND_MS_MAX = 10_000
 /** While alone a storage node needs a moment before it takes records. */
 const ALONE_RETRY_MS = 200
-/** A DHT record has room for three addresses. */
-const ADDRESSES_MAX = 3
 const HINTS_PER_ROUND_MAX = 512
 /** `close` may take 2 s (discovery.ts). */
 const WITHDRAW_MS_MAX = 1500
+
+/** Who wants punched streams, on Node. */
+export interface PunchEvents extends SeenEvents {
+  /** A stream that a node or a client has opened, with a request for a WebSocket in it. */
+  accept(socket: Duplex): void
+}
 
 export interface DhtOptions {
   readonly mode: 'private' | 'public'
@@ -43,6 +54,7 @@ export interface DhtOptions {
   readonly bootstrap: readonly string[]
   /** UDP port of the storage node, null: a free one. */
   readonly dhtPort: number | null
+  readonly punch?: PunchEvents | undefined
   /** Told where the storage node is reached, and null when it closes. */
   readonly onAddress?: (address: Endpoint | null) => void
 }
@@ -56,6 +68,8 @@ export function wsTopicOf(discoveryKey: Uint8Array): Uint8Array {
 interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
+  readonly nat: NatWatch
+  readonly punches: Punches | null
 }
 
 export class DhtDiscovery implements Discovery {
@@ -63,6 +77,17 @@ export class DhtDiscovery implements Discovery {
   readonly #options: DhtOptions
   readonly #pace = new Pace(PACE)
   readonly #fed = new Map<string, Endpoint>()
+  readonly #punch: PunchEvents | null
+  readonly #seen = new SeenNodes({
+    offer: (nodeKey) => {
+      this.#session?.punches?.forget(nodeKey)
+      this.#punch?.offer(nodeKey)
+    },
+    withdraw: (nodeKey) => {
+      this.#session?.punches?.forget(nodeKey)
+      this.#punch?.withdraw(nodeKey)
+    },
+  })
   #self: Announcement | null = null
   #events: DiscoveryEvents | null = null
   #session: Session | null = null
@@ -72,11 +97,26 @@ export class DhtDiscovery implements Discovery {
 
   constructor(options: DhtOptions) {
     this.#options = options
+    this.#punch = hasNativeUdx ? (options.punch ?? null) : null
   }
 
   /** Where others find this process's storage node; null before it is open, and in public mode. */
   get address(): Endpoint | null {
     return this.#session?.nodes.address ?? null
+  }
+
+  get isPunching(): boolean {
+    return this.#session?.punches?.isUnderWay ?? false
+  }
+
+  view(): NetworkView {
+    const { kind, address } = this.#session?.nat.finding ?? UNKNOWN_NAT
+    return { nat: { kind, address }, seen: this.#seen.all }
+  }
+
+  /** Returns the function that gives up. */
+  punch(nodeKey: string, punched: Punched): () => void {
+    return this.#session?.punches?.dial(nodeKey, punched) ?? failSoon(punched)
   }
 
   announce(self: Announcement, events: DiscoveryEvents): void {
@@ -134,13 +174,14 @@ export class DhtDiscovery implements Discovery {
   }
 
   /** Announces and looks up at once. What is found leaves as hints while the query still runs. */
-  async #round({ nodes, swarm }: Session, self: Announcement): Promise<void> {
+  async #round({ nodes, swarm, nat, punches }: Session, self: Announcement): Promise<void> {
     swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
+    const record = encodeRecord(self, nat.finding, punches !== null)
     const query =
       self.port === 0
         ? nodes.client.lookup(topic)
-        : nodes.client.announce(topic, keyPairOf(self), announcedEndpoints(self))
+        : nodes.client.announce(topic, keyPairOf(self), record)
     const timer = setTimeout(() => query.destroy(), ROUND_MS_MAX)
     let left = HINTS_PER_ROUND_MAX
     try {
@@ -153,17 +194,21 @@ export class DhtDiscovery implements Discovery {
     } finally {
       clearTimeout(timer)
     }
+    if (!nat.observe(query.closestReplies)) return
+    this.#seen.dropMissing()
+    swarm?.renew({ nodes: nat.finding.witnesses.length })
   }
 
   #hintPeer(peer: AnnouncedPeer): void {
     const nodeKey: string = b4a.toString(peer.publicKey, 'hex')
-    for (const { host, port } of peer.relayAddresses.slice(0, ADDRESSES_MAX)) {
-      if (isHostIPv4(host) && isPort(port)) this.#hint(nodeKey, [urlOf({ host, port })])
-    }
+    if (nodeKey === b4a.toString(this.#self?.keyPair.publicKey, 'hex')) return
+    const record = decodeRecord(peer.relayAddresses)
+    const urls = record.endpoints.map((endpoint) => urlOf(endpoint))
+    this.#hint(nodeKey, urls)
+    this.#seen.note(nodeKey, record)
   }
 
   #hint(nodeKey: string, urls: readonly string[]): void {
-    if (nodeKey === b4a.toString(this.#self?.keyPair.publicKey, 'hex')) return
     // A storage node on loopback is reached by this machine alone.
     const isFromHere = isLoopback(this.address?.host ?? '')
     for (const url of urls) this.#events?.hint({ nodeKey, url, source: 'dht', isFromHere })
@@ -185,6 +230,7 @@ export class DhtDiscovery implements Discovery {
       bootstrap,
       host,
       port: this.#options.dhtPort,
+      punches: this.#punch !== null,
       warning,
     })
     for (const fed of this.#fed.values()) nodes.addBootstrap(fed)
@@ -192,18 +238,36 @@ export class DhtDiscovery implements Discovery {
     if (hasNativeUdx && self.port !== 0) {
       try {
         swarm = await openSwarm({
-          client: nodes.client,
+          client: nodes.streams,
           keyPair: keyPairOf(self),
           topic: self.discoveryKey,
           introduction: () => ({ port: self.port, urls: self.urls }),
           introduced: (nodeKey, urls) => this.#hint(nodeKey, urls),
+          accept: this.#punch?.accept ?? null,
         })
       } catch (error) {
         await nodes.destroy()
         throw error
       }
     }
-    return { nodes, swarm }
+    const nat = new NatWatch(nodes.client, () => this.#moved())
+    const punches =
+      this.#punch &&
+      new Punches({
+        node: nodes.streams,
+        keyPair: keyPairOf(self),
+        isClient: self.port === 0,
+        nat: () => nat.finding,
+        answered: (nodeKey) => this.#seen.answered(nodeKey),
+      })
+    return { nodes, swarm, nat, punches }
+  }
+
+  /** The outside sees this machine elsewhere, or again. */
+  #moved(): void {
+    this.#session?.punches?.forget()
+    this.#session?.swarm?.renew('moved')
+    this.#pace.wake()
   }
 
   #bootstrap(): Endpoint[] {
@@ -240,22 +304,33 @@ export class DhtDiscovery implements Discovery {
     await closeSession(session, null)
   }
 
-  async close(): Promise<void> {
+  /** Punched streams stay open until `linksClosed`. */
+  async close(linksClosed?: Promise<unknown>): Promise<void> {
     this.#unwatch()
     this.#pace.close()
     const session = this.#session
     this.#session = null
     // The loop notices that it is closed when its query ends; destroying the nodes ends it.
-    if (session !== null) await closeSession(session, this.#self)
+    if (session !== null) await closeSession(session, this.#self, linksClosed)
     await within(WITHDRAW_MS_MAX, this.#loop)
   }
 }
 
 /** Withdraws the records from the nodes that answer in time, then frees everything. */
-async function closeSession({ nodes, swarm }: Session, self: Announcement | null): Promise<void> {
+async function closeSession(
+  { nodes, swarm, nat, punches }: Session,
+  self: Announcement | null,
+  linksClosed?: Promise<unknown>,
+): Promise<void> {
+  nat.close()
+  punches?.close()
   if (self !== null && self.port !== 0) {
     const withdrawn = nodes.client.unannounce(wsTopicOf(self.discoveryKey), keyPairOf(self))
     await within(WITHDRAW_MS_MAX / 2, settled(withdrawn))
+  }
+  if (punches !== null) {
+    await linksClosed
+    await SwarmSocket.lingered()
   }
   // Hyperswarm destroys the client too, after it has withdrawn: hence second, and even when there is no time left.
   if (swarm !== null) await within(WITHDRAW_MS_MAX / 2, settled(swarm.destroy({ force: false })))
@@ -277,20 +352,4 @@ async function within(ms: number, work: Promise<unknown>): Promise<void> {
 
 function keyPairOf({ keyPair }: Announcement): KeyPair {
   return { publicKey: b4a.from(keyPair.publicKey), secretKey: b4a.from(keyPair.secretKey) }
-}
-
-/** IPv4 endpoints of the listener, best first: what is advertised, then the own addresses. */
-export function announcedEndpoints(self: Announcement): Endpoint[] {
-  const advertised = self.urls.flatMap((url) => {
-    if (!URL.canParse(url)) return []
-    const { protocol, hostname, port } = new URL(url)
-    // A record has no room for a name or a scheme: peers dial what it holds as ws://.
-    if (protocol !== 'ws:' || !isHostIPv4(hostname)) return []
-    return [{ host: hostname, port: port === '' ? 80 : Number(port) }]
-  })
-  const own = reachableHosts(self.host)
-    .filter(isHostIPv4)
-    .map((host) => ({ host, port: self.port }))
-  const unique = new Map([...advertised, ...own].map((one) => [`${one.host}:${one.port}`, one]))
-  return [...unique.values()].slice(0, ADDRESSES_MAX)
 }

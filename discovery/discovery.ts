@@ -44,6 +44,6 @@ export interface Discovery {
   announce(self: Announcement, events: DiscoveryEvents): void
   /** Told while nodes are missing (`true`: look eagerly, every second) or all are there (`false`: back off). */
   eager(wanted: boolean): void
-  /** Called once; withdraws the announcement where that is possible, within 2 s. */
-  close(): Promise<void>
+  /** Called once; withdraws the announcement where that is possible, within 2 s. What carries links stays until `linksClosed`. */
+  close(linksClosed?: Promise<unknown>): Promise<void>
 }

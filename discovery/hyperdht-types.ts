@@ -1,6 +1,7 @@
 /** What this project uses of hyperdht and hyperswarm, which ship no types. Types only. */
 import type { EventEmitter } from 'node:events'
 import type { Endpoint } from './addresses.ts'
+import type { NatSample } from './nat.ts'
 
 export interface KeyPair {
   readonly publicKey: Uint8Array
@@ -14,6 +15,7 @@ export interface AnnouncedPeer {
 
 /** A running query: an async iterable of the nodes' replies that can be cut short. */
 export interface Query extends AsyncIterable<{ readonly peers: readonly AnnouncedPeer[] }> {
+  readonly closestReplies: readonly NatSample[]
   destroy(): void
   finished(): Promise<void>
 }
@@ -26,9 +28,15 @@ export interface HyperDhtNode extends EventEmitter {
   bootstrapNodes: Endpoint[]
   readonly bootstrapped: boolean
   readonly ephemeral: boolean
+  readonly destroyed: boolean
   readonly host: string | null
   bind(): Promise<void>
   address(): Endpoint | null
+  /** Not null: the node tells its peers that it is reachable there without a punch. */
+  remoteAddress(): Endpoint | null
+  ping(node: Endpoint): Promise<NatSample>
+  /** `holepunch` is asked when both ends know their NATs, just before they punch. */
+  connect(key: Uint8Array, options: { keyPair: KeyPair; holepunch(): boolean }): SwarmStream
   addNode(node: Endpoint): void
   toArray(): Endpoint[]
   refresh(): void
@@ -44,6 +52,7 @@ export interface HyperDhtNode extends EventEmitter {
   destroy(options?: { force?: boolean }): Promise<void>
   /** Private API, the reason why the package's version is pinned. */
   _backgroundQuery(target: Uint8Array): Query & { retries: number }
+  _randomPunchLimit: number
   _filterNode: ((node: Endpoint) => boolean) | null
   readonly io: { readonly networkInterfaces: { destroy(): void } }
 }
@@ -59,6 +68,9 @@ export interface SwarmStream extends EventEmitter {
   readonly remotePublicKey: Uint8Array
   readonly rawStream: { readonly remoteHost: string | null } | null
   write(bytes: Uint8Array): boolean
+  /** Resolves when all that was written is acknowledged, or the stream has ended. */
+  flush(): Promise<boolean>
+  end(): void
   destroy(): void
 }
 
@@ -68,6 +80,8 @@ export interface SwarmSession {
 
 export interface Swarm extends EventEmitter {
   readonly connections: ReadonlySet<SwarmStream>
+  /** `relayAddresses`: the DHT nodes that pass handshakes on to it. `refresh` looks for them anew. */
+  readonly server: { readonly relayAddresses: readonly Endpoint[]; refresh(): void }
   join(topic: Uint8Array, options: { server: boolean; client: boolean }): SwarmSession
   destroy(options?: { force?: boolean }): Promise<void>
 }

@@ -8,12 +8,12 @@ import { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { CallOptions, Client } from '../client/client.ts'
 import { reachableUrls } from '../discovery/addresses.ts'
-import { type CombinedDiscovery, discover } from '../discovery/all.ts'
+import { discover, type NetworkDiscovery } from '../discovery/all.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
 import { lazyDelegate } from './local/delegate.ts'
 import { checkInvite, claimTopic } from './local/directory-checks.ts'
-import { discoveryOptions, foundingOptions, gatewayLimits } from './local/from-options.ts'
+import { discoveryOptions, foundingOptions, gatewayLimits, mayPunch } from './local/from-options.ts'
 import { guardedEvents, guardedStorage, guardWith } from './local/guard.ts'
 import { handOver } from './local/hand-over.ts'
 import { listenOnPort } from './local/listen.ts'
@@ -56,6 +56,7 @@ import { type Identity, openIdentity } from './storage/identity.ts'
 import { nodeDisk } from './storage/node-disk.ts'
 import { storageIn } from './storage/open-storage.ts'
 import { MemberStreams, type StreamHandler } from './transport/member-streams.ts'
+import { addPunchedCarrier } from './transport/punched-network.ts'
 import { createTransport } from './transport/web-socket-transport.ts'
 
 /** What a program that embeds a node hears of it. */
@@ -130,7 +131,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #certificate: Certificate | null
   readonly #meter = new Meter(() => performance.now())
   readonly #guard = guardWith((error) => this.#halt(error))
-  #discovery: CombinedDiscovery | null = null
+  #discovery: NetworkDiscovery | null = null
   #swept = false
   #space: FreeSpace | null = null
   #clock: Clock | null = null
@@ -296,7 +297,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   async #stop(): Promise<void> {
     this.#log('info', 'node.stopping', {})
     const deadline = setTimeout(() => this.#ended(), LIMITS.stopMsMax)
-    const discovery = this.#discovery?.close()
+    let linksClosed = (): void => {}
+    const links = new Promise<void>((resolve) => {
+      linksClosed = resolve
+    })
+    const discovery = this.#discovery?.close(links)
     await this.beforeStop()
     this.#streams.close()
     await handOver(this.#runtime)
@@ -305,7 +310,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     for (const timer of this.#timers) clearInterval(timer)
     // Before the port is free: another program may take it, and must not get this node's token.
     removeEndpoint(nodeDisk, this.#directory.path)
-    await Promise.all([this.#gateway.close(), this.#transport.close(), discovery])
+    await Promise.all([this.#gateway.close(), this.#transport.close().then(linksClosed), discovery])
     await this.#directory.lock.release()
     clearTimeout(deadline)
     this.#ended()
@@ -466,11 +471,16 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const options = this.#options
     const { record } = this.#identity
     const discoveryKey = toHex(this.#derived.discoveryKey)
-    this.#discovery = discover(discoveryOptions(options, discoveryKey))
-    this.#discovery.announce(
+    const keyPair = { publicKey: fromHex(record.publicKey), secretKey: fromHex(record.secretKey) }
+    const punched = mayPunch(options, this.#log)
+      ? addPunchedCarrier(this.#transport, keyPair, (...dial) => discovery.punch(...dial))
+      : undefined
+    const discovery: NetworkDiscovery = discover(discoveryOptions(options, discoveryKey), punched)
+    this.#discovery = discovery
+    discovery.announce(
       {
         discoveryKey: this.#derived.discoveryKey,
-        keyPair: { publicKey: fromHex(record.publicKey), secretKey: fromHex(record.secretKey) },
+        keyPair,
         port: this.#port,
         host: options.listen.host,
         urls: this.#urls(),

@@ -1,9 +1,12 @@
 /** What the options of a node mean for its gateway, its founding and its discovery. */
 import { randomBytes } from 'node:crypto'
+import { isLoopback } from '../../discovery/addresses.ts'
 import type { discover } from '../../discovery/all.ts'
 import { connectionPlaces, descriptorLimit } from '../gateway/descriptors.ts'
 import type { GatewayLimits } from '../gateway/limits.ts'
 import { type NodeOptions, seedSettings } from '../options/config.ts'
+import { whyPhraseMayNotPunch } from '../options/guessable.ts'
+import type { Log } from '../options/log.ts'
 import { parseTopic } from '../options/topic.ts'
 import { toHex } from '../raft/hex.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
@@ -48,4 +51,12 @@ export function discoveryOptions(
     local: options.local ? `${dataRoot()}/raft-p2p/${discoveryKey.slice(0, 16)}` : null,
     seeds: [...options.peers],
   }
+}
+
+/** A node that listens on loopback alone is not to be reached from outside. */
+export function mayPunch(options: NodeOptions, log: Log): boolean {
+  if (!options.punch || isLoopback(options.listen.host)) return false
+  const detail = parseTopic(options.topic).isPhrase ? whyPhraseMayNotPunch(options) : null
+  if (detail !== null) log('warn', 'discovery.warning', { code: 'punch-off', detail })
+  return detail === null
 }

@@ -221,6 +221,11 @@ const OPTIONS = {
     help: 'do not look for nodes by multicast on the local network',
   },
   local: { flag: 'no-local', ...SWITCH_OFF, help: 'do not look for nodes on this machine' },
+  punch: {
+    flag: 'no-punch',
+    ...SWITCH_OFF,
+    help: 'no hole punching: nodes and clients cannot reach this node through its firewall or NAT',
+  },
   peers: {
     flag: 'peer',
     ...list('URL', 'ws:// or wss:// URLs', parseNodeUrl),

@@ -8,6 +8,7 @@ import {
   isPort,
   parseEndpoint,
 } from '../../../discovery/addresses.ts'
+import { type DhtRecord, decodeRecord } from '../../../discovery/dht-record.ts'
 import {
   encodeIntroduction,
   type Introduction,
@@ -24,6 +25,7 @@ import {
   serviceNameOf,
 } from '../../../discovery/lan-packet.ts'
 import { encodeLiveRecord, type LiveRecord, parseLiveRecord } from '../../../discovery/local.ts'
+import { NAT_KINDS } from '../../../discovery/nat.ts'
 import { nodeKey, url, urls } from '../arbitraries.ts'
 import { type AnyRow, always, guard, orNull, row } from './rows.ts'
 
@@ -66,6 +68,14 @@ function asPacket(value: unknown): LanPacket {
   >
   const listed = ['questions', 'answers', 'additionals'].filter((key) => Array.isArray(lists[key]))
   return Object.fromEntries(listed.map((key) => [key, lists[key]]))
+}
+
+/** As HyperDHT reads them: four bytes of address, two of port. */
+function endpointsIn(bytes: Uint8Array): Endpoint[] {
+  return Array.from({ length: Math.min(8, Math.floor(bytes.length / 6)) }, (_, i) => {
+    const [a, b, c, d, low = 0, high = 0] = bytes.subarray(6 * i)
+    return { host: [a, b, c, d].join('.'), port: low + 256 * high }
+  })
 }
 
 const hintUrls = (all: readonly string[], max: number): void => {
@@ -115,6 +125,27 @@ export const DISCOVERY_DECODERS: readonly AnyRow[] = [
     encode: (record) => new TextEncoder().encode(encodeLiveRecord(record)),
     decode: orNull(parseLiveRecord),
     sound: ({ urls: all }) => hintUrls(all, 16),
+  }),
+  row<Uint8Array, DhtRecord>({
+    name: 'record in the DHT',
+    covers: ['discovery/dht-record.ts#decodeRecord'],
+    kind: 'bytes',
+    values: fc.record({
+      endpoints: fc.constant([{ host: '192.0.2.1', port: 7700 }]),
+      nat: fc.record({ kind: fc.constantFrom(...NAT_KINDS), address: fc.constant('192.0.2.1') }),
+      punches: fc.boolean(),
+    }),
+    encode: ({ nat, punches }) => {
+      const flags = Number(punches) + 2 + 4 * NAT_KINDS.indexOf(nat.kind)
+      return Uint8Array.of(192, 0, 2, 1, 7700 % 256, 7700 >> 8, 0, 0, 0, 0, flags, 0)
+    },
+    decode: always((bytes) => decodeRecord(endpointsIn(bytes))),
+    sound: ({ endpoints, nat }) => {
+      assert.ok(endpoints.length <= 3 && NAT_KINDS.includes(nat.kind))
+      for (const { host, port: at } of endpoints) assert.ok(isHostIPv4(host) && isInRange(at))
+      assert.ok(nat.address === null || isHostIPv4(nat.address))
+    },
+    again: 'no',
   }),
   row<Uint8Array, Introduction>({
     name: 'introduction on a stream',

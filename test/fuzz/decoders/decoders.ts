@@ -120,7 +120,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'protocol/kv/transaction.ts':
     'shows values as text; bytes that are no text become replacement characters',
   'node/transport/web-socket-transport.ts': 'takes an address apart that it has just dialled',
-  'discovery/dht.ts': "takes this node's own addresses apart, after URL.canParse",
+  'discovery/dht-record.ts': "takes this node's own addresses apart, after URL.canParse",
   'node/state/applied-state.ts': 'adds up two hashes of its own',
   'node/options/local-endpoint.ts': "reads the port out of this node's own address",
   'node/storage/snapshot-read.ts#readSnapshot':

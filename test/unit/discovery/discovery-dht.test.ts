@@ -6,13 +6,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Endpoint } from '../../../discovery/addresses.ts'
 import { type CombinedDiscovery, createDiscovery } from '../../../discovery/all.ts'
-import {
-  announcedEndpoints,
-  DhtDiscovery,
-  type DhtOptions,
-  wsTopicOf,
-} from '../../../discovery/dht.ts'
+import { DhtDiscovery, type DhtOptions, wsTopicOf } from '../../../discovery/dht.ts'
 import { type DhtNodes, loadHyperDht, openDhtNodes } from '../../../discovery/dht-nodes.ts'
+import { announcedEndpoints } from '../../../discovery/dht-record.ts'
 import { encodeIntroduction, parseIntroduction } from '../../../discovery/dht-swarm.ts'
 import type { Announcement, Hint } from '../../../discovery/discovery.ts'
 import { eventually } from '../../process/harness.ts'

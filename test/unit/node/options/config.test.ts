@@ -136,6 +136,7 @@ const OPTION_OF: Record<string, string> = {
   'replace-after': 'replaceAfterMs',
   'no-lan': 'lan',
   'no-local': 'local',
+  'no-punch': 'punch',
   peer: 'peers',
   'machine-timeout': 'machineTimeoutMs',
   heartbeat: 'heartbeatMs',

@@ -1,0 +1,77 @@
+/**
+ * What the DHT shows of NAT. Each reply of a DHT node says from which address the request came: that is this machine as the outside sees
+ * it. It is for diagnosis and for hints, and never believed beyond that.
+ */
+import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
+
+/** A DHT record names them by their place in this list. */
+export const NAT_KINDS = ['unknown', 'open', 'keeps-ports', 'random-ports'] as const
+
+export interface Nat {
+  /** `open`: no address translation; there may still be a firewall. `keeps-ports`: one outside port for all destinations. */
+  readonly kind: (typeof NAT_KINDS)[number]
+  /** The IPv4 address that the outside sees. */
+  readonly address: string | null
+}
+
+export const UNKNOWN_NAT: Nat = { kind: 'unknown', address: null }
+
+/** A node of the topic with a record in the DHT, which may outlive it by 20 minutes. */
+export interface SeenNode {
+  readonly nodeKey: string
+  /** As its record says; the address only if it is behind NAT. */
+  readonly nat: Nat
+  /** It accepts punched links: not on Bun, Deno or 0.1.0. */
+  readonly punches: boolean
+  /** When it last answered an attempt to punch, successful or not. Null: never. */
+  readonly answeredMsAgo: number | null
+}
+
+export interface NetworkView {
+  readonly nat: Nat
+  readonly seen: readonly SeenNode[]
+}
+
+/** The DHT node `from` saw a request come from `to`. */
+export interface NatSample {
+  readonly from: Endpoint
+  readonly to: Endpoint
+}
+
+export interface NatFinding extends Nat {
+  /** The samples that show `address`. */
+  readonly witnesses: readonly NatSample[]
+  readonly isTranslated: boolean
+}
+
+export const NO_FINDING: NatFinding = { ...UNKNOWN_NAT, witnesses: [], isTranslated: false }
+
+/** `samples`: of one socket, whose port is `own.port`. */
+export function judgeNat(
+  samples: readonly NatSample[],
+  own: { readonly hosts: readonly string[]; readonly port: number },
+): NatFinding {
+  const isOwn = ({ host }: Endpoint): boolean => own.hosts.includes(host) || isLoopback(host)
+  const foreign = samples.filter(({ from, to }) => !isOwn(from) && isHostIPv4(to.host))
+  // A DHT node behind the same router sees no translation.
+  const translated = foreign.filter(({ to }) => !isOwn(to))
+  const isTranslated = translated.length > 0
+  const witnesses = largestGroup(isTranslated ? translated : foreign, ({ to }) => to.host)
+  const [first] = witnesses
+  if (first === undefined) return NO_FINDING
+  const kind = isTranslated ? kindOf(witnesses, own.port) : 'open'
+  return { kind, address: first.to.host, witnesses, isTranslated }
+}
+
+function kindOf(witnesses: readonly NatSample[], ownPort: number): Nat['kind'] {
+  // One sample cannot tell a port that was changed once from one that changes with each destination.
+  if (witnesses.length === 1) return witnesses[0]?.to.port === ownPort ? 'keeps-ports' : 'unknown'
+  const alike = largestGroup(witnesses, ({ to }) => to.port)
+  return 2 * alike.length > witnesses.length ? 'keeps-ports' : 'random-ports'
+}
+
+function largestGroup<T>(all: readonly T[], keyOf: (one: T) => unknown): readonly T[] {
+  return all
+    .map((one) => all.filter((other) => keyOf(other) === keyOf(one)))
+    .reduce((best, group) => (group.length > best.length ? group : best), [])
+}

@@ -1,0 +1,153 @@
+/**
+ * Opens streams to nodes by key, with HyperDHT's hole punching. Node only. Each link has a stream of its own, and whoever wants the link
+ * dials. Hyperswarm's dialling is not used for links: it keeps one stream for each pair, replaces a fresh one when both ends dial, and
+ * needs 15 s to notice a dead one. A stream proves nothing: some never carry a byte, and the link's handshake decides.
+ */
+import type { Duplex } from 'node:stream'
+import b4a from 'b4a'
+import type { HyperDhtNode, KeyPair, SwarmStream } from './hyperdht-types.ts'
+import type { NatFinding } from './nat.ts'
+import { SwarmSocket } from './swarm-socket.ts'
+
+/** For the other node to agree on a punch. Guessing a random port then takes 5 s on average, and HyperDHT gives up after 35 s. */
+const AGREE_MS = 6000
+const PUNCH_MS = 40_000
+/** A punch goes on when its dial gives up, because the other node goes on too. The next dial takes the stream within this time. */
+const SPARE_MS = 8000
+/** The pause after a failure doubles. A dial within it fails at once. Somebody waits for a client. */
+const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
+/** HyperDHT punches only when this many DHT nodes have shown it the kind of its NAT. */
+const WITNESSES_MIN = 3
+/** Anybody who knows the discovery key can announce keys. */
+const PUNCHES_MAX = 16
+/** HyperDHT's errors that come only after the other node has answered. */
+const ANSWERED = /^(HOLEPUNCH_|REMOTE_|CANNOT_HOLEPUNCH)/
+
+/** Called once, later than the call. */
+export type Punched = (socket: Duplex | null) => void
+
+export interface PunchesOptions {
+  readonly node: HyperDhtNode
+  readonly keyPair: KeyPair
+  readonly isClient: boolean
+  nat(): NatFinding
+  /** The node is running, whether or not the punch succeeds. */
+  answered(nodeKey: string): void
+}
+
+interface Attempt {
+  readonly stream: SwarmStream
+  phase: 'asking' | 'punching' | 'open'
+  timer: ReturnType<typeof setTimeout> | undefined
+  waiting: Punched | null
+}
+
+export class Punches {
+  readonly #options: PunchesOptions
+  readonly #attempts = new Map<string, Attempt>()
+  readonly #pauses = new Map<string, { readonly ms: number; readonly endMs: number }>()
+
+  constructor(options: PunchesOptions) {
+    this.#options = options
+    const { node, isClient, nat } = options
+    // A node must have room for a second random punch, because a client that has given up leaves one running for 35 s.
+    if (!isClient) node._randomPunchLimit = 2
+    const usual = node.remoteAddress.bind(node)
+    // In a DHT that is too small both ends claim to be reachable. Then both send at once, which opens routers that keep ports.
+    node.remoteAddress = () => {
+      const { kind, address, witnesses } = nat()
+      const port = node.address()?.port
+      const claims = kind === 'keeps-ports' && witnesses.length < WITNESSES_MIN
+      return claims && address !== null && port !== undefined ? { host: address, port } : usual()
+    }
+  }
+
+  /** A node has agreed on a punch, and no dial has taken its stream yet. */
+  get isUnderWay(): boolean {
+    return [...this.#attempts.values()].some(({ phase }) => phase !== 'asking')
+  }
+
+  /** Returns the function that gives up: null comes then. */
+  dial(nodeKey: string, punched: Punched): () => void {
+    const attempt = this.#attempts.get(nodeKey) ?? this.#start(nodeKey)
+    if (attempt === null) return failSoon(punched)
+    tell(attempt, null)
+    attempt.waiting = punched
+    if (attempt.phase === 'open') this.#handOver(nodeKey, attempt)
+    return () => {
+      if (attempt.waiting === punched) tell(attempt, null)
+    }
+  }
+
+  /** Earlier failures say nothing any more: of this node, or of all. */
+  forget(nodeKey?: string): void {
+    if (nodeKey === undefined) this.#pauses.clear()
+    else this.#pauses.delete(nodeKey)
+  }
+
+  /** Streams that dials have taken stay open. */
+  close(): void {
+    for (const [nodeKey, attempt] of this.#attempts) this.#fail(nodeKey, attempt)
+  }
+
+  #start(nodeKey: string): Attempt | null {
+    const { node, keyPair, answered } = this.#options
+    const isPaused = performance.now() < (this.#pauses.get(nodeKey)?.endMs ?? 0)
+    if (isPaused || this.#attempts.size >= PUNCHES_MAX || node.destroyed) return null
+    const reach = (phase: Attempt['phase'], limitMs: number): void => {
+      if (this.#attempts.get(nodeKey) !== attempt) return
+      if (phase !== 'asking') answered(nodeKey)
+      attempt.phase = phase
+      clearTimeout(attempt.timer)
+      attempt.timer = setTimeout(() => this.#fail(nodeKey, attempt), limitMs)
+      if (phase === 'open' && attempt.waiting !== null) this.#handOver(nodeKey, attempt)
+    }
+    const holepunch = (): boolean => {
+      reach('punching', PUNCH_MS)
+      return true
+    }
+    const stream = node.connect(b4a.from(nodeKey, 'hex'), { keyPair, holepunch })
+    const attempt: Attempt = { stream, phase: 'asking', timer: undefined, waiting: null }
+    this.#attempts.set(nodeKey, attempt)
+    reach('asking', AGREE_MS)
+    stream.on('open', () => reach('open', SPARE_MS))
+    stream.on('error', ({ code }: NodeJS.ErrnoException) => {
+      if (ANSWERED.test(code ?? '')) answered(nodeKey)
+    })
+    stream.on('close', () => this.#fail(nodeKey, attempt))
+    return attempt
+  }
+
+  #handOver(nodeKey: string, attempt: Attempt): void {
+    this.#remove(nodeKey, attempt)
+    this.#pauses.delete(nodeKey)
+    tell(attempt, new SwarmSocket(attempt.stream))
+  }
+
+  #fail(nodeKey: string, attempt: Attempt): void {
+    if (!this.#remove(nodeKey, attempt)) return
+    attempt.stream.destroy()
+    const lastMs = this.#pauses.get(nodeKey)?.ms ?? 0
+    const msMax = this.#options.isClient ? PAUSE_MS.clientMax : PAUSE_MS.nodeMax
+    const ms = Math.min(msMax, Math.max(PAUSE_MS.first, 2 * lastMs))
+    this.#pauses.set(nodeKey, { ms, endMs: performance.now() + ms })
+    tell(attempt, null)
+  }
+
+  #remove(nodeKey: string, attempt: Attempt): boolean {
+    clearTimeout(attempt.timer)
+    return this.#attempts.get(nodeKey) === attempt && this.#attempts.delete(nodeKey)
+  }
+}
+
+/** A dial that cannot even begin. */
+export function failSoon(punched: Punched): () => void {
+  queueMicrotask(() => punched(null))
+  return () => {}
+}
+
+function tell(attempt: Attempt, socket: Duplex | null): void {
+  const { waiting } = attempt
+  attempt.waiting = null
+  if (waiting !== null) queueMicrotask(() => waiting(socket))
+}

@@ -1,0 +1,64 @@
+/** The nodes that have a record in the DHT, and which of them can be punched. Bounded: anybody who knows the discovery key can add some. */
+import type { DhtRecord } from './dht-record.ts'
+import type { SeenNode } from './nat.ts'
+
+const NODES_MAX = 128
+/** A lookup returns only some of many records, so one round without a node does not mean that it has left. */
+const FORGET_MS = 30_000
+
+export interface SeenEvents {
+  /** The node accepts punched links, or has a new address. */
+  offer(nodeKey: string): void
+  withdraw(nodeKey: string): void
+}
+
+interface Entry {
+  record: DhtRecord
+  seenMs: number
+  answeredMs: number | null
+}
+
+export class SeenNodes {
+  readonly #events: SeenEvents
+  /** The one that was seen longest ago comes first. */
+  readonly #nodes = new Map<string, Entry>()
+
+  constructor(events: SeenEvents) {
+    this.#events = events
+  }
+
+  get all(): SeenNode[] {
+    return [...this.#nodes].map(([nodeKey, { record, answeredMs }]) => {
+      const answeredMsAgo = answeredMs === null ? null : performance.now() - answeredMs
+      return { nodeKey, nat: record.nat, punches: record.punches, answeredMsAgo }
+    })
+  }
+
+  note(nodeKey: string, record: DhtRecord): void {
+    const before = this.#nodes.get(nodeKey)
+    const answeredMs = before?.answeredMs ?? null
+    this.#nodes.delete(nodeKey)
+    this.#nodes.set(nodeKey, { record, seenMs: performance.now(), answeredMs })
+    const isSame = before?.record.punches && before.record.nat.address === record.nat.address
+    if (record.punches && !isSame) this.#events.offer(nodeKey)
+    const [oldest = ''] = this.#nodes.keys()
+    if (this.#nodes.size > NODES_MAX) this.#drop(oldest)
+  }
+
+  answered(nodeKey: string): void {
+    const entry = this.#nodes.get(nodeKey)
+    if (entry !== undefined) entry.answeredMs = performance.now()
+  }
+
+  /** After a round. */
+  dropMissing(): void {
+    for (const [nodeKey, { seenMs }] of this.#nodes) {
+      if (performance.now() - seenMs > FORGET_MS) this.#drop(nodeKey)
+    }
+  }
+
+  #drop(nodeKey: string): void {
+    this.#nodes.delete(nodeKey)
+    this.#events.withdraw(nodeKey)
+  }
+}

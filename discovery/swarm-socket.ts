@@ -1,0 +1,62 @@
+/**
+ * A HyperDHT stream as a socket for `ws` and node:http, which hang silently on the stream itself. Node only.
+ */
+import { Duplex } from 'node:stream'
+import type { SwarmStream } from './hyperdht-types.ts'
+
+/** UDX has no receive window: a peer can send on while this end does not read. Links and clients stay far below this. */
+const UNREAD_BYTES_MAX = 64 * 1024 * 1024
+/** How long the last bytes, such as the reason of a refusal, may take to be acknowledged. For TCP the kernel does this. */
+const LINGER_MS = 1000
+
+export class SwarmSocket extends Duplex {
+  static readonly #lingering = new Set<Promise<unknown>>()
+  readonly #stream: SwarmStream
+
+  /** Resolves when the sockets that are destroyed by now have sent their last bytes. Await it before destroying their DHT node. */
+  static async lingered(): Promise<void> {
+    await Promise.all(SwarmSocket.#lingering)
+  }
+
+  /** `head`: what was read from the stream already. */
+  constructor(stream: SwarmStream, head?: Uint8Array) {
+    super({ allowHalfOpen: false })
+    this.#stream = stream
+    if (head !== undefined) this.push(head)
+    stream.on('data', (chunk: Uint8Array) => {
+      if (this.readableLength > UNREAD_BYTES_MAX) this.destroy()
+      if (!this.destroyed) this.push(chunk)
+    })
+    stream.on('end', () => this.push(null))
+    stream.on('close', () => this.destroy())
+    // `close` follows each error.
+    this.on('error', () => {})
+  }
+
+  override _read(): void {}
+
+  /** A WebSocket frame comes as header and payload. They leave as one encrypted message. */
+  override _writev(parts: { chunk: Buffer }[], done: () => void): void {
+    const chunks = parts.map(({ chunk }) => chunk)
+    if (this.#stream.write(Buffer.concat(chunks))) done()
+    else this.#stream.once('drain', done)
+  }
+
+  override _final(done: () => void): void {
+    this.#stream.end()
+    done()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    const stream = this.#stream
+    // That ends the flush too.
+    const timer = setTimeout(() => stream.destroy(), LINGER_MS)
+    const flushed = stream.flush().then(() => {
+      clearTimeout(timer)
+      stream.destroy()
+      SwarmSocket.#lingering.delete(flushed)
+    })
+    SwarmSocket.#lingering.add(flushed)
+    done(error)
+  }
+}

@@ -1,0 +1,32 @@
+/** The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients. Node only. */
+import type { Duplex } from 'node:stream'
+import { WebSocket } from 'ws'
+import { PEER_PATH } from '../protocol.ts'
+import { MESSAGE_BYTES_MAX } from './web-socket-byte-stream.ts'
+
+/** Calls back once, later than the call, within a time limit of its own. Returns a function that gives up. */
+export type Punch = (nodeKey: string, punched: (socket: Duplex | null) => void) => () => void
+
+/** From the end of the punch. A stream that carries no byte looks like any other until then. */
+const UPGRADE_MS = 4000
+
+export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
+  let stopWaiting = (): void => {}
+  const createConnection = (_: unknown, made: (error: Error | null, socket?: Duplex) => void) => {
+    stopWaiting = punch(nodeKey, (stream) => {
+      if (stream === null) return made(new Error('no hole could be punched'))
+      if (socket.readyState !== WebSocket.CONNECTING) return void stream.destroy()
+      const timer = setTimeout(() => socket.terminate(), UPGRADE_MS)
+      stopWaiting = () => clearTimeout(timer)
+      made(null, stream)
+    })
+  }
+  const socket = new WebSocket(`ws://punched.invalid${PEER_PATH}`, {
+    createConnection: createConnection as never,
+    perMessageDeflate: false,
+    maxPayload: MESSAGE_BYTES_MAX,
+    // A zero mask costs nothing, and these bytes are encrypted.
+    generateMask: () => {},
+  })
+  return socket.once('open', () => stopWaiting()).once('close', () => stopWaiting())
+}

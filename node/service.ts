@@ -7,6 +7,7 @@ import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import type { Index, Term } from './raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
 import type { WatchRead } from './replica/watch-history.ts'
+import type { ChangeHistory } from './state/machine.ts'
 
 export type {
   Alarm,
@@ -48,6 +49,8 @@ export interface Service {
    * that cancels; null when there are too many watches.
    */
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
+  /** For etcd's watches. Null: this node has no history of changes now. */
+  watched?(): Watched | null
   /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
   readTurn(request: TurnRequest): Turn | ErrorBody
   /** After `readTurn` said `waiting`: as `awaitChange`. */
@@ -72,6 +75,12 @@ export interface Service {
   backup(answer: (backup: Backup | ErrorBody) => void): () => void
   /** Privileged verbs by name (`stop`). Rejects with ErrorBody-shaped errors. */
   admin(name: string, args: unknown): Promise<unknown>
+}
+
+export interface Watched {
+  readonly history: Pick<ChangeHistory, 'firstRevision' | 'etcdLeaseId'>
+  /** A watch that still waits has had no change up to this revision. */
+  readonly revision: number
 }
 
 export type Effect = 'read' | 'write'

@@ -56,7 +56,7 @@ export class OpenTelemetryTraces implements Traces {
       },
     }
     return new Proxy(service, {
-      get: (_, name: keyof Service) => traced[name] ?? service[name].bind(service),
+      get: (_, name: keyof Service) => traced[name] ?? service[name]?.bind(service),
     })
   }
 

@@ -66,6 +66,11 @@ export class Watches {
     return this.#count
   }
 
+  /** Up to here `applied` has woken the watches. */
+  get revision(): number {
+    return this.#turn.revision
+  }
+
   /** Null: the changes are forgotten. */
   read(history: ChangeHistory, cursor: WatchCursor): WatchRead | null {
     const { revision } = history

@@ -15,6 +15,8 @@ export interface ChangeHistory {
   changesFrom(revision: number): Iterable<Change> | null
   /** @internal Only the key-value machine has claims. */
   turnOf?(request: TurnRequest): Turn
+  /** @internal The id under which etcd clients know the lease of an item or an event. */
+  etcdLeaseId?(lease: number): bigint
   /** @internal Their leases, in order. */
   oldestClaims?(queue: Uint8Array, countMax: number): number[]
 }

@@ -1,4 +1,5 @@
 /** Ranges of keys, and the parts in which a request names keys or carries values. Pure. */
+import { compareBytes } from '../bytes.ts'
 
 /** `to` is exclusive; null: up to the last key. */
 export interface KeyRange {
@@ -10,6 +11,10 @@ export interface KeyRange {
 export type Part =
   | { readonly kind: 'key' | 'bound' | 'value'; readonly bytes: Uint8Array }
   | ({ readonly kind: 'range' } & KeyRange)
+
+export function isInRange(key: Uint8Array, { from, to }: KeyRange): boolean {
+  return compareBytes(from, key) <= 0 && (to === null || compareBytes(key, to) < 0)
+}
 
 /** The lowest key behind this one. */
 export function keyAfter(key: Uint8Array): Uint8Array {

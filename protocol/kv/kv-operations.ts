@@ -9,6 +9,7 @@ import { ttlMistake } from './expiry.ts'
 import { isMediaType, MEDIA_TYPE_BYTES_MAX, readAscii, writeAscii } from './items.ts'
 import type { Part } from './keys.ts'
 import {
+  ETCD_CODE,
   type Growth,
   OPERATIONS,
   type OperationTypeWith,
@@ -194,5 +195,5 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
 export function growthOfOperation(operation: Uint8Array): Growth {
   const row = rowOfCode(operation[0])
   if (row?.scope === 'key' && ((operation[1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0) return 'dense'
-  return row?.growth ?? 'plain'
+  return row?.growth ?? (operation[0] === ETCD_CODE ? 'dense' : 'plain')
 }

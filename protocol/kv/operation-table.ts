@@ -71,6 +71,10 @@ export const QUERIES = {
   queues: { code: 4, stepLevel: null },
 } as const satisfies Record<string, Row>
 
+/** The first byte of etcd's requests (../etcd/requests.ts), as operations and as queries. No row may have it. */
+export const ETCD_CODE = 22
+export const ETCD_LEVEL = 2
+
 /** The names of the rows that have these values. */
 type NamesIn<Table, Values> = {
   [Name in keyof Table]: Table[Name] extends Values ? Name : never

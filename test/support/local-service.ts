@@ -13,6 +13,7 @@ import type {
   Service,
   ServiceAnswer,
   ServiceRequest,
+  Watched,
   WatchRead,
 } from '../../node/service.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
@@ -144,6 +145,10 @@ export class LocalService implements Service {
 
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
     return this.watches.wait(cursor, wake)
+  }
+
+  watched(): Watched {
+    return { history: this.machine, revision: this.watches.revision }
   }
 
   readTurn(request: TurnRequest): Turn | ErrorBody {

@@ -1,4 +1,5 @@
 /** Why a request is refused, as an error code. Each front end maps the code to its own protocol. */
+import type { EtcdReason } from '../../../protocol/etcd/messages.ts'
 import {
   type ErrorBody,
   type ErrorCode,
@@ -14,6 +15,8 @@ export interface RefusalDetails {
   readonly revision?: number
   /** The idempotency key came with another request before. */
   readonly isKeyReused?: true
+  /** Of a request of `EtcdStore`. */
+  readonly etcd?: EtcdReason
 }
 
 /** Thrown to end a request with this error. */

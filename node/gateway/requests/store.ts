@@ -39,6 +39,7 @@ import {
 import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
+import { EtcdStore } from './etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
 import { ReadTurns } from './read-turns.ts'
 import { conditionFailed, Refusal, refuse } from './refusal.ts'
@@ -77,6 +78,8 @@ export class Store {
   readonly limits: GatewayLimits
   /** The read budget of the node, over all front ends. */
   readonly reads: ReadTurns
+  /** The same keys and leases, with etcd's semantics. */
+  readonly etcd: EtcdStore
   readonly #service: Service
   readonly #writer: SessionWriter
 
@@ -87,6 +90,12 @@ export class Store {
     this.#writer = new SessionWriter(service, {
       pendingMax: limits.pendingWritesMax,
       openTimeoutMs: limits.requestTimeoutMs,
+    })
+    this.etcd = new EtcdStore({
+      service,
+      limits,
+      write: (call, operation) => this.#write(call, operation),
+      prepareRead: (call, query, consistency) => this.#prepareEncoded(call, query, consistency),
     })
   }
 
@@ -227,15 +236,22 @@ export class Store {
   }
 
   /** Waits until the query may be answered. The returned function reads the answer from the state of that moment. */
-  async #prepareRead(
+  #prepareRead(
     call: Call,
     query: KvQuery,
     consistency: Consistency,
   ): Promise<() => Read<Uint8Array>> {
     requireSizes(query, this.limits)
+    return this.#prepareEncoded(call, encodeKvQuery(query), consistency)
+  }
+
+  async #prepareEncoded(
+    call: Call,
+    encoded: Uint8Array,
+    consistency: Consistency,
+  ): Promise<() => Read<Uint8Array>> {
     const service = this.#service
     const { requestTimeoutMs: timeoutMs } = this.limits
-    const encoded = encodeKvQuery(query)
     const isDeferred = true
     const answer = await call.askMachine('read', (done) =>
       service.request({ type: 'query', query: encoded, consistency, timeoutMs, isDeferred }, done),

@@ -7,9 +7,12 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
+  decodeKvEvent,
   eventTypeFrom,
   glanceAtKvEvent,
   ITEM_HEADER_BYTES,
+  isInRange,
+  type KeyRange,
   type KvEvent,
   type KvItem,
   skipItem,
@@ -165,6 +168,39 @@ export class History {
   }
 
   *#from(revision: number): Generator<Change> {
+    for (const block of this.#blocksFrom(revision)) {
+      for (const event of eventsIn(block)) {
+        const { revision: of, key, alone } = glanceAtKvEvent(event)
+        yield { revision: of, key, event, alone }
+      }
+    }
+  }
+
+  /**
+   * Shows `found` each change in the range from this revision on, the oldest first, with a function for the item before it. None of them is
+   * forgotten. Returns how many events it has looked at.
+   */
+  scan(
+    revision: number,
+    range: KeyRange,
+    found: (key: Uint8Array, previous: () => KvItem | null) => void,
+  ): number {
+    let count = 0
+    for (const block of this.#blocksFrom(revision)) {
+      const view = viewOf(block)
+      for (let at = 0; at < block.length; at += 4 + view.getUint32(at), count++) {
+        const keyStart = at + 4 + 1 + ITEM_HEADER_BYTES
+        const key = block.subarray(keyStart, keyStart + view.getUint32(keyStart - 8))
+        if (!isInRange(key, range)) continue
+        const event = block.subarray(at + 4, at + 4 + view.getUint32(at))
+        found(key, () => decodeKvEvent(event).previous)
+      }
+    }
+    return count
+  }
+
+  /** The events from this revision on, block by block. */
+  *#blocksFrom(revision: number): Generator<Uint8Array> {
     let low = 0
     let high = this.#blocks.length
     while (low < high) {
@@ -174,10 +210,7 @@ export class History {
     }
     for (let at = low; at <= this.#blocks.length; at++) {
       const bytes = this.#blocks[at]?.bytes ?? this.#open.since(0)
-      for (const event of eventsIn(bytes.subarray(placeOf(bytes, revision)))) {
-        const { revision: of, key, alone } = glanceAtKvEvent(event)
-        yield { revision: of, key, event, alone }
-      }
+      yield bytes.subarray(placeOf(bytes, revision))
     }
   }
 

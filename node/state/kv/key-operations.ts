@@ -156,7 +156,7 @@ function attributesOf(
   return { lease: ttlMs === undefined ? lease : leases.sharedFor(ttlMs), mediaType }
 }
 
-function itemBytes(item: Pick<KvItem, 'key' | 'value' | 'lease' | 'mediaType'>): number {
+export function itemBytes(item: Pick<KvItem, 'key' | 'value' | 'lease' | 'mediaType'>): number {
   const { key, value, lease, mediaType } = item
   const bytes = ITEM_OVERHEAD_BYTES + key.length + value.length + mediaType.length
   return lease === 0 ? bytes : bytes + leasedKeyBytes(key)

@@ -4,6 +4,7 @@
  */
 import { isClaim, type KvItem, OPERATIONS } from '../../../protocol/protocol.ts'
 import { Claims } from './claims.ts'
+import { LeaseIds } from './etcd/lease-ids.ts'
 import { History } from './history.ts'
 import { Leases } from './leases.ts'
 import { PackedItems, type Place } from './packed-items.ts'
@@ -17,6 +18,9 @@ export class Keyspace {
   readonly history: History
   leases: Leases
   readonly claims: Claims
+  readonly leaseIds: LeaseIds
+  /** By etcd's Compact; 0: never. */
+  compactedRevision: number
   /** The feature level in force. It is stored with the applied state, not here. */
   level: number
 
@@ -27,7 +31,14 @@ export class Keyspace {
     this.history = new History(from?.history)
     this.leases = new Leases(from?.leases)
     this.claims = new Claims(from?.claims)
+    this.leaseIds = new LeaseIds(from?.leaseIds)
+    this.compactedRevision = from?.compactedRevision ?? 0
     this.level = from?.level ?? 1
+  }
+
+  /** The lowest revision at which the items can be read. */
+  get oldestReadable(): number {
+    return Math.max(this.compactedRevision, this.history.firstRevision - 1)
   }
 
   put(place: Place, item: KvItem): void {
@@ -57,6 +68,7 @@ export class Keyspace {
 
   #detach(item: KvItem): void {
     this.leases.detach(item.lease, item.key)
+    this.leaseIds.detached(item.lease, this.revision + 1)
     this.claims.remove(item)
   }
 
@@ -65,5 +77,6 @@ export class Keyspace {
     for (const key of this.leases.end(id)) {
       this.delete(this.items.find(key), revision)
     }
+    this.leaseIds.ended(id, this.history.firstRevision)
   }
 }

@@ -7,11 +7,18 @@
  */
 import { ByteWriter, orNull } from '../../../protocol/bytes.ts'
 import {
+  beginsLeaseTime,
+  decodeEtcdRequest,
+  type EtcdRequest,
+} from '../../../protocol/etcd/requests.ts'
+import {
   DELETED_KEYS_MAX,
   decodeKvOperation,
   decodeKvQuery,
   decodeOperation,
   decodeWideOperation,
+  ETCD_CODE,
+  ETCD_LEVEL,
   encodeKvResult,
   encodeKvTtl,
   encodeLeaseList,
@@ -27,6 +34,8 @@ import {
 import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf } from './costs.ts'
+import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
+import { applyEtcd, queryEtcd } from './etcd/requests.ts'
 import type { Change } from './history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
@@ -37,6 +46,7 @@ import { transact } from './transactions.ts'
 import { runWide } from './wide-operations.ts'
 
 const NOTHING = new Uint8Array(0)
+const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {
   readonly #keyspace: Keyspace
@@ -78,6 +88,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.history.from(revision)
   }
 
+  etcdLeaseId(lease: number): bigint {
+    return this.#keyspace.leaseIds.shown(lease)
+  }
+
   turnOf(request: TurnRequest): Turn {
     return turnOf(this.#keyspace, request)
   }
@@ -97,7 +111,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   needsLogTime(operation: Uint8Array): boolean {
-    return needsLogTime(operation)
+    return operation[0] === ETCD_CODE ? beginsLeaseTime(operation) : needsLogTime(operation)
   }
 
   get dueMs(): number | null {
@@ -123,6 +137,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
    */
   apply(operation: Uint8Array): Uint8Array {
     const keyspace = this.#keyspace
+    const request = this.#etcdRequestIn(operation)
+    if (request !== null) return applyEtcd(keyspace, request)
     if (hasWideCode(operation)) {
       const decoded = orNull(() => decodeWideOperation(operation))
       if (decoded === null) return MALFORMED_RESULT
@@ -131,6 +147,12 @@ export class KvMachine implements StateMachine, ChangeHistory {
     }
     const decoded = orNull(() => decodeKvOperation(operation))
     return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(keyspace, decoded))
+  }
+
+  /** Null for every other operation, and for a malformed one. */
+  #etcdRequestIn(operation: Uint8Array): EtcdRequest | null {
+    if (operation[0] !== ETCD_CODE || this.#keyspace.level < ETCD_LEVEL) return null
+    return orNull(() => decodeEtcdRequest(operation))
   }
 
   skip(count: number, floor = 0): void {
@@ -142,11 +164,15 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   growth(operation: Uint8Array): number {
+    const request = this.#etcdRequestIn(operation)
+    if (request !== null) return growthOfEtcd(this.#keyspace, request)
     const decoded = orNull(() => decodeOperation(operation))
     return decoded === null ? 0 : growthOf(this.#keyspace, decoded)
   }
 
   extraWork(operation: Uint8Array): number {
+    const request = this.#etcdRequestIn(operation)
+    if (request !== null) return extraWorkOfEtcd(this.#keyspace, request)
     // Most writes are puts.
     if (!mayTakeLong(operation[0] ?? 0)) return 0
     const decoded = orNull(() => decodeOperation(operation))
@@ -154,10 +180,12 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   levelOf(operation: Uint8Array): number {
-    return levelOfKvOperation(operation)
+    return operation[0] === ETCD_CODE ? ETCD_LEVEL : levelOfKvOperation(operation)
   }
 
   query(query: Uint8Array, logTimeMs = 0): Uint8Array {
+    if (query[0] === ETCD_CODE)
+      return queryEtcd(this.#keyspace, decodeEtcdRequest(query), logTimeMs)
     const decoded = decodeKvQuery(query)
     if (decoded.type === 'ttl') {
       const { item } = this.#keyspace.items.find(decoded.key)
@@ -169,9 +197,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   hash(): string {
-    const { items, leases, history, revision } = this.#keyspace
+    const { items, leases, history, revision, leaseIds, compactedRevision } = this.#keyspace
     const sum = new MultisetHash(items.hash)
     sum.add(leases.lanes)
+    sum.add(leaseIds.lanes)
+    if (compactedRevision > 0) sum.add(hashItem(COMPACTED, NOTHING, compactedRevision))
     if (revision > 0) {
       const { firstRevision, bytesMax, hash } = history
       const numbers = new ByteWriter(40).u64(revision).u64(firstRevision).u64(bytesMax)

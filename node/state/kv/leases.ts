@@ -31,6 +31,8 @@ const LEASED_KEY_BYTES = 64
 export const LEASES_MAX = 131_072
 /** The times in a list of leases have 32 bits: 49 days. */
 const LISTED_MS_MAX = 0xffff_ffff
+/** In a snapshot, in place of a time to live that needs more than 32 bits. */
+const LONG_TTL = 0xffff_ffff
 /** id, ttl, end. */
 const RECORD_BYTES = 8 + 4 + 8
 
@@ -43,8 +45,9 @@ interface Lease {
 }
 
 export class Leases {
-  /** In the order of their ids. */
-  readonly #leases: Map<number, Lease>
+  #leases: Map<number, Lease>
+  /** No id in `#leases` is higher. Null: they are not in the order of their ids, because etcd clients have leases too. */
+  #orderedUpTo: number | null
   readonly #deadlines: Deadlines
   readonly #hash: MultisetHash
   #owner: object = {}
@@ -61,6 +64,7 @@ export class Leases {
   /** No leases, or the copy-on-write clone of others. */
   constructor(from?: Leases) {
     this.#leases = new Map(from === undefined ? [] : from.#leases)
+    this.#orderedUpTo = from === undefined ? 0 : from.#orderedUpTo
     this.#deadlines = new Deadlines(from === undefined ? undefined : from.#deadlines)
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
     this.#lastId = from === undefined ? 0 : from.#lastId
@@ -73,6 +77,11 @@ export class Leases {
   /** Of the granted ones. */
   get count(): number {
     return this.#leases.size
+  }
+
+  /** The last id that `grant` has counted. */
+  get lastId(): number {
+    return this.#lastId
   }
 
   /** What the limit on the state counts. */
@@ -113,9 +122,31 @@ export class Leases {
   /** Returns the id. Null: there are too many. */
   grant(ttlMs: number): number | null {
     if (this.#leases.size >= LEASES_MAX) return null
-    const id = ++this.#lastId
+    do this.#lastId++
+    while (this.#leases.has(this.#lastId))
+    this.grantAs(this.#lastId, ttlMs)
+    return this.#lastId
+  }
+
+  /** No lease has this id, and there is room for one more. */
+  grantAs(id: number, ttlMs: number): void {
     this.#set(id, { ttlMs, endsMs: this.#endOf(ttlMs), keys: new Set(), owner: this.#owner })
-    return id
+  }
+
+  /** Of the granted ones, in ascending order. */
+  ids(): number[] {
+    return [...this.#inOrder().keys()]
+  }
+
+  /** As it was granted; null for a shared lease. */
+  ttlOf(id: number): number | null {
+    return this.#leases.get(id)?.ttlMs ?? null
+  }
+
+  /** In ascending order. A restored lease has got its keys in another one. */
+  keysIn(id: number): Uint8Array[] {
+    if (isSharedLease(id)) return this.#deadlines.keysAt(deadlineOf(id), Number.POSITIVE_INFINITY)
+    return [...(this.#leases.get(id)?.keys ?? [])].sort().map(unpackBytes)
   }
 
   /** The lease begins its whole life anew. Returns this life; null: there is no such lease. */
@@ -167,11 +198,10 @@ export class Leases {
     }
     const lease = this.#leases.get(id)
     if (lease === undefined) return []
+    const keys = this.keysIn(id)
     this.#hash.remove(hashOf(id, lease))
     this.#leases.delete(id)
     this.#nextEndMs = null
-    // A restored lease has got its keys in another order.
-    const keys = [...lease.keys].sort().map(unpackBytes)
     for (const key of keys) this.#keyBytes -= leasedKeyBytes(key)
     return keys
   }
@@ -192,7 +222,17 @@ export class Leases {
   #grantedOver(timeMs: number): number[] {
     if (timeMs < this.#noEndBeforeMs || timeMs < this.#grantedDueMs) return []
     mark('leases: one ends')
-    return [...this.#leases].flatMap(([id, { endsMs }]) => (endsMs <= timeMs ? [id] : []))
+    const over = [...this.#leases].flatMap(([id, { endsMs }]) => (endsMs <= timeMs ? [id] : []))
+    return over.sort((a, b) => a - b)
+  }
+
+  #inOrder(): ReadonlyMap<number, Lease> {
+    if (this.#orderedUpTo === null) {
+      const sorted = [...this.#leases].sort((a, b) => a[0] - b[0])
+      this.#leases = new Map(sorted)
+      this.#orderedUpTo = sorted.at(-1)?.[0] ?? 0
+    }
+    return this.#leases
   }
 
   /**
@@ -202,10 +242,11 @@ export class Leases {
   list(after: number, limit: number, nowMs: number): LeaseList {
     if (isSharedLease(after + 1)) return this.#listShared(after + 1, limit, nowMs)
     const leases: LeaseInfo[] = []
-    for (const [lease, { ttlMs, keys }] of this.#leases) {
+    for (const [lease, { ttlMs, keys }] of this.#inOrder()) {
       if (lease <= after) continue
       if (leases.length >= limit) return { leases, more: true }
-      leases.push({ lease, ttlMs, remainingMs: this.remainingMs(lease, nowMs), keys: keys.size })
+      const remainingMs = toldMs(this.remainingMs(lease, nowMs))
+      leases.push({ lease, ttlMs: toldMs(ttlMs), remainingMs, keys: keys.size })
     }
     return { leases, more: false }
   }
@@ -226,7 +267,7 @@ export class Leases {
     for (const [deadlineMs, keys] of this.#deadlines.from(deadlineOf(first))) {
       if (leases.length >= limit) return { leases, more: true }
       const lease = sharedLeaseOf(deadlineMs)
-      const remainingMs = Math.min(LISTED_MS_MAX, this.remainingMs(lease, nowMs))
+      const remainingMs = toldMs(this.remainingMs(lease, nowMs))
       leases.push({ lease, ttlMs: remainingMs, remainingMs, keys })
     }
     return { leases, more: false }
@@ -239,6 +280,7 @@ export class Leases {
   #set(id: number, lease: Lease): void {
     const before = this.#leases.get(id)
     if (before !== undefined) this.#hash.remove(hashOf(id, before))
+    else if (this.#orderedUpTo !== null) this.#orderedUpTo = id > this.#orderedUpTo ? id : null
     this.#leases.set(id, lease)
     this.#hash.add(hashOf(id, lease))
     this.#noEndBeforeMs = Math.min(this.#noEndBeforeMs, lease.endsMs)
@@ -255,11 +297,15 @@ export class Leases {
 
   // --- snapshots ------------------------------------------------------------------------------------------------
 
-  /** u64 last id, u64 log time, then each lease: u64 id, u32 time to live, u64 end. Their keys come with the items. */
+  /** u64 last id, u64 log time, then each lease: u64 id, u32 time to live (or LONG_TTL and u64), u64 end. Their keys come with the items. */
   encode(): Uint8Array {
     const writer = new ByteWriter(16 + this.#leases.size * RECORD_BYTES)
     writer.u64(this.#lastId).u64(this.#nowMs)
-    for (const [id, { ttlMs, endsMs }] of this.#leases) writer.u64(id).u32(ttlMs).u64(endsMs)
+    for (const [id, { ttlMs, endsMs }] of this.#inOrder()) {
+      writer.u64(id).u32(Math.min(ttlMs, LONG_TTL))
+      if (ttlMs >= LONG_TTL) writer.u64(ttlMs)
+      writer.u64(endsMs)
+    }
     return writer.finish()
   }
 
@@ -272,9 +318,10 @@ export class Leases {
     let last = 0
     while (reader.remaining > 0) {
       const id = reader.u64()
-      if (id <= last || id > leases.#lastId) throw new MalformedError('leases are out of order')
+      if (id <= last || isSharedLease(id)) throw new MalformedError('leases are out of order')
       last = id
-      const ttlMs = reader.u32()
+      const shortMs = reader.u32()
+      const ttlMs = shortMs === LONG_TTL ? reader.u64() : shortMs
       leases.#set(id, { ttlMs, endsMs: reader.u64(), keys: new Set(), owner: leases.#owner })
     }
     return leases
@@ -282,6 +329,11 @@ export class Leases {
 }
 
 const NOTHING = new Uint8Array(0)
+
+/** As the native protocol can carry it. A lease of an etcd client may live longer. */
+export function toldMs(timeMs: number): number {
+  return Math.min(timeMs, LISTED_MS_MAX)
+}
 
 /** What a key takes for its lease, besides what its item takes. */
 export function leasedKeyBytes(key: Uint8Array): number {

@@ -1,7 +1,8 @@
 /**
  * The key-value machine's part of a snapshot. Pure. Each record begins with a byte that says what it is:
  *   0 the leases (leases.ts); 1 a block of the history (history.ts); 2 items in the order of their keys (writeItem);
- *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision
+ *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision;
+ *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts)
  */
 import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
 import { isSharedLease, itemFrom } from '../../../protocol/protocol.ts'
@@ -15,6 +16,7 @@ const LEASES = 0
 const HISTORY = 1
 const ITEMS = 2
 const END = 3
+const ETCD = 4
 
 const NOTHING = new Uint8Array(0)
 
@@ -42,6 +44,11 @@ export function* piecesOf(keyspace: Keyspace): Generator<Uint8Array> {
   const { bytesMax, firstRevision } = keyspace.history
   const end = new ByteWriter(1 + 4 * 8).u8(END).u64(keyspace.items.size).u64(keyspace.revision)
   yield end.u64(bytesMax).u64(firstRevision).finish()
+  const { compactedRevision, leaseIds } = keyspace
+  if (compactedRevision === 0 && leaseIds.isEmpty) return
+  for (const record of leaseIds.records()) {
+    yield new ByteWriter().u8(ETCD).u64(compactedRevision).raw(record).finish()
+  }
 }
 
 /** Fills an empty keyspace. Without `isKept` only with the sizes and hashes of items and history. Both functions throw MalformedError. */
@@ -55,14 +62,16 @@ export function pieceWriter(
   const write = (piece: Uint8Array): void => {
     const reader = new ByteReader(piece)
     const type = reader.u8()
-    const isAgain = type === at && (type === HISTORY || type === ITEMS)
-    if ((type <= at && !isAgain) || (at < 0 && type !== LEASES)) {
+    const isAgain = type === at && (type === HISTORY || type === ITEMS || type === ETCD)
+    const isEarly = (at < 0 && type !== LEASES) || (at < END && type === ETCD)
+    if ((type <= at && !isAgain) || isEarly) {
       throw new MalformedError('a record is out of order')
     }
     at = type
     if (type === LEASES) keyspace.leases = Leases.decode(reader.rest())
     else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
     else if (type === END) readEnd(keyspace, reader, items)
+    else if (type === ETCD) readEtcd(keyspace, reader)
     else if (type !== ITEMS || reader.remaining === 0) throw new MalformedError('no items')
     if (type !== ITEMS) return
     const view = viewOf(piece)
@@ -90,9 +99,17 @@ export function pieceWriter(
     last = (last as Uint8Array).slice()
   }
   const finish = (): void => {
-    if (at !== END) throw new MalformedError('the last items are missing')
+    if (at !== END && at !== ETCD) throw new MalformedError('the last items are missing')
   }
   return { write, finish }
+}
+
+function readEtcd(keyspace: Keyspace, reader: ByteReader): void {
+  keyspace.compactedRevision = reader.u64()
+  if (keyspace.compactedRevision > keyspace.revision) {
+    throw new MalformedError('a revision is from the future')
+  }
+  keyspace.leaseIds.read(reader, keyspace.leases)
 }
 
 function readEnd(keyspace: Keyspace, reader: ByteReader, items: number): void {

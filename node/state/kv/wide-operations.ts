@@ -16,7 +16,7 @@ import {
   type WideOperation,
 } from '../../../protocol/protocol.ts'
 import type { Keyspace } from './keyspace.ts'
-import { LEASE_BYTES } from './leases.ts'
+import { LEASE_BYTES, toldMs } from './leases.ts'
 import { claim, growthOfClaim } from './queues.ts'
 
 type Wide = Exclude<WideOperation, Transaction>
@@ -74,12 +74,16 @@ function runLease(keyspace: Keyspace, operation: LeaseOperation): Uint8Array {
   if (isSharedLease(lease) || !keyspace.leases.has(lease))
     return encodeLeaseResult({ refused: 'no-lease', lease, ttlMs: 0 })
   if (type === 'keepLease')
-    return encodeLeaseResult({ lease, ttlMs: keyspace.leases.keep(lease) ?? 0 })
+    return encodeLeaseResult({ lease, ttlMs: toldMs(keyspace.leases.keep(lease) ?? 0) })
   keyspace.endLease(lease)
   return encodeLeaseResult({ lease, ttlMs: 0 })
 }
 
-function deleteRange(keyspace: Keyspace, range: KeyRange, revision: number): RangeDeleteResult {
+export function deleteRange(
+  keyspace: Keyspace,
+  range: KeyRange,
+  revision: number,
+): RangeDeleteResult {
   const keys = keysIn(keyspace, range, DELETED_KEYS_MAX + 1)
   const more = keys.length > DELETED_KEYS_MAX
   if (more) keys.pop()

@@ -8,6 +8,7 @@ import { ANSWER_DECODERS } from './decoders-answers.ts'
 import { CLIENT_DECODERS } from './decoders-client.ts'
 import { DISCOVERY_DECODERS } from './decoders-discovery.ts'
 import { DISK_DECODERS } from './decoders-disk.ts'
+import { ETCD_DECODERS } from './decoders-etcd.ts'
 import { GATEWAY_DECODERS } from './decoders-gateway.ts'
 import { LINK_DECODERS } from './decoders-links.ts'
 import { OPTION_DECODERS } from './decoders-options.ts'
@@ -30,6 +31,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...ADMIN_DECODERS,
   ...GATEWAY_DECODERS,
   ...STATE_DECODERS,
+  ...ETCD_DECODERS,
   ...TEXT_DECODERS,
   ...TRANSFER_DECODERS,
 ]
@@ -75,6 +77,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/access/access.ts#isLoopbackAddress': 'compares one text with a pattern',
   'node/gateway/access/access.ts#isLoopbackHost': 'compares one text with a pattern',
   'node/gateway/access/access.ts#isExpired': 'compares a number with two others',
+  'protocol/kv/keys.ts#isInRange': 'compares one key with two others',
   'protocol/kv/queries.ts#isQuery': 'looks up a type that was read before',
   'protocol/kv/comparisons.ts#readComparison': 'a part of decodeWideOperation, which has a row',
   'protocol/kv/expiry.ts#isSharedLease': 'compares a number that was read before',

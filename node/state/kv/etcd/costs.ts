@@ -1,0 +1,75 @@
+/** What a request of etcd would cost if it ran now, as in ../costs.ts. Pure. */
+import type { Span } from '../../../../protocol/etcd/messages.ts'
+import { type EtcdRequest, isReadOnly, rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
+import { itemBytes } from '../key-operations.ts'
+import type { Keyspace } from '../keyspace.ts'
+import { LEASE_BYTES } from '../leases.ts'
+
+/** So many items looked at, or bytes answered, take as long as one write. */
+const ITEMS_PER_WRITE = 8
+const BYTES_PER_WRITE = 4096
+/** More than the leader lets into the log at once. */
+const COUNTED_MAX = 200_000
+
+export function growthOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
+  const sum = (steps: readonly EtcdRequest[]): number =>
+    steps.reduce((bytes, step) => bytes + growthOfEtcd(keyspace, step), 0)
+  if (request.type === 'txn') return Math.max(sum(request.success), sum(request.failure))
+  if (request.type !== 'put') return request.type === 'grant' ? LEASE_BYTES : 0
+  const { key, ignoreValue, ignoreLease } = request
+  const { item } = keyspace.items.find(key)
+  const { value, mediaType } = ignoreValue && item ? item : { value: request.value, mediaType: '' }
+  const lease = ignoreLease && item ? item.lease : Number(request.lease !== 0n)
+  return Math.max(0, itemBytes({ key, value, lease, mediaType }) - (item ? itemBytes(item) : 0))
+}
+
+export function extraWorkOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
+  if (request.type !== 'txn') return isReadOnly(request) ? 0 : workOf(keyspace, request)
+  // A branch that only reads has a small allowance in the log.
+  const [success, failure] = [request.success, request.failure].map((steps) =>
+    steps.every(isReadOnly) ? [] : steps,
+  )
+  const { type, compare } = request
+  return workOf(keyspace, { type, compare, success: success ?? [], failure: failure ?? [] })
+}
+
+function workOf(keyspace: Keyspace, request: EtcdRequest): number {
+  switch (request.type) {
+    case 'txn': {
+      let work = 0
+      for (const one of request.compare)
+        work += Math.floor(countIn(keyspace, one) / ITEMS_PER_WRITE)
+      for (const step of request.success) work += workOf(keyspace, step)
+      for (const step of request.failure) work += workOf(keyspace, step)
+      return work
+    }
+    case 'put':
+      return request.prevKv || request.ignoreValue ? copyingWork(keyspace, request.key, 1) : 0
+    case 'range': {
+      const count = countIn(keyspace, request)
+      const answered = request.limit > 0 ? Math.min(count, request.limit) : count
+      const changes = request.revision > 0 ? Math.max(0, keyspace.revision - request.revision) : 0
+      const looking = Math.floor((count + changes) / ITEMS_PER_WRITE)
+      return looking + copyingWork(keyspace, request.key, answered)
+    }
+    case 'deleteRange': {
+      const count = countIn(keyspace, request)
+      const copying = request.prevKv ? copyingWork(keyspace, request.key, count) : 0
+      return Math.max(0, count - 1) + copying
+    }
+    case 'revoke':
+      return keyspace.leases.keysOf(keyspace.leaseIds.find(request.id, keyspace.leases))
+    default:
+      return 0
+  }
+}
+
+function countIn({ items }: Keyspace, span: Span): number {
+  return span.rangeEnd.length === 0 ? 1 : items.count(rangeOfSpan(span), COUNTED_MAX)
+}
+
+/** Of `count` items, if all are as large as the first one from `key` on. */
+function copyingWork({ items }: Keyspace, key: Uint8Array, count: number): number {
+  const [first] = items.entries(key)
+  return Math.floor((count * (first?.bytes ?? 0)) / BYTES_PER_WRITE)
+}

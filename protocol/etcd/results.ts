@@ -1,0 +1,152 @@
+/**
+ * The encoding of the results of etcd's requests. It begins with a status (kv/results.ts). `failed` is followed by a reason, and `done` by:
+ *
+ *   u8 kind, u64 revision, then for
+ *   1 range        u8 more, u64 count, u32 number of key-values, key-values
+ *   2 put          u8 whether a key-value follows
+ *   3 deleteRange  u64 deleted, u32 number of key-values, key-values
+ *   4 txn          u8 succeeded, u32 number of responses, responses in this form
+ *   5 lease        i64 id, u64 ttl + 1, u64 granted ttl, u32 number of keys, keys
+ *   6 leases       u32 number of ids, i64 each
+ *   7 revisions    u64 compacted revision
+ *
+ * A key-value is u64 createRevision, u64 modRevision, u64 version, i64 lease, bytes key, bytes value. Pure.
+ */
+import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
+import { only, RESULTS, readStatus } from '../kv/results.ts'
+import {
+  ETCD_REASONS,
+  type EtcdReason,
+  type KeyValue,
+  type KvResponse,
+  type LeaseIds,
+  type LeaseStatus,
+  type Revised,
+} from './messages.ts'
+import { readInt64, readList, TXN_DEPTH_MAX, writeInt64 } from './requests.ts'
+
+/** What a key-value takes besides its key and value. */
+export const KEY_VALUE_HEADER_BYTES = 4 * 8 + 4 + 4
+
+export interface Revisions extends Revised {
+  /** A watch cannot begin below it; 0: nothing was compacted or forgotten. */
+  readonly compactRevision: number
+}
+
+export type EtcdResult =
+  | KvResponse
+  | (LeaseStatus & { readonly type: 'lease' })
+  | (LeaseIds & { readonly type: 'leases' })
+  | (Revisions & { readonly type: 'revisions' })
+
+/** `misrouted`: a query would have to write, or an operation only reads and has a large answer. The same request must go the other way. */
+export type EtcdFailure = EtcdReason | 'misrouted'
+
+const KINDS = ['range', 'put', 'deleteRange', 'txn', 'lease', 'leases', 'revisions'] as const
+const FAILURES: readonly EtcdFailure[] = ['misrouted', ...ETCD_REASONS]
+const DONE = RESULTS.indexOf('done')
+
+export function encodeEtcdFailure(failure: EtcdFailure): Uint8Array {
+  return Uint8Array.of(RESULTS.indexOf('failed'), FAILURES.indexOf(failure))
+}
+
+/** The result follows: `writeHead`, then the fields. */
+export function beginEtcdResult(capacityBytes = 256): ByteWriter {
+  return new ByteWriter(capacityBytes).u8(DONE)
+}
+
+export function writeHead(
+  writer: ByteWriter,
+  type: EtcdResult['type'],
+  revision: number,
+): ByteWriter {
+  return writer.u8(KINDS.indexOf(type) + 1).u64(revision)
+}
+
+export function writeKeyValue(writer: ByteWriter, kv: KeyValue): void {
+  writer.u64(kv.createRevision).u64(kv.modRevision).u64(kv.version)
+  writeInt64(writer, kv.lease).bytes(kv.key).bytes(kv.value)
+}
+
+export function encodeLeaseStatus(status: LeaseStatus): Uint8Array {
+  const writer = writeInt64(writeHead(beginEtcdResult(), 'lease', status.revision), status.id)
+  writer.u64(status.ttl + 1).u64(status.grantedTtl)
+  writer.u32(status.keys.length)
+  for (const key of status.keys) writer.bytes(key)
+  return writer.finish()
+}
+
+export function encodeLeaseIds({ revision, ids }: LeaseIds): Uint8Array {
+  const writer = writeHead(beginEtcdResult(), 'leases', revision).u32(ids.length)
+  for (const id of ids) writeInt64(writer, id)
+  return writer.finish()
+}
+
+export function encodeRevisions({ revision, compactRevision }: Revisions): Uint8Array {
+  return writeHead(beginEtcdResult(18), 'revisions', revision).u64(compactRevision).finish()
+}
+
+/** Keys and values are views of the input. Throws MalformedError. */
+export function decodeEtcdResult(bytes: Uint8Array): EtcdResult | EtcdFailure {
+  const reader = new ByteReader(bytes)
+  if (readStatus(reader, STATUSES).status === 'done') return only(reader, readResult(reader))
+  const failure = FAILURES[reader.u8()]
+  if (failure === undefined) throw new MalformedError('unknown reason')
+  return only(reader, failure)
+}
+
+const STATUSES = ['done', 'failed'] as const
+
+function readResult(reader: ByteReader): EtcdResult {
+  const type = KINDS[reader.u8() - 1]
+  const revision = reader.u64()
+  switch (type) {
+    case 'lease': {
+      const [id, ttl, grantedTtl] = [readInt64(reader), reader.u64() - 1, reader.u64()]
+      return { type, revision, id, ttl, grantedTtl, keys: readList(reader, () => reader.bytes()) }
+    }
+    case 'leases':
+      return { type, revision, ids: readList(reader, readInt64) }
+    case 'revisions':
+      return { type, revision, compactRevision: reader.u64() }
+    default:
+      return readResponse(reader, type, revision, 1)
+  }
+}
+
+function readResponse(
+  reader: ByteReader,
+  type: string | undefined,
+  revision: number,
+  depth: number,
+): KvResponse {
+  switch (type) {
+    case 'range': {
+      const more = reader.flag()
+      return { type, revision, more, count: reader.u64(), kvs: readList(reader, readKeyValue) }
+    }
+    case 'put':
+      return { type, revision, prevKv: reader.flag() ? readKeyValue(reader) : null }
+    case 'deleteRange':
+      return { type, revision, deleted: reader.u64(), prevKvs: readList(reader, readKeyValue) }
+    case 'txn': {
+      if (depth > TXN_DEPTH_MAX) throw new MalformedError('transactions are nested too deeply')
+      const readStep = (): KvResponse =>
+        readResponse(reader, KINDS[reader.u8() - 1], reader.u64(), depth + 1)
+      return { type, revision, succeeded: reader.flag(), responses: readList(reader, readStep) }
+    }
+    default:
+      throw new MalformedError('unknown result of etcd')
+  }
+}
+
+function readKeyValue(reader: ByteReader): KeyValue {
+  return {
+    createRevision: reader.u64(),
+    modRevision: reader.u64(),
+    version: reader.u64(),
+    lease: readInt64(reader),
+    key: reader.bytes(),
+    value: reader.bytes(),
+  }
+}

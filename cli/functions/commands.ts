@@ -38,6 +38,9 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
     help: 'run the deployed functions beside a node of this machine, as `join --functions` does',
     flags: {
       'listen HOST:PORT': 'where to serve them (default: 127.0.0.1, and 7790 or a free port)',
+      'trust-proxy NET,...': "as join's --functions-trust-proxy",
+      'idle D': "as join's --functions-idle",
+      unconfined: "as join's --functions-unconfined",
       ...CLIENT,
     },
     load: async () => (await import('./serve.ts')).serve,

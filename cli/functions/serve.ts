@@ -1,14 +1,20 @@
 /** `raft-p2p serve`: runs the deployed functions beside a node. */
-import { NOT_ON_BUN } from '../../node/functions/record.ts'
 import { parseHostPort } from '../../node/options/config.ts'
-import { EXIT, type Run, textFlag, UsageError } from '../command.ts'
+import { parseDurationMs } from '../../protocol/duration.ts'
+import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { findCluster } from '../connect/find-cluster.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
 import { harmless } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'
+import { hostSettings } from './host-settings.ts'
 
 export const serve: Run = async (invocation) => {
-  if ('Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
+  const idle = textFlag(invocation, 'idle')
+  const idleMs = idle === null ? undefined : parseDurationMs(idle)
+  if (idleMs === null) throw new UsageError(`--idle takes a duration such as 30s, not "${idle}"`)
+  const proxies = textFlag(invocation, 'trust-proxy')?.split(',') ?? []
+  const unconfined = switchFlag(invocation, 'unconfined')
+  const settings = hostSettings({ proxies, idleMs, unconfined }, '--')
   const text = textFlag(invocation, 'listen') ?? '127.0.0.1'
   const hasPort = /(^|:)\d+$/.test(text)
   const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
@@ -21,7 +27,7 @@ export const serve: Run = async (invocation) => {
   }
   const how = { role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false } as const
   const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })
-  const host = new FunctionHost({ connect, urls, tls, log })
+  const host = new FunctionHost({ connect, urls, tls, log, ...settings })
   try {
     const url = await host.start({ host: listen.host, port: hasPort ? listen.port : null })
     io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)

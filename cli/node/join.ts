@@ -3,7 +3,6 @@
  * signals and the end of the process; the node itself is node.ts.
  */
 
-import { NOT_ON_BUN } from '../../node/functions/record.ts'
 import { logReading, type SettledTopic, settleTopic } from '../../node/local/settle-topic.ts'
 import {
   LIMITS,
@@ -37,7 +36,7 @@ import { onEndingSignal } from '../signals.ts'
 import { surviveExhaustion } from './exhaustion.ts'
 import { JoinStory } from './join-story.ts'
 import { ownMachine } from './own-machine.ts'
-import { serveBeside } from './serve-beside.ts'
+import { serveBeside, serveFlags } from './serve-beside.ts'
 import { idleIfLeft, markWhenLeft } from './stay-left.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
@@ -58,7 +57,6 @@ export const join: Run = async (invocation) => {
       `a node runs on Linux and macOS, on Windows inside WSL, but not on ${process.platform}`,
     )
   }
-  if (options.functions && 'Bun' in globalThis) throw new UsageError(NOT_ON_BUN)
   // The reader of the log may end. The node continues.
   io.stderr.on('error', () => {})
   const output = {
@@ -123,6 +121,7 @@ interface Prepared {
 
 async function runNode(invocation: Invocation, prepared: Prepared): Promise<number> {
   const { options, parsed, log, story } = prepared
+  const functionFlags = options.functions ? serveFlags(options) : []
   surviveExhaustion(log)
   if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
   const ending = new Ending(log)
@@ -142,7 +141,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   ending.attach(() => node.stop())
   if (options.functions) {
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
-    node.beforeStop = serveBeside({ directory: node.directory, listen, log })
+    node.beforeStop = serveBeside({ directory: node.directory, listen, flags: functionFlags, log })
   }
   if (options.stayLeft) markWhenLeft(node)
   if (story !== null) {

@@ -4,7 +4,9 @@
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import type { NodeOptions } from '../../node/options/config.ts'
 import type { Log } from '../../node/options/log.ts'
+import { hostSettings } from '../functions/host-settings.ts'
 import { ownCommand } from '../own-command.ts'
 
 const RESTART_MS = 1000
@@ -13,18 +15,31 @@ export interface Beside {
   /** The data directory of the node. */
   readonly directory: string
   readonly listen: { readonly host: string; readonly port?: number }
+  /** Further flags of `serve`. */
+  readonly flags: readonly string[]
   readonly log: Log
 }
 
+/** Throws UsageError for what `serve` would refuse, so that the node does not start without its functions. */
+export function serveFlags(options: NodeOptions): string[] {
+  const { functionsTrustProxy: proxies, functionsIdleMs, functionsUnconfined: unconfined } = options
+  hostSettings({ proxies, unconfined }, '--functions-')
+  return [
+    `--idle=${functionsIdleMs}`,
+    ...(proxies.length > 0 ? [`--trust-proxy=${proxies}`] : []),
+    ...(unconfined ? ['--unconfined'] : []),
+  ]
+}
+
 /** Returns what ends it. That resolves when another machine can do its work. */
-export function serveBeside({ directory, listen, log }: Beside): () => Promise<void> {
+export function serveBeside({ directory, listen, flags, log }: Beside): () => Promise<void> {
   const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
   const address = listen.port === undefined ? host : `${host}:${listen.port}`
   let isOver = false
   let end = async (): Promise<void> => {}
   const start = (): void => {
     if (isOver) return
-    const [file, args] = ownCommand('serve', '--data', directory, '--listen', address)
+    const [file, args] = ownCommand('serve', '--data', directory, '--listen', address, ...flags)
     const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
     for (const output of [child.stdout, child.stderr]) {

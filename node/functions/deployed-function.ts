@@ -1,17 +1,34 @@
-/** One function on this machine: its process, its schedule and the changes that it hears of. */
+/** One function on this machine: which version it serves, and that version's process, which runs only while there is work. */
+import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
 import type { Access } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
-import { FUNCTIONS_PREFIX, type FunctionRecord, keyOf, scheduleNameOf, textOf } from './record.ts'
-import { sourceOf } from './source.ts'
+import type { FunctionEvent } from './messages.ts'
+import type { FunctionStatus } from './presence.ts'
+import type { FunctionRecord } from './record.ts'
+import { packedSourceOf, unpackSource } from './source.ts'
+import { followTriggers } from './triggers.ts'
 
-export interface FunctionParts {
+export interface FunctionSettings {
   /** How functions reach the cluster. */
   readonly urls: readonly string[]
   readonly tls: TlsTrust
   /** What functions print, and what happens to them. */
   readonly log: (name: string, line: string) => void
+  /** A process without work is stopped after this time. Default 30 s; `Infinity`: never. */
+  readonly idleMs?: number
+  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers count. */
+  readonly trustedProxies?: readonly string[]
+  /** Lets functions run on Bun. */
+  readonly unconfined?: boolean
+}
+
+export interface FunctionParts extends FunctionSettings {
+  /** Takes a connection that a process has given back. */
+  readonly adopt: (socket: Socket) => void
+  /** `record` or `failed` has changed. */
+  readonly changed: () => void
 }
 
 export interface Deployment {
@@ -22,173 +39,223 @@ export interface Deployment {
   readonly access: Access
 }
 
-/** A function that has just been deployed, or whose process has just ended, is waited for. */
-const READY_MS_MAX = 10_000
+interface Version {
+  readonly record: FunctionRecord
+  readonly revision: number
+  /** Kept compressed, since an idle function should cost little. Null: not read yet. */
+  packed: Uint8Array | null
+}
+
+const IDLE_MS_DEFAULT = 30_000
+/** A new version is started to see that it starts. Twenty deploys in a row must not leave twenty processes. */
+const UNUSED_MS_MAX = 3000
 const RESTART_MS_MIN = 500
 const RESTART_MS_MAX = 30_000
+/** As long as a job may take. */
+const REPLACED_MS_MAX = 15 * 60_000
+const REMOVED_MS_MAX = 30_000
+const REASON_CHARS_MAX = 2000
 
 export class DeployedFunction {
+  /** The newest, whether it starts or not. */
   deployment: Deployment
+  failed: FunctionStatus['failed'] = null
+  /** Takes new work. Null: `wake` starts one. */
+  running: FunctionProcess | null = null
   readonly #parts: FunctionParts
-  #process: Promise<FunctionProcess>
-  #events = new AbortController()
-  #isOver = false
+  #newest: Version
+  #served: Version | null = null
+  /** The start of `#served`, or of `#newest` while none is served. It never rejects. */
+  #starting: Promise<void> | null = null
+  /** Also the retired ones that still finish their work. */
+  readonly #processes = new Set<FunctionProcess>()
+  #triggers = new AbortController()
   /** Ends when another machine may hear of the changes. */
   #following: Promise<void> = Promise.resolve()
+  #isOver = false
 
-  constructor(deployment: Deployment, parts: FunctionParts) {
+  /** `isNew`: it was deployed while this host ran, and is started at once. Any other waits for work. */
+  constructor(deployment: Deployment, isNew: boolean, parts: FunctionParts) {
     this.deployment = deployment
     this.#parts = parts
-    this.#process = this.#started()
+    this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
+    if (isNew) void this.#tryUntilServed(this.#newest)
+    else this.#serve(this.#newest)
+  }
+
+  /** The version whose addresses count. */
+  get record(): FunctionRecord {
+    return (this.#served ?? this.#newest).record
+  }
+
+  get version(): number | null {
+    return this.#served?.record.version ?? null
+  }
+
+  /** Calls `use` with a process, in a turn in which that cannot retire. Rejects when none starts. */
+  async wake<T>(use: (process: FunctionProcess) => T): Promise<Awaited<T>> {
+    // Twice, since another version may overtake the start that it waits for.
+    for (let starts = 0; this.running === null; starts++) {
+      if (this.#served !== null && starts < 2) {
+        this.#starting ??= this.#awaited(this.#restart(this.#served))
+      }
+      if (this.#starting === null || starts === 2) {
+        throw new Error(`the function ${this.record.name} does not run`)
+      }
+      await this.#starting
+    }
+    return await use(this.running)
+  }
+
+  /** The version before answers until the new one is ready, and stays if that cannot start. */
+  renew(deployment: Deployment): void {
+    const before = this.deployment
+    this.deployment = deployment
+    const { record, revision, access } = deployment
+    const isSameVersion =
+      record.version === before.record.version && record.deployedAt === before.record.deployedAt
+    if (!isSameVersion) {
+      this.#newest = { record, revision, packed: null }
+      void this.#tryUntilServed(this.#newest)
+    }
+    if (access === before.access) return
+    // The host has connected anew.
+    if (access.writeToken !== before.access.writeToken) this.#replace(null, REPLACED_MS_MAX)
     this.#listen()
   }
 
-  /** Rejects when none becomes ready in time. */
-  process(): Promise<FunctionProcess> {
-    return new Promise((resolve, reject) => {
-      const { name } = this.deployment.record
-      const late = setTimeout(
-        () => reject(new Error(`the function ${name} does not run`)),
-        READY_MS_MAX,
-      )
-      void this.#process.then((process) => {
-        clearTimeout(late)
-        resolve(process)
-      })
-    })
-  }
-
-  /** The process before answers until the new one is ready, and stays if that cannot start. */
-  renew(deployment: Deployment): void {
-    this.deployment = deployment
-    const next = this.#started()
-    void next.then((process) => {
-      if (this.deployment !== deployment || this.#isOver) return process.kill()
-      void this.#process.then((old) => old.retire())
-      this.#process = next
-      // Not earlier: the old code may have no handler for the new schedule or keys.
-      this.#listen()
-    })
-  }
-
+  /** Resolves when its processes have ended, and another machine can do its work. */
   async end(): Promise<void> {
     this.#isOver = true
-    this.#events.abort()
-    void this.#process.then((process) => process.retire())
-    await this.#following
+    this.#served = null
+    this.#listen()
+    this.#replace(null, REMOVED_MS_MAX)
+    await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
   }
 
-  /** Tries again until one is ready. It is replaced when it ends. */
-  async #started(): Promise<FunctionProcess> {
-    const { urls, tls, log } = this.#parts
-    const { deployment } = this
-    const { record, access } = deployment
-    const { name } = record
-    for (let waitMs = RESTART_MS_MIN; ; waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
-      try {
-        const started = new FunctionProcess({
-          start: {
-            ...record,
-            ...(await sourceOf(access.client, record)),
-            type: 'start',
-            urls,
-            token: access.writeToken,
-            tls,
-          },
-          printed: (line) => log(name, line),
-        })
-        await started.ready
-        log(name, `version ${record.version} is ready`)
-        void started.ended.then((reason) => this.#ended(started, reason))
-        return started
-      } catch (error) {
-        log(name, `version ${record.version} does not start: ${(error as Error).message}`)
-      }
-      await pause(waitMs)
-      // Another version has come: it has a process of its own.
-      if (this.#isOver || this.deployment !== deployment) return new Promise(() => {})
+  async #tryUntilServed(version: Version): Promise<void> {
+    const isWanted = (): boolean => this.#newest === version && !this.#isOver
+    for (let waitMs = RESTART_MS_MIN; isWanted(); waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
+      const tried = this.#start(version).then((process) => {
+        if (process === null) return
+        if (!isWanted()) return process.kill()
+        this.#parts.log(version.record.name, `version ${version.record.version} is ready`)
+        this.failed = null
+        this.#replace(process, REPLACED_MS_MAX)
+        // Not earlier: the old code may have no handler for the new schedule or keys.
+        this.#serve(version)
+        this.#parts.changed()
+      })
+      if (this.#served === null) this.#starting = this.#awaited(tried)
+      await tried
+      if (this.#served === version) return
+      await pause(waitMs, null, { ref: false })
     }
   }
 
-  async #ended(process: FunctionProcess, reason: string): Promise<void> {
-    if (this.#isOver || process !== (await this.#process)) return
-    this.#parts.log(this.deployment.record.name, `the process ended: ${reason}`)
-    this.#process = this.#started()
+  async #restart(version: Version): Promise<void> {
+    const process = await this.#start(version)
+    if (this.#served !== version) return process?.kill()
+    this.running = process
+    if (process !== null || this.#newest !== version) return
+    // Until it starts again, other machines must take its ticks and changes.
+    this.#serve(null)
+    this.#parts.changed()
+    void this.#tryUntilServed(version)
   }
 
-  // --- events -------------------------------------------------------------------------------------------------------
+  #awaited(start: Promise<void>): Promise<void> {
+    const starting = start.then(() => {
+      if (this.#starting === starting) this.#starting = null
+    })
+    return starting
+  }
+
+  /** Null: it does not start, which is logged and reported. */
+  async #start(version: Version): Promise<FunctionProcess | null> {
+    const { name, version: number } = version.record
+    try {
+      version.packed ??= await packedSourceOf(this.deployment.access.client, version.record)
+      const { writeToken } = this.deployment.access
+      const process = this.#spawn(version.record, version.packed)
+      await process.ready
+      if (writeToken === this.deployment.access.writeToken) return process
+      process.kill()
+      return this.#start(version)
+    } catch (error) {
+      const { message } = error as Error
+      if (this.#isOver) return null
+      for (const line of `version ${number} does not start: ${message}`.split('\n')) {
+        this.#parts.log(name, line)
+      }
+      if (version !== this.#newest) return null
+      this.failed = { version: number, reason: message.slice(0, REASON_CHARS_MAX) }
+      this.#parts.changed()
+      return null
+    }
+  }
+
+  #spawn(record: FunctionRecord, packed: Uint8Array): FunctionProcess {
+    const { urls, tls, log, adopt, trustedProxies = [], unconfined = false } = this.#parts
+    const { name, bindings, settings, secrets } = record
+    const runnable = { ...unpackSource(packed), name, bindings, settings, secrets }
+    const token = this.deployment.access.writeToken
+    const process: FunctionProcess = new FunctionProcess({
+      start: { ...runnable, urls, token, tls, trustedProxies },
+      unconfined,
+      adopt,
+      printed: (line) => log(name, line),
+      idle: (idleMs, wasUsed) => this.#stopIfIdle(process, idleMs, wasUsed),
+    })
+    const joined = process.ready.then(async () => {
+      this.#processes.add(process)
+      const reason = await process.ended
+      this.#processes.delete(process)
+      if (this.running === process) this.running = null
+      if (reason !== '') log(name, `the process ended: ${reason}`)
+    })
+    joined.catch(() => {})
+    return process
+  }
+
+  /** Work that has just arrived is finished there, without a limit. */
+  #stopIfIdle(process: FunctionProcess, idleMs: number, wasUsed: boolean): void {
+    const { idleMs: limitMs = IDLE_MS_DEFAULT } = this.#parts
+    if (process !== this.running || limitMs === Number.POSITIVE_INFINITY) return
+    if (idleMs < (wasUsed ? limitMs : Math.min(limitMs, UNUSED_MS_MAX))) return
+    this.running = null
+    process.retire()
+  }
+
+  #replace(next: FunctionProcess | null, limitMs: number): void {
+    this.running = next
+    for (const old of this.#processes) {
+      if (old === next) continue
+      old.retire()
+      old.limit(limitMs, `it was still busy ${limitMs / 1000} s after it was replaced or removed`)
+    }
+  }
+
+  #serve(version: Version | null): void {
+    this.#served = version
+    this.#listen()
+  }
 
   #listen(): void {
-    this.#events.abort()
-    this.#events = new AbortController()
-    const { signal } = this.#events
-    const { record } = this.deployment
-    const { crons, watch, name } = record
+    this.#triggers.abort()
+    if (this.#served === null) return
+    this.#triggers = new AbortController()
+    const { signal } = this.#triggers
+    const { record, revision } = this.#served
     const { client } = this.deployment.access
-    const { log } = this.#parts
+    const log = (line: string): void => this.#parts.log(record.name, line)
+    const run = async (event: FunctionEvent): Promise<void> => {
+      const error = await this.wake((process) => process.run(event))
+      if (error !== null) log(`${event.event} failed: ${error}`)
+    }
     const failed = (error: unknown): void => {
-      if (!signal.aborted) log(name, `${error}`)
+      if (!signal.aborted) log(`${error}`)
     }
-    for (const cron of crons) {
-      const run = ({ at }: { readonly at: Date }) =>
-        this.#run('scheduled', { cron: cron.text, at, scheduledTime: +at })
-      client
-        .schedule(scheduleNameOf(record, cron), cron.expression, run, { signal, onError: failed })
-        .catch(failed)
-    }
-    if (watch !== null) this.#following = this.#followChanges(watch, signal, failed)
-  }
-
-  /** On one machine at a time, from where the last one has stopped. */
-  async #followChanges(
-    prefix: string,
-    signal: AbortSignal,
-    failed: (error: unknown) => void,
-  ): Promise<void> {
-    const { client } = this.deployment.access
-    const { name } = this.deployment.record
-    const start = `${this.deployment.revision + 1} 0`
-    const place = `${keyOf(name)}/place`
-    while (!signal.aborted) {
-      try {
-        await client.lock(
-          `${keyOf(name)}/changes`,
-          async (held) => {
-            await client.cas(place, null, start)
-            const stored = (await client.get(place)) ?? start
-            let [revision, done] = stored.split(' ').map(Number) as [number, number]
-            let skip = done
-            // It aborts with `signal` too.
-            const until = held.signal
-            for await (const event of client.watch(prefix, { from: revision, signal: until })) {
-              const key = textOf(event.key)
-              if (event.revision === revision && skip-- > 0) continue
-              done = event.revision === revision ? done + 1 : 1
-              revision = event.revision
-              if (key.startsWith(FUNCTIONS_PREFIX)) continue
-              const value = event.type === 'put' ? textOf(event.value) : null
-              await this.#run('changed', { type: event.type, key, value, revision })
-              await client.put(place, `${revision} ${done}`)
-            }
-          },
-          { signal },
-        )
-      } catch (error) {
-        failed(error)
-        // The history was too short for the time without a host: go on from now.
-        if ((error as { code?: string }).code === 'compacted') {
-          await client
-            .append(place, '')
-            .then(({ revision }) => client.put(place, `${revision} 0`))
-            .catch(failed)
-        }
-        if (!signal.aborted) await pause(1000)
-      }
-    }
-  }
-
-  async #run(event: 'scheduled' | 'changed', about: unknown): Promise<void> {
-    const error = await (await this.process()).run(event, about)
-    if (error !== null) this.#parts.log(this.deployment.record.name, `${event} failed: ${error}`)
+    this.#following = followTriggers({ client, record, revision, run, failed, signal })
   }
 }

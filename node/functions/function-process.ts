@@ -1,24 +1,26 @@
-/**
- * The process of one version of a function, as its host sees it. The runtime lets it read its own program only, write no file and start no
- * process. One that stops answering is ended.
- */
+/** The process of one version of a function, as its host sees it. One that stops answering is ended. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http'
+import { randomUUID } from 'node:crypto'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
-import { pipeline } from 'node:stream/promises'
-import { fileURLToPath } from 'node:url'
-import type { FromFunction, FunctionEvent, Runnable, ToFunction } from './messages.ts'
-import { NO_BINDINGS, NOT_ON_BUN } from './record.ts'
-
-export type { FromFunction, ToFunction }
+import type { Duplex } from 'node:stream'
+import { childCommand, childEnvironment } from './child-command.ts'
+import { Forwarder } from './forward.ts'
+import type { FromFunction, FunctionEvent, Runnable, StartMessage, ToFunction } from './messages.ts'
+import { NO_BINDINGS } from './record.ts'
 
 export interface FunctionProcessParts {
-  readonly start: ToFunction & { readonly type: 'start' }
+  readonly start: Omit<StartMessage, 'type' | 'peerKey'>
+  readonly unconfined: boolean
   /** What the function prints. */
   readonly printed: (line: string) => void
+  /** Told about once a second while it has no work. `wasUsed`: it has had some. */
+  readonly idle: (idleMs: number, wasUsed: boolean) => void
+  /** Takes a connection that the process has given back. */
+  readonly adopt: (socket: Socket) => void
 }
 
-const HEAP_MB_MAX = 256
 /** Buffers lie outside of the heap. */
 const MEMORY_MB_MAX = 512
 const START_MS_MAX = 15_000
@@ -27,148 +29,189 @@ const HIDDEN_CHARS_MIN = 4
 const PING_MS = 1000
 /** An endless loop answers no ping. */
 const SILENT_MS_MAX = 10_000
-const ANSWER_MS_MAX = 30_000
 const EVENT_MS_MAX = 15 * 60_000
-const RETIRE_MS_MAX = 30_000
 
 export class FunctionProcess {
   /** Rejects when the code cannot be loaded. */
   readonly ready: Promise<void>
+  /** With the reason; empty if the host had no more use for it. */
   readonly ended: Promise<string>
-  readonly #child: ChildProcess
   /** What the module has. */
   exports: readonly string[] = []
-  #port = 0
-  #heardMs = performance.now()
+  readonly #parts: Omit<FunctionProcessParts, 'start'>
+  readonly #child: ChildProcess
+  readonly #peerKey = randomUUID()
+  readonly #secretLines: readonly string[]
+  #forwarder: Forwarder | null = null
+  /** All limits count by this clock. It advances with each ping, so a pause of the machine counts as one second. */
+  #nowMs = 0
+  #heardMs = 0
+  #usedMs: number | null = null
+  #readyMs = 0
+  readonly #deadlines = new Set<{ readonly atMs: number; readonly problem: string }>()
   #lastId = 0
   readonly #events = new Map<number, (error: string | null) => void>()
-  /** Requests and events under way. */
+  /** Forwarded requests and events under way. */
   #open = 0
+  /** Connections that wait in the IPC queue. */
+  readonly #unsent = new Set<Socket>()
   #isRetired = false
-  #problem = ''
-  readonly #secretLines: readonly string[]
+  /** Why the host has killed it. */
+  #problem: string | null = null
+  #firstError = ''
 
-  constructor({ start, printed }: FunctionProcessParts) {
+  constructor({ start, ...parts }: FunctionProcessParts) {
+    this.#parts = parts
     this.#secretLines = Object.values(start.secrets)
       .flatMap((secret) => secret.split(/[\r\n]/).map((line) => line.trim()))
       .filter((line) => line.length >= HIDDEN_CHARS_MIN)
       .sort((a, b) => b.length - a.length)
-    const [file, ...args] = commandLine()
-    this.#child = spawn(file as string, args, {
-      // No secret of this process is for the function.
-      env: { PATH: process.env.PATH, HOME: '/', NO_COLOR: '1' },
+    this.#child = spawn(...childCommand(parts.unconfined), {
+      env: childEnvironment(),
       cwd: '/',
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
-    for (const stream of [this.#child.stdout, this.#child.stderr]) {
-      if (stream === null) continue
-      createInterface({ input: stream }).on('line', (raw) => {
-        const line = this.#withoutSecrets(raw)
-        if (this.#port === 0 && /^(error: .*)?\w*Error/.test(line)) this.#problem ||= line
-        // Its address holds all of its code.
-        printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))
-      })
-    }
     this.ended = new Promise((resolve) => {
-      this.#child.once('error', ({ message }) => resolve(message))
+      this.#child.on('error', ({ message }) => resolve(message))
       this.#child.once('close', (code, signal) => {
-        resolve(this.#problem || `it ended with ${signal ?? `code ${code}`}`)
+        resolve(this.#problem ?? (this.#firstError || `it ended with ${signal ?? `code ${code}`}`))
       })
     })
-    this.ready = new Promise((resolve, reject) => {
-      const timer = setTimeout(() => this.kill('it did not start in time'), START_MS_MAX)
+    this.ready = this.#untilReady()
+    this.ready.catch(() => {})
+    for (const stream of [this.#child.stdout, this.#child.stderr]) {
+      if (stream) createInterface({ input: stream }).on('line', (line) => this.#print(line))
+    }
+    const timer = setInterval(() => this.#tick(), PING_MS)
+    void this.ended.then(() => {
+      clearInterval(timer)
+      for (const socket of this.#unsent) socket.destroy()
+    })
+    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey })
+  }
+
+  /** Passes a request on, and the answer back. */
+  request(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    this.#forwarder?.request(incoming, outgoing, this.#done)
+    this.#begin()
+  }
+
+  upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer): void {
+    this.#forwarder?.upgrade(incoming, socket, head, this.#done)
+    this.#begin()
+  }
+
+  /** The process serves this paused connection itself, until it retires. */
+  take(socket: Socket): void {
+    this.#unsent.add(socket)
+    this.#child.send({ type: 'connection' } satisfies ToFunction, socket, (error) => {
+      this.#unsent.delete(socket)
+      if (error) socket.destroy()
+    })
+  }
+
+  /** Resolves with what the function threw, or null. */
+  async run(event: FunctionEvent): Promise<string | null> {
+    this.#begin()
+    const id = ++this.#lastId
+    const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
+    this.#tell({ type: 'event', id, ...event })
+    const cancel = this.limit(EVENT_MS_MAX, `${event.event} did not end in time`)
+    const error = await done
+    cancel()
+    this.#events.delete(id)
+    this.#done()
+    return error
+  }
+
+  /** It must get no further work. It ends when it has finished what it has begun. */
+  retire(): void {
+    if (this.#isRetired) return
+    this.#isRetired = true
+    this.#tell({ type: 'retire' })
+    if (this.#open === 0) this.#tell({ type: 'finish' })
+  }
+
+  /** Kills it after this time. Returns what cancels that. */
+  limit(durationMs: number, problem: string): () => void {
+    const deadline = { atMs: this.#nowMs + durationMs, problem }
+    this.#deadlines.add(deadline)
+    return () => void this.#deadlines.delete(deadline)
+  }
+
+  kill(problem = ''): void {
+    this.#problem ??= problem
+    this.#child.kill('SIGKILL')
+  }
+
+  #untilReady(): Promise<void> {
+    const cancel = this.limit(START_MS_MAX, 'it did not start in time')
+    return new Promise((resolve, reject) => {
       void this.ended.then((reason) => {
-        clearTimeout(timer)
         reject(new Error(reason))
+        for (const end of this.#events.values()) end(reason || 'its process was ended')
       })
-      this.#child.on('message', (message: FromFunction) => {
-        if (message.type !== 'ready') return this.#hear(message)
-        clearTimeout(timer)
-        this.#port = message.port
+      this.#child.on('message', (message: FromFunction, socket) => {
+        this.#heardMs = this.#nowMs
+        if (message?.type !== 'ready') return this.#hear(message, socket as Socket | undefined)
+        cancel()
+        this.#forwarder = new Forwarder(message.port, this.#peerKey)
+        this.#readyMs = this.#nowMs
+        this.#firstError = ''
         this.exports = message.exports
         resolve()
       })
     })
-    this.ready.catch(() => {})
-    this.#watch()
-    this.#tell(start)
   }
 
-  /** Passes a request on, and the answer back. */
-  async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  #begin(): void {
     this.#open++
-    try {
-      const answer = await this.#forward(request)
-      response.writeHead(answer.statusCode ?? 502, answer.rawHeaders)
-      await pipeline(answer, response)
-    } finally {
-      this.#open--
-      this.#endIfIdle()
+    this.#usedMs = this.#nowMs
+  }
+
+  readonly #done = (): void => {
+    this.#usedMs = this.#nowMs
+    if (--this.#open === 0 && this.#isRetired) this.#tell({ type: 'finish' })
+  }
+
+  /** The module can send messages too, and some packages do so for a process manager. */
+  #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
+    switch (message?.type) {
+      case 'pong':
+        if (message.memoryMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB`)
+        else if (message.isUsed || this.#open > 0) this.#usedMs = this.#nowMs
+        else this.#parts.idle(this.#nowMs - (this.#usedMs ?? this.#readyMs), this.#usedMs !== null)
+        break
+      case 'done':
+        this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
+        break
+      case 'connection':
+        if (socket !== undefined) this.#parts.adopt(socket)
+        break
+      case 'failed':
+        this.kill(this.#withoutSecrets(`${message.reason}`))
+        break
+      case 'finished':
+        this.kill()
     }
   }
 
-  /** Resolves with what the function threw, or null. */
-  async run(event: FunctionEvent['event'], about: unknown): Promise<string | null> {
-    this.#open++
-    const id = ++this.#lastId
-    const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
-    this.#tell({ type: 'event', id, event, about } as ToFunction)
-    const late = setTimeout(() => this.kill(`${event} did not end in time`), EVENT_MS_MAX)
-    try {
-      return await Promise.race([done, this.ended])
-    } finally {
-      clearTimeout(late)
-      this.#events.delete(id)
-      this.#open--
-      this.#endIfIdle()
-    }
+  #tick(): void {
+    this.#nowMs += PING_MS
+    for (const { atMs, problem } of this.#deadlines) if (this.#nowMs > atMs) this.kill(problem)
+    if (this.#nowMs - this.#heardMs > SILENT_MS_MAX) this.kill('it did not answer any more')
+    else this.#tell({ type: 'ping' })
   }
 
-  /** Another version takes the new requests. This one ends what it has begun. */
-  retire(): void {
-    this.#isRetired = true
-    this.#endIfIdle()
-    setTimeout(() => this.kill(), RETIRE_MS_MAX).unref()
-  }
-
-  kill(problem = ''): void {
-    if (problem !== '') this.#problem = problem
-    this.#child.kill('SIGKILL')
-  }
-
-  #forward(request: IncomingMessage): Promise<IncomingMessage> {
-    return new Promise((resolve, reject) => {
-      const { method, url, rawHeaders: headers } = request
-      const where = { host: '127.0.0.1', port: this.#port, agent: false, method, path: url }
-      const forwarded = httpRequest({ ...where, headers, timeout: ANSWER_MS_MAX })
-      forwarded.once('response', resolve).once('error', reject)
-      forwarded.once('timeout', () => forwarded.destroy(new Error('the function did not answer')))
-      pipeline(request, forwarded).catch(reject)
-    })
-  }
-
-  #hear(message: Exclude<FromFunction, { type: 'ready' }>): void {
-    this.#heardMs = performance.now()
-    if (message.type === 'failed') this.kill(this.#withoutSecrets(message.reason))
-    else if (message.type === 'done') {
-      this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
-    } else if (message.memoryMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB`)
+  #print(raw: string): void {
+    const line = this.#withoutSecrets(raw)
+    if (this.#forwarder === null && /^(error: .*)?\w*Error/.test(line)) this.#firstError ||= line
+    // Its address holds all of its code.
+    this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))
   }
 
   #withoutSecrets(text: string): string {
     return this.#secretLines.reduce((rest, secret) => rest.replaceAll(secret, '[secret]'), text)
-  }
-
-  #watch(): void {
-    const timer = setInterval(() => {
-      if (performance.now() - this.#heardMs > SILENT_MS_MAX) this.kill('it did not answer any more')
-      else this.#tell({ type: 'ping' })
-    }, PING_MS)
-    void this.ended.then(() => clearInterval(timer))
-  }
-
-  #endIfIdle(): void {
-    if (this.#isRetired && this.#open === 0) this.kill()
   }
 
   #tell(message: ToFunction): void {
@@ -189,40 +232,11 @@ export async function exportsOf(module: string | Runnable): Promise<readonly str
           secrets: {},
         }
       : module
-  const start = { ...runnable, type: 'start', urls: [], token: '', tls: {} } as const
-  const process = new FunctionProcess({ start, printed: () => {} })
+  const start = { ...runnable, urls: [], token: '', tls: {}, trustedProxies: [] }
+  const ignore = (): void => {}
+  const parts = { start, unconfined: false, printed: ignore, idle: ignore, adopt: ignore }
+  const process = new FunctionProcess(parts)
   await process.ready
   process.kill()
   return process.exports
-}
-
-/** With the permissions that the runtime knows. Throws where there are none. */
-function commandLine(): string[] {
-  // One file with all that it imports (scripts/bundle-function.ts).
-  const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
-  if ('Bun' in globalThis) throw new Error(NOT_ON_BUN)
-  if ('Deno' in globalThis) {
-    const heap = `--v8-flags=--max-old-space-size=${HEAP_MB_MAX}`
-    return [
-      process.execPath,
-      'run',
-      heap,
-      '--allow-net',
-      '--allow-env',
-      `--allow-read=${child}`,
-      child,
-    ]
-  }
-  const known = process.allowedNodeEnvironmentFlags
-  return [
-    process.execPath,
-    known.has('--permission') ? '--permission' : '--experimental-permission',
-    `--allow-fs-read=${child}`,
-    // Since Node 25 the network needs a permission.
-    ...(known.has('--allow-net') ? ['--allow-net'] : []),
-    `--max-old-space-size=${HEAP_MB_MAX}`,
-    '--experimental-vm-modules',
-    '--no-warnings',
-    child,
-  ]
 }

@@ -1,7 +1,10 @@
 /** A function's process as its host needs it: IPC, sockets, and the count of unfinished work. It knows nothing of the Fetch API. */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { inNetworks } from '../../discovery/addresses.ts'
+import { markCaller, type Trust } from './caller.ts'
+import { HttpServer } from './http-server.ts'
 import type { FromFunction, FunctionEvent, StartMessage, ToFunction } from './messages.ts'
 
 /**
@@ -16,7 +19,14 @@ export interface Handlers {
   readonly event: (event: FunctionEvent) => Promise<unknown>
 }
 
-let handlers: Handlers | null = null
+const FINISH_POLL_MS = 50
+
+let trust: Trust
+let handlers: Handlers
+let http: HttpServer | null = null
+/** Promises of `waitUntil` that have not settled. */
+let awaited = 0
+let isRetired = false
 
 /** Resolves with the host's first message. From now on the process ends with its host. */
 export function linkToHost(): Promise<StartMessage> {
@@ -24,10 +34,12 @@ export function linkToHost(): Promise<StartMessage> {
   process.on('SIGHUP', () => {})
   process.on('disconnect', () => process.exit(0))
   return new Promise((resolve) => {
-    process.on('message', (message: ToFunction) => {
-      if (message.type === 'start') resolve(message)
-      else if (message.type === 'event') void run(message)
-      else tell({ type: 'pong', memoryMb: process.memoryUsage.rss() / 2 ** 20 })
+    process.on('message', (message: ToFunction, socket) => {
+      if (message.type !== 'start') return hear(message, socket as Socket | undefined)
+      const { peerKey, trustedProxies } = message
+      const isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
+      trust = { peerKey, isProxy }
+      resolve(message)
     })
   })
 }
@@ -35,7 +47,19 @@ export function linkToHost(): Promise<StartMessage> {
 /** Tells the host that the module is loaded. */
 export function serve(given: Handlers): void {
   handlers = given
-  const server = createServer(given.request).on('upgrade', given.upgrade)
+  http = new HttpServer({
+    request(incoming, outgoing) {
+      markCaller(incoming, trust)
+      given.request(incoming, outgoing)
+    },
+    upgrade(incoming, socket, head) {
+      markCaller(incoming, trust)
+      given.upgrade(incoming, socket, head)
+    },
+    takerOf: () => (isRetired ? giveBack : null),
+    keepsCallers: true,
+  })
+  const { server } = http
   server.listen(0, '127.0.0.1', () => {
     tell({ type: 'ready', port: (server.address() as AddressInfo).port, exports: given.exports })
   })
@@ -48,16 +72,41 @@ export function failToStart(reason: string): void {
 
 /** For `waitUntil`: the process is not stopped before `work` has settled. */
 export function stayFor(work: Promise<unknown>): void {
-  work.catch(() => {})
+  awaited++
+  const settled = (): number => awaited--
+  work.then(settled, settled)
+}
+
+function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undefined): void {
+  if (message.type === 'event') void run(message)
+  else if (message.type === 'ping') {
+    const memoryMb = process.memoryUsage.rss() / 2 ** 20
+    tell({ type: 'pong', memoryMb, isUsed: http?.takeUse() || isBusy() })
+  } else if (message.type === 'connection') {
+    if (socket !== undefined) http?.adopt(socket)
+  } else if (message.type === 'retire') {
+    isRetired = true
+    http?.moveIdle()
+  } else {
+    setInterval(() => isBusy() || http?.hasAdopted || tell({ type: 'finished' }), FINISH_POLL_MS)
+  }
+}
+
+function isBusy(): boolean {
+  return awaited > 0 || http?.isBusy === true
 }
 
 async function run(message: ToFunction & { type: 'event' }): Promise<void> {
   try {
-    await handlers?.event(message)
+    await handlers.event(message)
     tell({ type: 'done', id: message.id, error: null })
   } catch (error) {
     tell({ type: 'done', id: message.id, error: String(error) })
   }
+}
+
+function giveBack(socket: Socket): void {
+  process.send?.({ type: 'connection' } satisfies FromFunction, socket)
 }
 
 function tell(message: FromFunction): void {

@@ -1,23 +1,20 @@
 /**
- * Runs the functions of the cluster on this machine: one process each, always of the newest version. It is a program beside the node and uses the
+ * Runs the functions of the cluster on this machine: each in a process of its own, in the newest version that starts. It is a program beside the node and uses the
  * client library alone, so that what functions do cannot hold up heartbeats.
  */
 
-import { once } from 'node:events'
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { hostname } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
-import { DeployedFunction, type FunctionParts } from './deployed-function.ts'
+import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
-import { announce, type Presence } from './presence.ts'
+import { announce, type FunctionStatus, type Presence } from './presence.ts'
 import { FUNCTIONS_PREFIX, keyOf, nameIn, openRecord, sealRecord, textOf } from './record.ts'
+import { Router } from './router.ts'
 import { functionNames } from './versions.ts'
 
-export interface HostParts extends FunctionParts {
+export interface HostParts extends FunctionSettings {
   /** As an administrator. After `token rotate` only a new connection has that role. */
   readonly connect: () => Promise<Client>
 }
@@ -28,16 +25,18 @@ const RECONNECT_MS = 500
 const CLOSE_MS_MAX = 2000
 /** So long after the start, a request waits until the host knows the functions. */
 const LOAD_MS_MAX = 10_000
-const PORT_DEFAULT = 7790
 
 export class FunctionHost {
   readonly #parts: HostParts
   readonly #functions = new Map<string, DeployedFunction>()
   readonly #logs = new FunctionLogs()
-  readonly #server: Server
+  readonly #router: Router
   readonly #stop = new AbortController()
   #client: Client | null = null
   #lease: number | null = null
+  #statuses: Readonly<Record<string, FunctionStatus>> = {}
+  #wakeReporter = (): void => {}
+  #isLoaded = false
   #markLoaded = (): void => {}
   readonly #loaded = new Promise<void>((resolve) => {
     this.#markLoaded = resolve
@@ -46,11 +45,10 @@ export class FunctionHost {
 
   constructor(parts: HostParts) {
     this.#parts = parts
-    this.#server = createServer((request, response) => {
-      this.#answer(request, response).catch((error: Error) => {
-        if (response.headersSent) response.destroy()
-        else response.writeHead(502).end(`${error.message}\n`)
-      })
+    this.#router = new Router({
+      functions: this.#functions,
+      loaded: async () => this.#isLoaded || this.#loaded.then(() => this.#isLoaded),
+      changed: () => this.#changed(),
     })
   }
 
@@ -64,37 +62,61 @@ export class FunctionHost {
   }): Promise<string> {
     const { client } = await this.#connect()
     const { name: node } = await client.status()
-    const listen = (at: number) =>
-      once(this.#server.listen({ port: at, host, exclusive: true }), 'listening')
-    await (port === null ? listen(PORT_DEFAULT).catch(() => listen(0)) : listen(port))
-    const shown = host === '0.0.0.0' || host === '::' ? hostname() : host
-    const taken = (this.#server.address() as AddressInfo).port
-    const url = `http://${shown.includes(':') ? `[${shown}]` : shown}:${taken}`
+    const url = await this.#router.listen(host, port)
     void this.#followAlways({ node, url })
     return url
   }
 
   async close(): Promise<void> {
     this.#stop.abort()
-    const closed = new Promise((resolve) => this.#server.close(resolve))
-    this.#server.closeIdleConnections()
+    const closed = this.#router.close()
     const ended = [...this.#functions.values()].map((one) => one.end())
     const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
     await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
-    this.#server.closeAllConnections()
+    this.#router.closeConnections()
     this.#client?.close()
   }
 
-  /** `/fn/hello/...` is a request to the function `hello`. */
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const name = /^\/fn\/([^/?]+)/.exec(request.url ?? '')?.[1] ?? ''
-    await this.#loaded
-    const found = this.#functions.get(name)
-    if (found === undefined) {
-      response.writeHead(404).end('there is no function at this path\n')
-      return
+  /** Opens and closes ports, and lets the cluster know what is served here. */
+  #changed(): void {
+    if (this.#stop.signal.aborted) return
+    this.#router.update()
+    if (!this.#router.isSettled) return
+    const statuses: Record<string, FunctionStatus> = {}
+    for (const [name, { version, failed }] of this.#functions) {
+      const addresses = this.#router.addressesOf(name)
+      statuses[name] = { version, failed, ...addresses }
+      for (const problem of addresses.problems) {
+        if (!this.#statuses[name]?.problems?.includes(problem)) this.#log(name, problem)
+      }
     }
-    await (await found.process()).answer(request, response)
+    if (JSON.stringify(statuses) === JSON.stringify(this.#statuses)) return
+    this.#statuses = statuses
+    this.#wakeReporter()
+  }
+
+  #log(name: string, line: string): void {
+    this.#parts.log(name, line)
+    this.#logs.add(name, line)
+  }
+
+  /** One write at a time, each with the newest statuses. */
+  async #reportAlways(
+    access: Access,
+    presence: Presence,
+    lease: number,
+    signal: AbortSignal,
+  ): Promise<never> {
+    for (;;) {
+      const changed = new Promise<void>((resolve) => {
+        this.#wakeReporter = resolve
+      })
+      signal.throwIfAborted()
+      await announce(access, { ...presence, functions: this.#statuses }, lease).then(
+        () => changed,
+        () => pause(RECONNECT_MS),
+      )
+    }
   }
 
   async #connect(): Promise<Access> {
@@ -144,12 +166,14 @@ export class FunctionHost {
     signal: AbortSignal,
   ): Promise<void> {
     const { client } = access
-    const revision = await announce(access, presence, lease)
+    const revision = await announce(access, { ...presence, functions: this.#statuses }, lease)
     for (const name of new Set([...this.#functions.keys(), ...(await functionNames(access))])) {
       await this.#load(name, access, signal)
     }
+    this.#isLoaded = true
     this.#markLoaded()
     await Promise.all([
+      this.#reportAlways(access, presence, lease, signal),
       each(client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal }), async ({ key }) => {
         const name = nameIn(textOf(key))
         if (name !== null) await this.#load(name, access, signal)
@@ -172,17 +196,22 @@ export class FunctionHost {
       void present?.end()
       this.#functions.delete(name)
       this.#logs.forget(name)
-      return
+      return this.#changed()
     }
     const deployment = { record, revision: item.revision, access }
     const before = present?.deployment
     if (before?.revision === item.revision && before.access === access) return
-    if (present !== undefined) return present.renew(deployment)
-    const log = (of: string, line: string): void => {
-      this.#parts.log(of, line)
-      this.#logs.add(of, line)
+    if (present !== undefined) present.renew(deployment)
+    else {
+      const parts = {
+        ...this.#parts,
+        log: this.#log.bind(this),
+        adopt: this.#router.adopt.bind(this.#router),
+        changed: () => this.#changed(),
+      }
+      this.#functions.set(name, new DeployedFunction(deployment, this.#isLoaded, parts))
     }
-    this.#functions.set(name, new DeployedFunction(deployment, { ...this.#parts, log }))
+    this.#changed()
   }
 }
 

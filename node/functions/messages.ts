@@ -11,6 +11,10 @@ export type StartMessage = Runnable & {
   readonly urls: readonly string[]
   readonly token: string
   readonly tls: TlsTrust
+  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers count. */
+  readonly trustedProxies: readonly string[]
+  /** Proves that a request comes from the host (caller.ts). */
+  readonly peerKey: string
 }
 
 export type FunctionEvent =
@@ -33,10 +37,21 @@ export type ToFunction =
   | StartMessage
   | { readonly type: 'ping' }
   | ({ readonly type: 'event'; readonly id: number } & FunctionEvent)
+  /** With a socket: a connection to the function's own port, between two requests. */
+  | { readonly type: 'connection' }
+  /** No further connection comes. The process gives back each one as soon as it is idle. */
+  | { readonly type: 'retire' }
+  /** After `retire`: what the host forwarded or started has ended, and nothing further comes. */
+  | { readonly type: 'finish' }
 
 export type FromFunction =
   | { readonly type: 'ready'; readonly port: number; readonly exports: readonly string[] }
   /** The module cannot be loaded. */
   | { readonly type: 'failed'; readonly reason: string }
-  | { readonly type: 'pong'; readonly memoryMb: number }
+  /** `isUsed`: it has had work since the last ping. */
+  | { readonly type: 'pong'; readonly memoryMb: number; readonly isUsed: boolean }
+  /** With a socket, after `retire`. */
+  | { readonly type: 'connection' }
+  /** After `finish`: no request, stream, WebSocket or `waitUntil` is left. */
+  | { readonly type: 'finished' }
   | { readonly type: 'done'; readonly id: number; readonly error: string | null }

@@ -1,6 +1,5 @@
 /** The code of a version: in its record, or compressed in a blob together with its source map. */
-import { promisify } from 'node:util'
-import { gunzip, gzipSync } from 'node:zlib'
+import { gunzipSync, gzipSync } from 'node:zlib'
 import type { Client } from '../../client/client.ts'
 import { decodeJsonObject, encodeJson } from '../../protocol/json.ts'
 import { loadBlob } from './blobs.ts'
@@ -17,9 +16,12 @@ export function packSource(source: Source): Uint8Array {
   return gzipSync(encodeJson(source))
 }
 
+export function unpackSource(packed: Uint8Array): Source {
+  return decodeJsonObject(gunzipSync(packed)) as unknown as Source
+}
+
 /** Rejects when the blob is missing or was changed. */
-export async function sourceOf(client: Client, record: FunctionRecord): Promise<Source> {
-  if (record.bundle === null) return { code: record.code, sourceMap: null }
-  const packed = await loadBlob(client, record.name, record.bundle)
-  return decodeJsonObject(await promisify(gunzip)(packed)) as unknown as Source
+export async function packedSourceOf(client: Client, record: FunctionRecord): Promise<Uint8Array> {
+  if (record.bundle === null) return packSource({ code: record.code, sourceMap: null })
+  return loadBlob(client, record.name, record.bundle)
 }

@@ -313,6 +313,23 @@ const OPTIONS = {
     absent: null,
     help: "run the deployed functions, and serve them here, or at the node's host and port 7790",
   },
+  functionsTrustProxy: {
+    flag: 'functions-trust-proxy',
+    ...list('NET', 'IP addresses or networks', (network) => network || null),
+    help: "believe these proxies' X-Forwarded-For and X-Forwarded-Proto in requests to functions",
+  },
+  /** A process takes about 50 MB, and starts in about 0.1 s. */
+  functionsIdleMs: {
+    flag: 'functions-idle',
+    ...duration(0, 24 * HOUR_MS),
+    help: "stop a function's process after this time without work; 0: never",
+    default: '30s',
+  },
+  functionsUnconfined: {
+    flag: 'functions-unconfined',
+    ...SWITCH,
+    help: 'run functions on Bun, where they can read and write files and start processes',
+  },
   topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
   /** For nodes that share a disk. */
   defaultTopicFile: {
@@ -423,6 +440,9 @@ const COMMAND_LINE_ONLY = [
   'machineExec',
   'machineTimeoutMs',
   'functions',
+  'functionsTrustProxy',
+  'functionsIdleMs',
+  'functionsUnconfined',
   'topicFile',
   'defaultTopicFile',
   'repl',

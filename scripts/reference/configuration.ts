@@ -23,7 +23,8 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
     'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
   XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',
   HOME: 'See `RAFT_P2P_DATA_ROOT`.',
-  PATH: 'Passed on to deployed functions, which inherit no other variable.',
+  PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](../operating/functions.md#certificate-authorities), and no others.',
+  NODE_OPTIONS: 'Deployed functions inherit `--use-openssl-ca` and `--use-system-ca` from it.',
   NO_COLOR: 'Any value turns colours off.',
   TERM: '`dumb` turns progress bars off.',
   UV_THREADPOOL_SIZE:

@@ -105,6 +105,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'max-clients': '10',
     'machine-timeout': '2s',
     functions: '127.0.0.1:7790',
+    'functions-idle': '5s',
     log: 'json',
     'log-level': 'debug',
   }
@@ -139,6 +140,7 @@ const OPTION_OF: Record<string, string> = {
   'no-punch': 'punch',
   peer: 'peers',
   'machine-timeout': 'machineTimeoutMs',
+  'functions-idle': 'functionsIdleMs',
   heartbeat: 'heartbeatMs',
   election: 'electionMs',
   'max-state': 'maxStateBytes',

@@ -1,0 +1,31 @@
+/** Checks the flags that `serve` and `join --functions` have for the host of functions. */
+import { networkOf } from '../../node/functions/caller.ts'
+import type { FunctionSettings } from '../../node/functions/deployed-function.ts'
+import { NOT_ON_BUN } from '../../node/functions/record.ts'
+import { UsageError } from '../command.ts'
+
+interface Given {
+  readonly proxies: readonly string[]
+  /** 0: never. */
+  readonly idleMs?: number | undefined
+  readonly unconfined: boolean
+}
+
+/** `prefix`: how the names of the command's flags begin. */
+export function hostSettings(
+  { proxies, idleMs, unconfined }: Given,
+  prefix: string,
+): Pick<FunctionSettings, 'trustedProxies' | 'idleMs' | 'unconfined'> {
+  if ('Bun' in globalThis && !unconfined) {
+    throw new UsageError(`${NOT_ON_BUN}, or accept that with ${prefix}unconfined`)
+  }
+  const trustedProxies = proxies.map((text) => {
+    const network = networkOf(text)
+    if (network !== null) return network
+    throw new UsageError(
+      `${prefix}trust-proxy takes IP addresses or networks such as 10.0.0.0/8, not "${text}"`,
+    )
+  })
+  const idle = idleMs === undefined ? {} : { idleMs: idleMs || Number.POSITIVE_INFINITY }
+  return { trustedProxies, unconfined, ...idle }
+}

@@ -1,0 +1,79 @@
+/** Who sent a request, and with which scheme. Only the host and the proxies that the operator trusts may say so; a caller never can. */
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { isIP } from 'node:net'
+
+export interface Caller {
+  readonly address: string
+  readonly scheme: 'http' | 'https'
+}
+
+export interface Trust {
+  /** Known to the host and one process. */
+  readonly peerKey: string
+  readonly isProxy: (address: string) => boolean
+}
+
+/** On a request that the host forwards: the key, a space, and the address at the other end of the host's connection. */
+export const PEER_HEADER = 'x-raft-p2p-peer'
+const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
+
+/** An address, or a network such as `10.0.0.0/8`, as a network. Null: it is neither. */
+export function networkOf(text: string): string | null {
+  const [, address = '', prefix] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text.trim()) ?? []
+  const bits = isIP(address) === 4 ? 32 : 128
+  return isIP(address) === 0 || Number(prefix) > bits ? null : `${address}/${prefix ?? bits}`
+}
+
+/** Each proxy appends its peer to `X-Forwarded-For`. So the caller is the last entry that is no trusted proxy, and all before it is the caller's claim. */
+export function callerOf(
+  peer: string,
+  headers: IncomingHttpHeaders,
+  isProxy: Trust['isProxy'],
+): Caller {
+  let address = bareAddress(peer)
+  if (!isProxy(address)) return { address, scheme: 'http' }
+  for (const entry of `${headers['x-forwarded-for'] ?? ''}`.split(',').reverse()) {
+    const earlier = bareAddress(entry.trim())
+    if (isIP(earlier) === 0) break
+    address = earlier
+    if (!isProxy(address)) break
+  }
+  const isSecure = /(^|,)\s*(https|wss)$/i.test(`${headers['x-forwarded-proto']}`)
+  return { address, scheme: isSecure ? 'https' : 'http' }
+}
+
+/** Writes the caller into the headers, over whatever the caller has put there. */
+export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trust): void {
+  const { headers } = incoming
+  const said = headers[PEER_HEADER] as string | undefined
+  const peer = said?.startsWith(`${peerKey} `)
+    ? said.slice(peerKey.length + 1)
+    : (incoming.socket.remoteAddress ?? '')
+  const { address, scheme } = callerOf(peer, headers, isProxy)
+  if (REPLACED.some((name) => headers[name] !== undefined)) {
+    incoming.rawHeaders = without(incoming.rawHeaders, REPLACED)
+    delete headers[PEER_HEADER]
+  }
+  headers['cf-connecting-ip'] = address
+  headers['x-real-ip'] = address
+  headers['x-forwarded-proto'] = scheme
+  incoming.rawHeaders.push('cf-connecting-ip', address, 'x-real-ip', address)
+  incoming.rawHeaders.push('x-forwarded-proto', scheme)
+}
+
+/** Raw headers, but for those with these names, which are in lower case. */
+export function without(rawHeaders: readonly string[], names: readonly string[]): string[] {
+  const kept: string[] = []
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at] as string
+    if (!names.includes(name.toLowerCase())) kept.push(name, rawHeaders[at + 1] as string)
+  }
+  return kept
+}
+
+/** Some proxies add the port, and a dual-stack socket shows IPv4 as IPv6. */
+function bareAddress(text: string): string {
+  if (!text.includes(':')) return text
+  const match = /^\[(.+)\](?::\d+)?$|^([\d.]+):\d+$/.exec(text)
+  return (match?.[1] ?? match?.[2] ?? text).replace(/^::ffff:(?=\d+\.)/i, '')
+}

@@ -4,7 +4,7 @@
  * Commands start faster that way (docs/internals/decisions.md). Packages stay outside the bundles, and the
  * library stays as the compiler wrote it.
  */
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
@@ -46,6 +46,21 @@ const requirePackages: Plugin = {
   },
 }
 
+/**
+ * The package esbuild has an install script, for which pnpm fails the whole install. So its JavaScript API is shipped in dist/, where it must
+ * be a file lib/main.js, and only its binaries are dependencies.
+ */
+const ESBUILD_COPY = '../cjs/esbuild'
+const shippedEsbuild: Plugin = {
+  name: 'shipped esbuild',
+  setup({ onResolve }) {
+    onResolve({ filter: /^esbuild$/ }, () => ({
+      path: `${ESBUILD_COPY}/lib/main.js`,
+      external: true,
+    }))
+  },
+}
+
 /** The executable never asks the short bundle for another command. */
 const onlyShortCommands: Plugin = {
   name: 'only short commands',
@@ -73,7 +88,7 @@ function bundle(name: string, plugins: readonly Plugin[]): Promise<unknown> {
     // The package has the sources.
     sourcesContent: false,
     logOverride: { 'empty-import-meta': 'error' },
-    plugins: [ownPlace, requirePackages, ...plugins],
+    plugins: [ownPlace, shippedEsbuild, requirePackages, ...plugins],
   })
 }
 
@@ -84,6 +99,12 @@ function writeProgram(name: string, lines: readonly string[]): void {
 }
 
 await Promise.all([bundle('cli.cjs', []), bundle('cli-short.cjs', [onlyShortCommands])])
+
+for (const file of ['lib/main.js', 'LICENSE.md']) {
+  cpSync(join(ROOT, 'node_modules/esbuild', file), join(OUT, ESBUILD_COPY, file), {
+    dereference: true,
+  })
+}
 
 const shortCommands = Object.values(SHORT_COMMANDS)
   .flat()

@@ -1,18 +1,45 @@
 /** The commands for deployed functions. */
 import type { CommandSpec } from '../declaration.ts'
-import { CLIENT } from '../flags.ts'
+import { CLIENT, COMMON, type Flags } from '../flags.ts'
+
+const PROJECT: Flags = {
+  'env NAME': 'use this environment of the wrangler file',
+  'cron EXPR...': 'run `scheduled` at these times, on one machine; may be repeated',
+  'watch PREFIX': 'run `changed` for each change of these keys',
+}
 
 export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
   {
-    usage: 'deploy <name> [file]',
-    help: 'run a JavaScript module on the machines of the cluster; a new version takes the place of the old one',
+    usage: 'deploy [name] [file]',
+    help: 'run a Workers project or a module on the machines of the cluster; a new version takes the place of the old one',
+    forms: {
+      'deploy [folder]': 'the project with the wrangler file in this folder (default: .)',
+      'deploy <name> <folder>': 'the same under another name',
+      'deploy <name> <file>': 'a JavaScript or TypeScript module, with what it imports',
+      'deploy <name> --rollback': 'the code before the present one',
+    },
+    notes: [
+      '--port, --host, --cron and --watch stay for later versions, until you give them as none.',
+    ],
     flags: {
-      'cron EXPR': 'run `scheduled` at these times, on one machine',
-      'watch PREFIX': 'run `changed` for each change of these keys',
+      'port N': 'serve it at the root of this port on every machine',
+      'host NAME,...': 'serve it at the root of these host names on the shared port',
+      ...PROJECT,
       rollback: 'without a file: deploy the code before the present one again',
       ...CLIENT,
     },
-    load: async () => (await import('./functions.ts')).deploy,
+    load: async () => (await import('./deploy.ts')).deploy,
+  },
+  {
+    usage: 'dev [dir]',
+    help: 'run a Workers project or a module on a throwaway node, and deploy it again on each save',
+    flags: {
+      'port N': 'serve it at this port of 127.0.0.1; 0: any (default: 8787 or a free port)',
+      ...PROJECT,
+      unconfined: 'on Bun: run it with access to files and processes',
+      'log-level LEVEL': COMMON['log-level LEVEL'] as string,
+    },
+    load: async () => (await import('./dev.ts')).dev,
   },
   {
     usage: 'functions [action] [args...]',

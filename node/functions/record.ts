@@ -28,6 +28,14 @@ export interface Assets {
     | 'none'
   readonly notFoundHandling: 'single-page-application' | '404-page' | 'none'
   readonly runWorkerFirst: boolean | readonly string[]
+  /** A browser's navigation to a missing file gets `notFoundHandling`, and not the function. */
+  readonly navigationPrefersAssets: boolean
+}
+
+/** `compatibility_date` and `compatibility_flags`. */
+export interface Compatibility {
+  readonly date: string | null
+  readonly flags: readonly string[]
 }
 
 /** From the project's configuration. They belong to the code, so a rollback restores them. */
@@ -37,6 +45,8 @@ export interface Bindings {
   /** The namespace of each binding. */
   readonly kv: Variables
   readonly assets: Assets | null
+  /** Absent without a wrangler file. */
+  readonly compatibility?: Compatibility
 }
 
 export interface FunctionRecord {
@@ -82,6 +92,11 @@ export function isFunctionName(name: string): boolean {
   return NAME.test(name)
 }
 
+/** Whether a KV namespace or the assets have this name in `env`. */
+export function isBinding({ kv, assets }: Bindings, key: string): boolean {
+  return Object.hasOwn(kv, key) || key === assets?.binding
+}
+
 export function keyOf(name: string): string {
   return `${FUNCTIONS_PREFIX}${name}`
 }
@@ -89,6 +104,11 @@ export function keyOf(name: string): string {
 /** An earlier version, for a rollback. */
 export function keyOfVersion(name: string, version: number): string {
   return `${FUNCTIONS_PREFIX}${name}/versions/${version}`
+}
+
+/** The settings and secrets of a function that is not deployed yet, as a record of version 0. No host reads it. */
+export function keyOfPending(name: string): string {
+  return `${FUNCTIONS_PREFIX}${name}/pending`
 }
 
 /** The name for `Client.schedule`. A sole schedule has the name that a host of 0.1.0 uses. */

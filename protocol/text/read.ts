@@ -18,8 +18,8 @@ export const INPUT_BYTES_MAX = {
   line: 16 * KIB * KIB,
   /** The largest one that a node accepts, with escapes or in UTF-16. */
   transaction: 32 * KIB * KIB,
-  /** The largest function, in UTF-16. */
-  module: 2 * KIB * KIB,
+  /** A function's main module, and its bundle. */
+  module: 16 * KIB * KIB,
   /** The bundle of all public authorities has about 200 KiB. */
   certificate: 4 * KIB * KIB,
 } as const

@@ -7,6 +7,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'bad-request':
     'The request is malformed, or is not valid for the present value or configuration.',
   bug: 'The node or its state machine threw an unexpected exception. The log has the stack trace.',
+  build: 'The `build.command` of a wrangler file has failed.',
   certificate: 'The files of `--tls-cert` and `--tls-key` cannot be read or used.',
   closing: 'The node is stopping.',
   'command-failed':
@@ -16,6 +17,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'corrupt-log': 'The write-ahead log is damaged. The message names the file and the offset.',
   'corrupt-snapshot': 'A snapshot or backup is damaged, or no snapshot fits the log.',
   demo: 'A node of `demo` did not start.',
+  dev: 'The node of `dev` has ended, or does not run the function.',
   'disk-full': 'The disk has no room.',
   'forbidden-origin': 'A request without a token came from a web page, or named a foreign `Host`.',
   founded: '`founding abandon`: the node already belongs to a cluster.',
@@ -28,6 +30,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'native-code':
     'The native code of encrypted links cannot be loaded: the system is [not supported](../guide/install.md#requirements), or it was [bundled](../guide/install.md#bundlers). `connect` with a topic also rejects with this.',
   'no-answer': 'A simulated request got no answer within its virtual time.',
+  'no-bundler':
+    '`deploy` or `dev` cannot run esbuild: the optional dependencies are not installed, or the system has no binary.',
   'no-data': 'The node, data directory or file that the command needs does not exist.',
   'no-leader': 'The cluster has no leader, or this node is cut off from it or has not caught up.',
   'no-pledge': '`founding abandon`: the node has not pledged to form a cluster.',
@@ -40,7 +44,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'not-ready': '`ready`: the node does not listen, knows no leader, or has not caught up.',
   overloaded: 'Too many requests or clients, or another configuration change is in progress.',
   platform: 'A node does not run on this operating system.',
-  'port-in-use': 'The port of `--listen` is taken.',
+  'port-in-use': 'The port of `--listen`, or of `dev --port`, is taken.',
   'preview-data': 'The data directory was written by the preview version, and must be imported.',
   quota: 'The write would grow the state beyond `max-state`.',
   removed: 'The cluster has removed this node. `raft-p2p rejoin` lets it enter as a new member.',

@@ -77,7 +77,16 @@ imports('nothing of the product imports test or bench', () => {
 
 imports('every package that the product imports is a dependency', () => {
   const declared = JSON.parse(read('package.json')) as Record<string, Record<string, string>>
-  const dependencies = { ...declared.dependencies, ...declared.peerDependencies }
+  // The build ships esbuild's JavaScript, which runs only with binaries of the same version.
+  const esbuild = declared.devDependencies?.esbuild
+  const binaries = Object.entries(declared.optionalDependencies ?? {})
+  for (const [name, version] of binaries)
+    if (name.startsWith('@esbuild/')) assert.is(version, esbuild, name)
+  const dependencies: Record<string, unknown> = {
+    ...declared.dependencies,
+    ...declared.peerDependencies,
+    esbuild,
+  }
   // The build puts it into the program of a function, and emits that folder in no other form.
   const isBundled = (path: string, target: string): boolean =>
     path.startsWith('node/functions/worker/') && target === '@hono/node-server'

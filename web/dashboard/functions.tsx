@@ -29,7 +29,9 @@ export function Functions({ store }: { store: Store }) {
     </button>,
     fieldText(record?.version),
     typeof record?.deployedAt === 'string' ? timeText(record.deployedAt) : '–',
-    fieldText(record?.cron),
+    Array.isArray(record?.crons)
+      ? record.crons.map((cron) => fieldText(cron?.text)).join('; ') || '–'
+      : fieldText(record?.cron),
     fieldText(record?.watch),
   ])
   return (
@@ -56,7 +58,11 @@ export function Functions({ store }: { store: Store }) {
       {opened !== undefined && (
         <Card title={`Code of ${opened.name}`}>
           <Scroller>
-            <pre>{fieldText(opened.record?.code)}</pre>
+            <pre>
+              {opened.record?.bundle
+                ? 'A bundle, which is stored compressed.'
+                : fieldText(opened.record?.code)}
+            </pre>
           </Scroller>
           <p class="muted">
             What it prints: <Command text={`raft-p2p functions logs ${opened.name}`} />
@@ -81,7 +87,9 @@ async function readAll(client: Client, known: Map<string, Deployed>, options: Re
     let deployed = known.get(name)
     if (deployed?.revision !== revision) {
       const sealed = (await client.getBytes(key, options)) ?? bytesOf('')
-      const record = decodeJsonObject(sealed.subarray(sealed.indexOf(LINE_FEED) + 1))
+      const stored = decodeJsonObject(sealed.subarray(sealed.indexOf(LINE_FEED) + 1))
+      // With `later`, the outer fields are for hosts of 0.1.0.
+      const record = stored && { ...stored, ...(stored.later as object) }
       deployed = { name, revision, record }
       known.set(name, deployed)
     }

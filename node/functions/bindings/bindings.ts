@@ -1,6 +1,9 @@
 /** What a project's configuration adds to `env`. This runs in the function's process. */
 import type { Client } from '../../../client/client.ts'
+import { loadBlob } from '../blobs.ts'
 import type { Bindings } from '../record.ts'
+import { StaticAssets } from './assets.ts'
+import { KvNamespace } from './kv-namespace.ts'
 
 export interface Bound {
   /** Settings and secrets of the same name take precedence. */
@@ -11,7 +14,23 @@ export interface Bound {
     | null
 }
 
-/** `name`: of the function. */
-export async function bind(_name: string, { vars }: Bindings, _db: Client | null): Promise<Bound> {
-  return { env: vars, route: null }
+/** `name`: of the function. `db` is null while `deploy` tries the module out. */
+export async function bind(name: string, bindings: Bindings, db: Client | null): Promise<Bound> {
+  const client = (): Client => {
+    if (db !== null) return db
+    throw new Error('a binding can be used only in a handler, not in global scope')
+  }
+  const env: Record<string, unknown> = { ...bindings.vars }
+  for (const [binding, id] of Object.entries(bindings.kv)) {
+    env[binding] = new KvNamespace(id, client)
+  }
+  if (bindings.assets === null) return { env, route: null }
+  const assets = new StaticAssets(bindings.assets, (id) => loadBlob(client(), name, id))
+  if (bindings.assets.binding !== null) {
+    env[bindings.assets.binding] = {
+      fetch: async (input: string | URL | Request, init?: RequestInit) =>
+        assets.fetch(input instanceof Request && !init ? input : new Request(input, init)),
+    }
+  }
+  return { env, route: (request, app) => assets.route(request, app) }
 }

@@ -197,7 +197,7 @@ functions('a client without the admin token can deploy nothing', async () => {
 })
 
 functions('what is no module, or no time, is refused', async () => {
-  assert.match(await deploy('export default }'), /^2: .*SyntaxError/)
+  assert.match(await deploy('export default }'), /^2: .*function.js:1:16: Unexpected/)
   assert.match(await deploy('throw new Error("at the start")'), /^2: .*at the start/)
   assert.match(
     await deploy('export default { fetch() {} }', '--watch', 'a'),

@@ -1,0 +1,71 @@
+/** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
+import { existsSync } from 'node:fs'
+import { accessOf } from '../../node/functions/access.ts'
+import { expandHome } from '../../protocol/text/read.ts'
+import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
+import { withClient } from '../connect/with-client.ts'
+import { harmless } from '../output/words.ts'
+import { hostsOfFlag, portOfFlag } from './addresses.ts'
+import { NO_HOST } from './function-logs.ts'
+import { functions } from './functions.ts'
+import { checkName } from './names.ts'
+import { checkCron } from './project/cron.ts'
+import { buildProject, type Project } from './project/project.ts'
+import { type Choices, release } from './release.ts'
+import { reportVersion, rollout } from './rollout.ts'
+
+/** `--cron none` ends the schedule of the version before; so for the other flags. */
+const NONE = 'none'
+const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
+
+export const deploy: Run = async (invocation) => {
+  const { args } = invocation
+  if (switchFlag(invocation, 'rollback')) {
+    if (args.length !== 1) throw new UsageError(FORMS)
+    return functions({ ...invocation, args: ['rollback', ...args] })
+  }
+  const name = args.length === 2 ? (args[0] as string) : null
+  const path = expandHome(args.at(-1) ?? '.')
+  if (name !== null) checkName(name)
+  else if (!existsSync(path)) throw new UsageError(`there is no folder ${path}`, FORMS)
+  const choices = await choicesOf(invocation)
+  const environment = textFlag(invocation, 'env')
+  const project = await buildProject({ path, name, environment, mode: 'production', touch() {} })
+  printWarnings(invocation, project)
+  return withClient(invocation, 'admin', async (client) => {
+    const access = await accessOf(client)
+    const { record, notes } = await release(access, project, choices)
+    const nodes = await rollout(access, record)
+    const urls = new Set(nodes.flatMap((one) => one.urls))
+    return reportVersion(invocation, record, nodes, [
+      `deployed ${record.name}, version ${record.version}`,
+      ...(nodes.length === 0 ? [NO_HOST] : [...urls].map((url) => `  ${url}`)),
+      ...notes,
+    ])
+  })
+}
+
+export function printWarnings({ io }: Invocation, { warnings }: Project): void {
+  for (const text of warnings) io.stderr.write(`raft-p2p: warning: ${harmless(text, 'layout')}\n`)
+}
+
+/** The flags `--cron` and `--watch`. */
+export async function triggersOf(invocation: Invocation): Promise<Choices> {
+  const [cron, watch] = [textFlag(invocation, 'cron'), textFlag(invocation, 'watch')]
+  const texts = cron === null || cron === NONE ? [] : [...new Set(cron.split('\n'))]
+  const crons = texts.map((text) => ({ text, expression: text }))
+  for (const one of crons) await checkCron(one, '--cron')
+  return {
+    ...(cron !== null && { crons }),
+    ...(watch !== null && { watch: watch === NONE ? null : watch }),
+  }
+}
+
+async function choicesOf(invocation: Invocation): Promise<Choices> {
+  const [port, host] = [textFlag(invocation, 'port'), textFlag(invocation, 'host')]
+  return {
+    ...(await triggersOf(invocation)),
+    ...(port !== null && { port: port === NONE ? null : portOfFlag(port, 1) }),
+    ...(host !== null && { hosts: host === NONE ? [] : hostsOfFlag(host) }),
+  }
+}

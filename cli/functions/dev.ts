@@ -1,0 +1,176 @@
+/** `raft-p2p dev`: runs a project on a throwaway node, and deploys it again whenever one of its files changes. */
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { dirname, join } from 'node:path'
+import { parseEnv } from 'node:util'
+import { type Access, accessOf } from '../../node/functions/access.ts'
+import { FunctionHost } from '../../node/functions/host.ts'
+import type { Variables } from '../../node/functions/record.ts'
+import { failureText } from '../../protocol/command-error.ts'
+import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../protocol/text/read.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  type Invocation,
+  type Run,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from '../command.ts'
+import { findCluster } from '../connect/find-cluster.ts'
+import { openClient } from '../connect/with-client.ts'
+import { harmless } from '../output/words.ts'
+import { onEndingSignal } from '../signals.ts'
+import { portOfFlag } from './addresses.ts'
+import { printWarnings, triggersOf } from './deploy.ts'
+import { type DevNode, startDevNode } from './dev-node.ts'
+import { hostSettings } from './host-settings.ts'
+import { buildProject, hasWranglerFile, isFolder } from './project/project.ts'
+import type { Touch } from './project/wrangler-file.ts'
+import { ReadFiles } from './read-files.ts'
+import { type Choices, release } from './release.ts'
+import { rollout } from './rollout.ts'
+
+interface Session {
+  readonly invocation: Invocation
+  readonly path: string
+  readonly access: Access
+  readonly triggers: Choices
+  /** The first version decides both. */
+  name: string | null
+  port: number | null
+  /** Of what runs now. */
+  fingerprint: string
+}
+
+const LOOPBACK = '127.0.0.1'
+/** wrangler's. */
+const PORT_DEFAULT = 8787
+/** A file that a failed build has missed may appear in a folder that it has not read. */
+const RETRY_MS = 2000
+const TIMEOUT_MS = 30_000
+
+export const dev: Run = async (invocation) => {
+  const path = expandHome(invocation.args[0] ?? '.')
+  if (!existsSync(path)) throw new UsageError(`there is no folder or file ${path}`)
+  const unconfined = switchFlag(invocation, 'unconfined')
+  const settings = hostSettings({ proxies: [], idleMs: 0, unconfined }, '--')
+  const given = textFlag(invocation, 'port')
+  const port = given === null ? null : await freePort(portOfFlag(given, 0))
+  const triggers = await triggersOf(invocation)
+  const stop = new AbortController()
+  onEndingSignal(() => stop.abort())
+  const stopped = once(stop.signal, 'abort')
+  const node = await startDevNode()
+  const closers: (() => unknown)[] = [node.close]
+  const run = async (): Promise<void> => {
+    const access = await startHost(invocation, node, settings, closers)
+    const name = hasWranglerFile(path) ? null : 'dev'
+    const state = { name, port, fingerprint: '' }
+    invocation.io.stdout.write(
+      `Its keys last until Ctrl-C: raft-p2p list --data ${node.directory}\n`,
+    )
+    await deployAlways({ invocation, path, access, triggers, ...state }, stop.signal)
+  }
+  try {
+    await Promise.race([run(), stopped, node.ended])
+    return EXIT.ok
+  } finally {
+    stop.abort()
+    for (const close of closers.reverse()) await close()
+  }
+}
+
+async function startHost(
+  { io }: Invocation,
+  node: DevNode,
+  settings: ReturnType<typeof hostSettings>,
+  closers: (() => unknown)[],
+): Promise<Access> {
+  await node.listening
+  // The user's variables and contexts name other clusters.
+  const where = { args: [], flags: { data: node.directory }, json: false, io: { ...io, env: {} } }
+  const target = await findCluster(where)
+  const connect = () => openClient({ ...target, role: 'admin', timeoutMs: TIMEOUT_MS })
+  const client = await connect()
+  closers.push(() => client.close())
+  const log = (_: string, line: string): void => {
+    if (!/^version \d+ is ready$/.test(line)) io.stdout.write(`${harmless(line, 'layout')}\n`)
+  }
+  const host = new FunctionHost({ connect, urls: target.urls, tls: {}, log, ...settings })
+  closers.push(() => host.close())
+  await host.start({ host: LOOPBACK, port: 0 })
+  return accessOf(client)
+}
+
+async function deployAlways(session: Session, signal: AbortSignal): Promise<void> {
+  const { stdout, stderr } = session.invocation.io
+  let problem = ''
+  while (!signal.aborted) {
+    const files = new ReadFiles()
+    let waitMs = Number.POSITIVE_INFINITY
+    try {
+      const isNew = await deployOnce(session, (path) => files.add(path))
+      if (!isNew && problem !== '') stdout.write('the running version is up to date\n')
+      problem = ''
+    } catch (error) {
+      if (signal.aborted) return
+      const text = failureText(failureOf(error))
+      const state =
+        session.fingerprint === '' ? 'Waiting for a change.' : 'The last version runs on.'
+      if (text !== problem) stderr.write(`${harmless(text, 'layout')}${state}\n`)
+      problem = text
+      if (text.includes('Could not resolve')) waitMs = RETRY_MS
+    }
+    await files.changed(waitMs, signal)
+  }
+}
+
+/** False: the change of the files has not changed the function. */
+async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
+  const { invocation, path, access, name } = session
+  const environment = textFlag(invocation, 'env')
+  const settings = localVariables(isFolder(path) ? path : dirname(path), environment, touch)
+  const project = await buildProject({ path, name, environment, mode: 'development', touch })
+  const { config, stored } = project
+  const crons = config?.crons ?? []
+  const fingerprint = JSON.stringify([stored, crons, settings])
+  if (fingerprint === session.fingerprint) return false
+  printWarnings(invocation, project)
+  session.name = project.name
+  session.port ??= await freePort(config?.devPort ?? PORT_DEFAULT).catch(() => freePort(0))
+  const choices = { crons, ...session.triggers, settings, port: session.port, hosts: [] }
+  const { record, notes } = await release(access, project, choices)
+  let nodes = await rollout(access, record)
+  // The host announces itself a moment after its start.
+  while (nodes.length === 0) nodes = await rollout(access, record)
+  if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
+  session.fingerprint = fingerprint
+  const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
+  invocation.io.stdout.write([ready, ...notes, ''].join('\n'))
+  return true
+}
+
+/** The first of wrangler's files for local secrets that exists. */
+function localVariables(folder: string, environment: string | null, touch: Touch): Variables {
+  const names = ['.dev.vars', '.env'].flatMap((name) =>
+    environment === null ? name : [`${name}.${environment}`, name],
+  )
+  const paths = names.map((name) => join(folder, name))
+  for (const path of paths) touch(path)
+  const file = paths.find((path) => existsSync(path) && !isFolder(path))
+  return file ? (parseEnv(readTextFile(file, INPUT_BYTES_MAX.secret)) as Variables) : {}
+}
+
+/** 0: any. Rejects when the port is in use. */
+async function freePort(port: number): Promise<number> {
+  const server = createServer().listen(port, LOOPBACK)
+  await once(server, 'listening').catch(({ message }: Error) => {
+    throw new CommandError('port-in-use', `cannot use port ${port}: ${message}`)
+  })
+  const taken = (server.address() as AddressInfo).port
+  await once(server.close(), 'close')
+  return taken
+}

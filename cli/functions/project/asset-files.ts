@@ -1,0 +1,114 @@
+/** Reads the folder of static assets into a manifest and the blobs that it names. */
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { extname, join } from 'node:path'
+import ignore from 'ignore'
+import { lookup } from 'mime-types'
+import type { AssetFile, Manifest } from '../../../node/functions/bindings/asset-manifest.ts'
+import { idOfBlob } from '../../../node/functions/blobs.ts'
+import type { Upload } from '../../../node/functions/uploads.ts'
+import { INPUT_BYTES_MAX, readTextFile } from '../../../protocol/text/read.ts'
+import { CommandError, UsageError } from '../../command.ts'
+import { headerRules, redirectRules } from './asset-rules.ts'
+import type { Touch } from './wrangler-file.ts'
+
+const MIB = 1024 * 1024
+/** These two are Cloudflare's. */
+const FILE_BYTES_MAX = 25 * MIB
+const FILES_MAX = 20_000
+/** Every member holds them in memory, and up to five versions of them. */
+const TOTAL_BYTES_MAX = 128 * MIB
+const IGNORE_FILE = '.assetsignore'
+/** With `"directory": "."` wrangler would publish these too, secrets included. */
+const NEVER_SERVED = [
+  `/${IGNORE_FILE}`,
+  '/_headers',
+  '/_redirects',
+  '.git',
+  '.wrangler',
+  '.dev.vars*',
+  '.env',
+  '.env.*',
+]
+
+export interface AssetFiles {
+  readonly manifest: Manifest
+  readonly blobs: readonly Upload[]
+  readonly warnings: readonly string[]
+}
+
+/** Throws UsageError. */
+export function assetFilesIn(directory: string, touch: Touch): AssetFiles {
+  touch(directory)
+  if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
+    throw new UsageError(
+      `"assets.directory": there is no folder ${directory}`,
+      'Build the site first',
+    )
+  }
+  const special = (name: string): [text: string, path: string] => {
+    const path = join(directory, name)
+    touch(path)
+    return [existsSync(path) ? readTextFile(path, INPUT_BYTES_MAX.config) : '', path]
+  }
+  const ignored = ignore().add(NEVER_SERVED).add(special(IGNORE_FILE)[0])
+  const files: Record<string, AssetFile> = {}
+  const blobs: Upload[] = []
+  let totalBytes = 0
+  for (const [name, sizeBytes] of walk(directory, '', (one) => ignored.ignores(one), touch)) {
+    const path = join(directory, name)
+    totalBytes += sizeBytes
+    if (sizeBytes > FILE_BYTES_MAX) {
+      throw oversized(
+        `${path} has ${sizeBytes} bytes; an asset has at most ${FILE_BYTES_MAX / MIB} MiB`,
+      )
+    }
+    if (blobs.length === FILES_MAX || totalBytes > TOTAL_BYTES_MAX) {
+      const limit = `${FILES_MAX} files and ${TOTAL_BYTES_MAX / MIB} MiB`
+      throw oversized(`${directory} is too large; a function has at most ${limit} of assets`)
+    }
+    if (/^_worker\.js($|\/)/.test(name) && !existsSync(join(directory, IGNORE_FILE))) {
+      throw new UsageError(`${path} is server code: list _worker.js in ${IGNORE_FILE}`)
+    }
+    const id = idOfBlob(readFileSync(path))
+    files[`/${name}`] = { ...id, contentType: contentTypeOf(name) }
+    blobs.push({ ...id, bytes: () => unchangedBytes(path, id.hash) })
+  }
+  const warnings: string[] = []
+  const redirects = redirectRules(...special('_redirects'), warnings)
+  const headers = headerRules(...special('_headers'), warnings)
+  return { manifest: { files, redirects, headers }, blobs, warnings }
+}
+
+/** Follows symbolic links, as wrangler does. */
+function* walk(
+  directory: string,
+  prefix: string,
+  isIgnored: (name: string) => boolean,
+  touch: Touch,
+): Generator<[name: string, sizeBytes: number]> {
+  for (const entry of readdirSync(join(directory, prefix)).sort()) {
+    const name = prefix + entry
+    if (isIgnored(name)) continue
+    touch(join(directory, name))
+    const stat = statSync(join(directory, name), { throwIfNoEntry: false })
+    if (stat?.isFile()) yield [name, stat.size]
+    else if (stat?.isDirectory() && !isIgnored(`${name}/`)) {
+      yield* walk(directory, `${name}/`, isIgnored, touch)
+    }
+  }
+}
+
+function contentTypeOf(name: string): string | null {
+  const type = lookup(extname(name)) || null
+  return type?.startsWith('text/') ? `${type}; charset=utf-8` : type
+}
+
+function unchangedBytes(path: string, hash: string): Uint8Array {
+  const bytes = readFileSync(path)
+  if (idOfBlob(bytes).hash === hash) return bytes
+  throw new CommandError('io', `${path} has changed during the deploy`, 'Deploy again')
+}
+
+function oversized(message: string): UsageError {
+  return new UsageError(message, `Leave files out with ${IGNORE_FILE}`)
+}

@@ -1,0 +1,80 @@
+/** The files `_redirects` and `_headers` among the assets. As in wrangler, an invalid line gets a warning and is skipped. */
+import {
+  expressionOf,
+  type HeaderRule,
+  type RedirectRule,
+} from '../../../node/functions/bindings/asset-manifest.ts'
+
+const STATUSES = [200, 301, 302, 303, 307, 308]
+const ADDRESS = /^(\/|https?:\/\/)/
+
+export function redirectRules(text: string, file: string, warnings: string[]): RedirectRule[] {
+  const rules: RedirectRule[] = []
+  eachLine(text, file, warnings, (line) => {
+    const [from = '', to = '', given = '302', extra] = line.replace(/\s+#.*/, '').split(/\s+/)
+    const status = Number(given)
+    if (from[0] !== '/' || !ADDRESS.test(to) || extra !== undefined) {
+      throw new Error('write it so: /path /other-path-or-URL [status]')
+    }
+    if (!STATUSES.includes(status)) throw new Error(`the status is one of ${STATUSES.join(', ')}`)
+    if (status === 200 && to[0] !== '/') throw new Error('status 200 needs a path, not a URL')
+    if (/\/\*$/.test(from) && /^(\/.*)?\/index(\.html)?$/.test(to)) {
+      throw new Error('it would redirect without end; see "not_found_handling"')
+    }
+    rules.push({ pattern: patternOf(from), to, status })
+  })
+  return rules
+}
+
+export function headerRules(text: string, file: string, warnings: string[]): HeaderRule[] {
+  const rules: HeaderRule[] = []
+  let rule: HeaderRule | null = null
+  eachLine(text, file, warnings, (line) => {
+    if (ADDRESS.test(line)) {
+      // The headers below an invalid pattern must not go to the one before.
+      rule = null
+      rule = { pattern: patternOf(line), set: [], unset: [] }
+      rules.push(rule)
+      return
+    }
+    const [, unset, name = unset, value = ''] = /^! +(\S+)$|^([^:\s]+)\s*:\s*(.+)/.exec(line) ?? []
+    if (rule === null || name === undefined) {
+      throw new Error('write a path, and below it lines of "Name: value" or "! Name"')
+    }
+    // Throws now what a response would throw later.
+    new Headers([[name, value]])
+    if (unset === undefined) rule.set.push([name.toLowerCase(), value])
+    else rule.unset.push(name)
+  })
+  return rules
+}
+
+/** Encoded as the path of a request is. */
+function patternOf(text: string): string {
+  const [, host = '', path = ''] = /^(?:https?:\/\/([^/]*))?(.*)/.exec(text) ?? []
+  if (/[?#]/.test(path)) throw new Error('a pattern cannot match a query or a fragment')
+  const pattern = (host && `https://${host}`) + new URL(`http://host${path}`).pathname
+  try {
+    expressionOf(pattern)
+  } catch {
+    throw new Error('a pattern has * and each :name only once')
+  }
+  return pattern
+}
+
+function eachLine(
+  text: string,
+  file: string,
+  warnings: string[],
+  take: (line: string) => void,
+): void {
+  for (const [at, raw] of text.split('\n').entries()) {
+    const line = raw.trim()
+    if (line === '' || line[0] === '#') continue
+    try {
+      take(line)
+    } catch (error) {
+      warnings.push(`${file}:${at + 1} is skipped: ${(error as Error).message}`)
+    }
+  }
+}

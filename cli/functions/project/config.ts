@@ -1,0 +1,201 @@
+/** What the keys of a wrangler file mean here. Each key is used, known to be harmless, or refused by name. */
+import { dirname, resolve } from 'node:path'
+import type { Assets, Compatibility, Cron } from '../../../node/functions/record.ts'
+import { UsageError } from '../../command.ts'
+import { hostNameIn } from '../addresses.ts'
+import type { BundleOptions, ModuleRule } from './bundle.ts'
+import { cloudflareCron } from './cron.ts'
+import { type Kind, LIST, oneOf, SWITCH, Table, TEXT, TEXTS, tableOf } from './wrangler-file.ts'
+
+/** Paths are absolute. */
+export interface Config {
+  readonly name: string | null
+  /** Null: assets only. */
+  readonly main: string | null
+  readonly bundling: BundleOptions
+  readonly build: { command: string; cwd: string; watched: readonly string[] } | null
+  readonly vars: Readonly<Record<string, unknown>>
+  /** By binding. Null: the namespace has no id. */
+  readonly kv: Readonly<Record<string, string | null>>
+  readonly assets: (Omit<Assets, 'manifest'> & { readonly directory: string }) | null
+  /** Null: the file says nothing, and the present version's stay. */
+  readonly crons: readonly Cron[] | null
+  readonly hosts: readonly string[] | null
+  readonly compatibility: Compatibility
+  readonly requiredSecrets: readonly string[]
+  readonly devPort: number | null
+  readonly warnings: readonly string[]
+}
+
+/** About Cloudflare's account, network and tools, and about files that wrangler or Vite generate. */
+const HARMLESS =
+  `$schema account_id workers_dev preview_urls previews observability logpush placement
+  upload_source_maps send_metrics dependencies_instrumentation keep_vars compliance_region legacy_env env
+  no_bundle preserve_file_names base_dir python_modules
+  configPath userConfigPath topLevelName definedEnvironments targetEnvironment`.split(/\s+/)
+
+const PRODUCTS: Readonly<Record<string, string>> = {
+  durable_objects: 'Durable Objects',
+  migrations: 'Durable Objects',
+  d1_databases: 'D1',
+  r2_buckets: 'R2',
+  queues: 'Queues',
+  services: 'service bindings',
+  workflows: 'Workflows',
+  hyperdrive: 'Hyperdrive',
+  vectorize: 'Vectorize',
+  ai: 'Workers AI',
+  analytics_engine_datasets: 'Analytics Engine',
+  site: 'Workers Sites; use "assets"',
+  pages_build_output_dir: 'Pages; use "assets"',
+}
+/** An environment does not take these from the top level. */
+const NOT_INHERITED =
+  `vars define secrets kv_namespaces durable_objects d1_databases r2_buckets queues services
+  workflows hyperdrive vectorize ai analytics_engine_datasets`.split(/\s+/)
+
+/** Functions always have Node's modules, and reach other sites over the network. */
+const FLAGS_IN_EFFECT =
+  /^(nodejs_|enable_nodejs_|assets_navigation_|global_fetch_strictly_public$|enable_request_signal$|(no_)?websocket_standard_binary_type$)/
+const NAVIGATION_SINCE = '2025-04-01'
+const ID_CHARS_MAX = 128
+
+const ANY: Kind<unknown> = { name: 'a value', has: (_): _ is unknown => true }
+const NUMBER: Kind<number> = { name: 'a number', has: (one) => typeof one === 'number' }
+const WORKER_FIRST: Kind<boolean | string[]> = {
+  name: 'true, false, or a list of patterns that begin with / or !/',
+  has: (one): one is boolean | string[] =>
+    SWITCH.has(one) || (TEXTS.has(one) && one.every((rule) => /^!?\//.test(rule))),
+}
+
+/** `environment`: a key of `env`. Throws UsageError. */
+export function configOf(file: string, environment: string | null): Config {
+  const table = inEnvironment(file, environment).ignore(HARMLESS)
+  const root = resolve(dirname(file))
+  const main = table.get('main', TEXT)
+  const flags = table.get('compatibility_flags', TEXTS) ?? []
+  const compatibility = { date: table.get('compatibility_date', TEXT) ?? null, flags }
+  const config: Config = {
+    compatibility,
+    name: table.get('name', TEXT) ?? null,
+    main: main === undefined ? null : resolve(root, main),
+    bundling: bundlingOf(table, root),
+    build: buildOf(table.table('build'), root),
+    // A date of TOML becomes a string.
+    vars: JSON.parse(JSON.stringify(table.table('vars').ignoreAll().values)),
+    kv: namespacesOf(table),
+    assets: assetsOf(table, root, compatibility),
+    crons: table.table('triggers').get('crons', TEXTS)?.map(cloudflareCron) ?? null,
+    hosts: hostsOf(table),
+    requiredSecrets: table.table('secrets').get('required', TEXTS) ?? [],
+    devPort: table.table('dev').ignoreAll().get('port', NUMBER) ?? null,
+    warnings: [
+      ...flags
+        .filter((flag) => !FLAGS_IN_EFFECT.test(flag))
+        .map((flag) => `${file}: the compatibility flag "${flag}" has no effect`),
+      ...(table.get('limits', ANY) ? [`${file}: "limits" has no effect`] : []),
+    ],
+  }
+  const refused = table
+    .unread()
+    .map((key) => `"${key}"${PRODUCTS[key] ? ` (${PRODUCTS[key]})` : ''}`)
+  if (refused.length > 0) {
+    throw new UsageError(
+      `${file}: raft-p2p does not support ${refused.join(', ')}`,
+      'Functions have vars, secrets, kv_namespaces, assets and triggers.crons',
+    )
+  }
+  if (main === undefined && config.assets === null) throw table.error('main', 'is missing')
+  if (main?.endsWith('.py')) throw table.error('main', 'is Python, which is not supported')
+  return config
+}
+
+function inEnvironment(file: string, environment: string | null): Table {
+  const top = tableOf(file)
+  if (environment === null || top.values.targetEnvironment === environment) return top
+  const all = top.table('env')
+  if (!Object.hasOwn(all.values, environment)) throw all.error(environment, 'is missing')
+  const inherited = Object.entries(top.values).filter(([key]) => !NOT_INHERITED.includes(key))
+  const name = top.get('name', TEXT)?.concat(`-${environment}`)
+  const { values } = all.table(environment)
+  return new Table(file, '', { ...Object.fromEntries(inherited), name, ...values })
+}
+
+function bundlingOf(table: Table, root: string): BundleOptions {
+  const rules = table.tables('rules').map((rule): ModuleRule => {
+    const kind = oneOf('Text', 'Data', 'CompiledWasm', 'ESModule', 'CommonJS')
+    const type = rule.ignore(['fallthrough']).required('type', kind)
+    return { type, globs: rule.required('globs', TEXTS) }
+  })
+  const [tsconfig, jsxFactory, jsxFragment] = ['tsconfig', 'jsx_factory', 'jsx_fragment'].map(
+    (key) => table.get(key, TEXT),
+  )
+  return {
+    root,
+    rules,
+    esbuild: {
+      define: table.table('define').all(TEXT),
+      alias: table.table('alias').all(TEXT),
+      minify: table.get('minify', SWITCH) ?? false,
+      keepNames: table.get('keep_names', SWITCH) ?? true,
+      ...(tsconfig && { tsconfig }),
+      ...(jsxFactory && { jsxFactory }),
+      ...(jsxFragment && { jsxFragment }),
+    },
+  }
+}
+
+function buildOf(build: Table, root: string): Config['build'] {
+  const command = build.get('command', TEXT)
+  const cwd = resolve(root, build.get('cwd', TEXT) ?? '.')
+  const watched = [build.get('watch_dir', ANY) ?? 'src']
+    .flat()
+    .map((one) => resolve(root, `${one}`))
+  return command ? { command, cwd, watched } : null
+}
+
+function namespacesOf(table: Table): Config['kv'] {
+  const kv = new Map<string, string | null>()
+  for (const namespace of table.tables('kv_namespaces')) {
+    const binding = namespace.ignore(['preview_id', 'remote']).required('binding', TEXT)
+    if (kv.has(binding)) throw namespace.error('binding', `repeats ${binding}`)
+    const id = namespace.get('id', TEXT) || null
+    if (encodeURIComponent(id ?? '').length > ID_CHARS_MAX) {
+      throw namespace.error('id', `has more than ${ID_CHARS_MAX} characters`)
+    }
+    kv.set(binding, id)
+  }
+  return Object.fromEntries(kv)
+}
+
+function assetsOf(table: Table, root: string, { date, flags }: Compatibility): Config['assets'] {
+  if (table.get('assets', ANY) === undefined) return null
+  const assets = table.table('assets')
+  const html = oneOf('auto-trailing-slash', 'force-trailing-slash', 'drop-trailing-slash', 'none')
+  const notFound = oneOf('single-page-application', '404-page', 'none')
+  return {
+    directory: resolve(root, assets.required('directory', TEXT)),
+    binding: assets.get('binding', TEXT) ?? null,
+    htmlHandling: assets.get('html_handling', html) ?? 'auto-trailing-slash',
+    notFoundHandling: assets.get('not_found_handling', notFound) ?? 'none',
+    runWorkerFirst: assets.get('run_worker_first', WORKER_FIRST) ?? false,
+    navigationPrefersAssets:
+      flags.includes('assets_navigation_prefers_asset_serving') ||
+      ((date ?? NAVIGATION_SINCE) >= NAVIGATION_SINCE &&
+        !flags.includes('assets_navigation_has_no_effect')),
+  }
+}
+
+/** A custom domain, or a route for a whole host, becomes a host name of the function. */
+function hostsOf(table: Table): string[] | null {
+  const routes = [table.get('route', ANY) ?? [], table.get('routes', LIST) ?? []].flat()
+  const hosts = routes.map((route) => {
+    const pattern = TEXT.has(route)
+      ? route
+      : table.table('routes', route).ignoreAll().required('pattern', TEXT)
+    const host = hostNameIn(pattern.replace(/^https?:\/\/|\/\*$/g, ''))
+    if (host !== null) return host
+    throw table.error('routes', `takes whole hosts such as example.com/*, not ${pattern}`)
+  })
+  return hosts.length === 0 ? null : hosts
+}

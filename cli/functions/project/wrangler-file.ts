@@ -1,0 +1,140 @@
+/** Finds and parses a project's wrangler.jsonc, wrangler.json or wrangler.toml. config.ts gives the keys their meaning. */
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { parse, TomlError } from 'smol-toml'
+import { parseJsonText } from '../../../protocol/text/json-text.ts'
+import { INPUT_BYTES_MAX, readTextFile } from '../../../protocol/text/read.ts'
+import { UsageError } from '../../command.ts'
+
+/** In wrangler's order of precedence. */
+const NAMES = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
+/** Cloudflare's Vite plugin writes a configuration for its output, and names it here. */
+const REDIRECT = '.wrangler/deploy/config.json'
+
+/** Called before a file or folder is read, so that `dev` can watch it. */
+export type Touch = (path: string) => void
+
+export function wranglerFileIn(folder: string, touch: Touch): string {
+  const [redirect = '', ...usual] = [REDIRECT, ...NAMES].map((name) => join(folder, name))
+  for (const path of [redirect, ...usual]) touch(path)
+  if (existsSync(redirect)) {
+    return join(dirname(redirect), tableOf(redirect).required('configPath', TEXT))
+  }
+  const found = usual.find((path) => existsSync(path))
+  if (found !== undefined) return found
+  throw new UsageError(
+    `${folder} has no wrangler.jsonc, wrangler.json or wrangler.toml`,
+    'Add one with "name" and "main", or give a name and the main module: raft-p2p deploy <name> <file>',
+  )
+}
+
+export function tableOf(file: string): Table {
+  const text = readTextFile(file, INPUT_BYTES_MAX.config)
+  try {
+    return new Table(file, '', file.endsWith('.toml') ? parse(text) : parseJsonText(text, file))
+  } catch (error) {
+    if (!(error instanceof TomlError)) throw error
+    const cause = error.message.replace(/^Invalid TOML document: |\n.*/gs, '')
+    throw new UsageError(
+      `${file} is not TOML: line ${error.line}, column ${error.column}: ${cause}`,
+    )
+  }
+}
+
+export interface Kind<T> {
+  /** Completes `"key" takes ...`. */
+  readonly name: string
+  readonly has: (value: unknown) => value is T
+}
+
+export const TEXT: Kind<string> = { name: 'a string', has: (one) => typeof one === 'string' }
+export const SWITCH: Kind<boolean> = {
+  name: 'true or false',
+  has: (one) => typeof one === 'boolean',
+}
+export const LIST: Kind<unknown[]> = { name: 'a list', has: Array.isArray }
+export const TEXTS: Kind<string[]> = {
+  name: 'a list of strings',
+  has: (one): one is string[] => Array.isArray(one) && one.every(TEXT.has),
+}
+
+export function oneOf<const T extends string>(...words: readonly T[]): Kind<T> {
+  return { name: `one of ${words.join(', ')}`, has: (one): one is T => words.includes(one as T) }
+}
+
+/** An object in the file. It remembers which keys were read, so that no other is ignored silently. */
+export class Table {
+  readonly values: Readonly<Record<string, unknown>>
+  readonly #file: string
+  /** Of this object in the file, with a final dot. */
+  readonly #path: string
+  readonly #read = new Set<string>()
+  readonly #inner: Table[] = []
+
+  constructor(file: string, path: string, values: unknown) {
+    if (typeof values !== 'object' || values === null || Array.isArray(values)) {
+      const what = path === '' ? 'the file' : `"${path.slice(0, -1)}"`
+      throw new UsageError(`${file}: ${what} must be an object`)
+    }
+    this.values = values as Record<string, unknown>
+    this.#file = file
+    this.#path = path
+  }
+
+  get<T>(key: string, kind: Kind<T>): T | undefined {
+    this.#read.add(key)
+    const value = this.values[key] ?? undefined
+    if (value === undefined || kind.has(value)) return value
+    throw this.error(key, `takes ${kind.name}`)
+  }
+
+  required<T>(key: string, kind: Kind<T>): T {
+    const value = this.get(key, kind)
+    if (value !== undefined) return value
+    throw this.error(key, 'is missing')
+  }
+
+  /** An empty one if the key is absent. */
+  table(key: string, values: unknown = this.values[key] ?? {}): Table {
+    this.#read.add(key)
+    const inner = new Table(this.#file, `${this.#path}${key}.`, values)
+    this.#inner.push(inner)
+    return inner
+  }
+
+  tables(key: string): Table[] {
+    return (this.get(key, LIST) ?? []).map((values, at) => this.table(`${key}[${at}]`, values))
+  }
+
+  /** All values, under keys of the user's choice. */
+  all<T>(kind: Kind<T>): Record<string, T> {
+    const entries = Object.keys(this.values).map((key) => [key, this.required(key, kind)])
+    return Object.fromEntries(entries)
+  }
+
+  ignore(keys: readonly string[]): this {
+    for (const key of keys) this.#read.add(key)
+    return this
+  }
+
+  ignoreAll(): this {
+    return this.ignore(Object.keys(this.values))
+  }
+
+  /** The keys that nobody has read, here and further in. Generated files list unused features with empty values. */
+  unread(): string[] {
+    const own = Object.keys(this.values).filter(
+      (key) => !this.#read.has(key) && !asksNothing(this.values[key]),
+    )
+    return [...own.map((key) => this.#path + key), ...this.#inner.flatMap((one) => one.unread())]
+  }
+
+  error(key: string, problem: string): UsageError {
+    return new UsageError(`${this.#file}: "${this.#path}${key}" ${problem}`)
+  }
+}
+
+function asksNothing(value: unknown): boolean {
+  if (value === null || value === false) return true
+  return typeof value === 'object' && Object.values(value).every(asksNothing)
+}

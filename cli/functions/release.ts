@@ -1,0 +1,88 @@
+/** Makes a built project the next version of its function, for `deploy` and `dev`. */
+import type { Access } from '../../node/functions/access.ts'
+import { exportsOf } from '../../node/functions/function-process.ts'
+import { type FunctionRecord, isBinding } from '../../node/functions/record.ts'
+import { addVersion, presentOf } from '../../node/functions/versions.ts'
+import { UsageError } from '../command.ts'
+import { checkAddressesAreFree } from './addresses.ts'
+import type { Project } from './project/project.ts'
+
+/** What is absent stays as in the present version. */
+export type Choices = Partial<
+  Pick<FunctionRecord, 'crons' | 'watch' | 'port' | 'hosts' | 'settings'>
+>
+
+const HANDLERS = ['fetch', 'scheduled', 'changed']
+
+/** Throws UsageError before anything is written. */
+export async function release(
+  access: Access,
+  project: Project,
+  flags: Choices,
+): Promise<{ readonly record: FunctionRecord; readonly notes: readonly string[] }> {
+  const { name, config, stored, blobs } = project
+  const choices = {
+    ...(config?.crons && { crons: config.crons }),
+    ...(config?.hosts && { hosts: config.hosts }),
+    ...flags,
+  }
+  const next = ({ codeOf: _, ...present }: FunctionRecord) => ({
+    ...present,
+    ...stored,
+    ...choices,
+  })
+  const draft = next(await presentOf(access, name))
+  await checkAddressesAreFree(access, draft)
+  checkVariables(project, draft)
+  const notes = await tryOut(project, draft, choices)
+  return { record: await addVersion(access, name, next, blobs), notes }
+}
+
+type Planned = Omit<FunctionRecord, 'codeOf'>
+
+function checkVariables({ name, config }: Project, { settings, secrets, bindings }: Planned): void {
+  const given = Object.keys({ ...settings, ...secrets })
+  const missing = config?.requiredSecrets.filter((key) => !given.includes(key)) ?? []
+  if (missing.length > 0) {
+    throw new UsageError(
+      `"secrets.required" lists what is not set: ${missing.join(', ')}`,
+      `raft-p2p functions secret ${name} ${missing[0]} < FILE; for dev, a line in .dev.vars`,
+    )
+  }
+  const hidden = given.find((key) => isBinding(bindings, key))
+  if (hidden === undefined) return
+  throw new UsageError(
+    `${hidden} is both a binding and a setting or secret`,
+    `raft-p2p functions unset ${name} ${hidden}`,
+  )
+}
+
+/** Loads it here as the machines will, so that a version that cannot run is refused. Returns notes for the user. */
+async function tryOut(
+  { path, source }: Project,
+  draft: Planned,
+  choices: Choices,
+): Promise<string[]> {
+  // Bun cannot confine the module. The hosts report a version that does not start.
+  if ('Bun' in globalThis) return []
+  const { name, bindings, settings, secrets } = draft
+  const exports = await exportsOf({ ...source, name, bindings, settings, secrets }).catch(
+    (error: Error) => {
+      throw new UsageError(`${path}: ${error.message}`)
+    },
+  )
+  if (!HANDLERS.some((handler) => exports.includes(handler))) {
+    throw new UsageError(`${path}: the default export has none of fetch, scheduled and changed`)
+  }
+  const triggers = [
+    ['scheduled', 'cron', draft.crons.length > 0, 'crons' in choices],
+    ['changed', 'watch', draft.watch !== null, 'watch' in choices],
+  ] as const
+  return triggers.flatMap(([handler, flag, isSet, isChosen]) => {
+    if (isSet === exports.includes(handler)) return []
+    if (!isSet) return `"${handler}" does not run until you deploy with --${flag}.`
+    if (!isChosen)
+      return `There is no "${handler}" for the earlier --${flag}: end it with --${flag} none.`
+    throw new UsageError(`${path}: the default export has no function "${handler}"`)
+  })
+}

@@ -1,0 +1,86 @@
+/** Waits until the hosts serve a new version, and reports those that do not. */
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Access } from '../../node/functions/access.ts'
+import { hostsOf, type Presence } from '../../node/functions/presence.ts'
+import { type FunctionRecord, runsOnFirstRelease } from '../../node/functions/record.ts'
+import { EXIT, type Invocation, report } from '../command.ts'
+import { harmless } from '../output/words.ts'
+
+export interface HostOutcome {
+  readonly node: string
+  /** Only `failed` fails the command: a host that is down takes the version when it is back. */
+  readonly state: 'serving' | 'failed' | 'unreachable'
+  readonly urls: readonly string[]
+  readonly reason: string | null
+}
+
+/** A process may take 15 s to start. */
+const WAIT_MS_MAX = 25_000
+/** A node that this client's node has no link to may still reach the leader. */
+const DOWN_MS_MAX = 2000
+const POLL_MS = 50
+
+export async function rollout(access: Access, record: FunctionRecord): Promise<HostOutcome[]> {
+  const startMs = performance.now()
+  for (;;) {
+    const [hosts, { members }] = await Promise.all([hostsOf(access), access.client.status()])
+    const waitedMs = performance.now() - startMs
+    const outcomes = hosts.map((host): HostOutcome | null => {
+      const { node } = host
+      const isDown = members.some((member) => member.name === node && member.link === 'down')
+      const reason = isDown ? 'the node is unreachable' : `no answer within ${WAIT_MS_MAX / 1000} s`
+      const silent = { node, state: 'unreachable', urls: [], reason } as const
+      return (
+        outcomeOf(host, record) ?? (waitedMs > (isDown ? DOWN_MS_MAX : WAIT_MS_MAX) ? silent : null)
+      )
+    })
+    if (outcomes.every((one) => one !== null)) return outcomes
+    await pause(POLL_MS)
+  }
+}
+
+/** Null: the host has not got to this version yet. */
+function outcomeOf({ node, url, functions }: Presence, record: FunctionRecord): HostOutcome | null {
+  const outcome = (urls: readonly string[], reason: string): HostOutcome => ({
+    node,
+    state: reason ? 'failed' : 'serving',
+    urls,
+    reason: reason || null,
+  })
+  const shared = [`${url}/fn/${record.name}/`]
+  // Scripts take the first URL of a plain module for the one under /fn/.
+  const isAsOfOld = runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
+  if (functions === undefined) {
+    return isAsOfOld ? outcome(shared, '') : outcome([], 'it runs raft-p2p 0.1.0: upgrade it')
+  }
+  const status = functions[record.name]
+  if (status === undefined) return null
+  if ((status.version ?? 0) >= record.version) {
+    return outcome(isAsOfOld ? shared : status.urls, status.problems.join('; '))
+  }
+  if (!status.failed || status.failed.version < record.version) return null
+  const stays = status.version === null ? '' : `version ${status.version} stays, for `
+  return outcome([], `${stays}this one does not start: ${status.failed.reason}`)
+}
+
+/** The result of a command that has made a version. */
+export function reportVersion(
+  invocation: Invocation,
+  record: FunctionRecord,
+  nodes: readonly HostOutcome[],
+  lines: readonly string[],
+): number {
+  report(invocation, { ...shown(record), urls: nodes.flatMap(({ urls }) => urls), nodes }, lines)
+  for (const { node, reason } of nodes) {
+    if (reason === null) continue
+    const text = `${node} does not serve version ${record.version} as deployed: ${reason}`
+    invocation.io.stderr.write(`raft-p2p: ${harmless(text, 'layout')}\n`)
+  }
+  return nodes.some(({ state }) => state === 'failed') ? EXIT.error : EXIT.ok
+}
+
+/** For `--json`. `cron` is the first schedule. */
+export function shown({ code: _, bundle: __, secrets, ...record }: FunctionRecord): object {
+  const crons = record.crons.map(({ text }) => text)
+  return { ...record, cron: crons[0] ?? null, crons, secrets: Object.keys(secrets) }
+}

@@ -4,6 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
 import { decodeSource, encodingOf } from '../../protocol/text/decode.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../../protocol/text/read.ts'
@@ -16,6 +17,14 @@ const NOTICE_MS = 7 * 24 * 3_600_000
 export interface CertificatePair {
   readonly cert: Buffer
   readonly key: Buffer
+  /** The authorities whose client certificates open the etcd API. */
+  readonly clientCa?: Buffer
+}
+
+interface CertificateFiles {
+  readonly cert: string
+  readonly key: string
+  readonly clientCa?: string | null
 }
 
 /** Certificate or key cannot be read, or do not belong together. */
@@ -25,7 +34,7 @@ class CertificateError extends Error {
 }
 
 export class Certificate {
-  readonly #files: { readonly cert: string; readonly key: string }
+  readonly #files: CertificateFiles
   #pair: CertificatePair
   /** When clients accept it, for the pair it was read from. */
   #validity: {
@@ -37,7 +46,7 @@ export class Certificate {
   #problem = ''
 
   /** Throws CertificateError. */
-  constructor(files: { readonly cert: string; readonly key: string }) {
+  constructor(files: CertificateFiles) {
     this.#files = files
     this.#pair = readPair(files)
   }
@@ -46,9 +55,10 @@ export class Certificate {
   static of(options: {
     readonly tlsCert: string | null
     readonly tlsKey: string | null
+    readonly tlsClientCa?: string | null
   }): Certificate | null {
-    const { tlsCert: cert, tlsKey: key } = options
-    return cert === null || key === null ? null : new Certificate({ cert, key })
+    const { tlsCert: cert, tlsKey: key, tlsClientCa: clientCa = null } = options
+    return cert === null || key === null ? null : new Certificate({ cert, key, clientCa })
   }
 
   get pair(): CertificatePair {
@@ -99,7 +109,7 @@ export class Certificate {
   #refresh(log: Log, renewed: () => void): void {
     try {
       const pair = readPair(this.#files)
-      const isNew = !pair.cert.equals(this.#pair.cert) || !pair.key.equals(this.#pair.key)
+      const isNew = !isDeepStrictEqual(pair, this.#pair)
       if (isNew) this.#replace(pair, renewed)
       this.#problem = ''
       if (isNew) log('info', 'certificate.renewed', { file: this.#files.cert })
@@ -118,9 +128,23 @@ function pemIn(path: string): Buffer {
   return encodingOf(bytes) === null ? bytes : Buffer.from(decodeSource(bytes, path))
 }
 
-function readPair(files: { readonly cert: string; readonly key: string }): CertificatePair {
+/** OpenSSL would take a file without a certificate as an empty list. */
+function readAuthorities(path: string): Buffer {
   try {
-    const pair = { cert: pemIn(files.cert), key: pemIn(files.key) }
+    const pem = pemIn(path)
+    if (!pem.includes('-----BEGIN CERTIFICATE-----'))
+      throw new Error('it holds no certificate in PEM')
+    new X509Certificate(pem)
+    return pem
+  } catch (error) {
+    throw new CertificateError(`the authority ${path} cannot be used: ${(error as Error).message}`)
+  }
+}
+
+function readPair(files: CertificateFiles): CertificatePair {
+  const authorities = files.clientCa ? { clientCa: readAuthorities(files.clientCa) } : {}
+  try {
+    const pair = { cert: pemIn(files.cert), key: pemIn(files.key), ...authorities }
     createSecureContext(pair)
     return pair
   } catch (error) {

@@ -1,17 +1,12 @@
 /**
- * The node's one port: HTTP, the clients' WebSockets, and the path on which peers reach the transport. It checks each caller and limits what
+ * The node's one port: HTTP, the clients' WebSockets, gRPC, and the path on which peers reach the transport. It checks each caller and limits what
  * a caller may cost. The Service answers the requests. It must never know Raft.
  */
 import { once } from 'node:events'
-import {
-  createServer as createHttpServer,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-} from 'node:http'
-import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https'
-import type { AddressInfo, Socket } from 'node:net'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
 import {
@@ -32,6 +27,7 @@ import {
   createAccess,
   isExpired,
   isLoopbackHost,
+  knowsToken,
   subprotocolsOf,
   TOKEN_EXPIRED,
 } from './access/access.ts'
@@ -40,6 +36,7 @@ import { createFindPeerSocket } from './access/peer-socket.ts'
 import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
+import { LazyEtcd } from './etcd/lazy.ts'
 import { Exchange } from './http/exchange.ts'
 import {
   headBytesMaxFor,
@@ -50,6 +47,7 @@ import {
 import type { FindDelegate } from './http/locks.ts'
 import { createDispatch, type Dispatch } from './http/routes.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
+import { createPort, type PortTls, secureContextOf } from './port.ts'
 import {
   errorBody,
   Refusal,
@@ -82,8 +80,8 @@ export interface GatewayOptions extends TokenEpochs {
   readonly limits?: Partial<GatewayLimits>
   /** False: the state machine is not the key-value store, and only it knows what its operations and queries mean. Default true. */
   readonly keyValue?: boolean
-  /** PEM. Without it tokens travel in clear. */
-  readonly tls?: { readonly cert: string | Uint8Array; readonly key: string | Uint8Array } | null
+  /** Without it tokens travel in clear. */
+  readonly tls?: PortTls | null
   /**
    * A peer asks for a link: the socket is the transport's from now on. It proves itself there, so no token is asked for here. The
    * transport calls `proved` once it has: from then on the connection is never closed to make room.
@@ -121,6 +119,8 @@ export class Gateway {
   readonly #clients: Clients
   readonly #store: Store
   readonly #dispatch: Dispatch
+  /** Null: the state machine knows no keys. */
+  readonly #etcd: LazyEtcd | null
   readonly #isSameUser: IsSameUser
   /** Null: the state machine knows no leases. */
   readonly #leaseHolders: LeaseHolders | null
@@ -130,9 +130,10 @@ export class Gateway {
   /** Clients that came over a link: their sockets are the transport's. */
   readonly #linked = new Set<WebSocketOverChannel>()
   readonly #pipelines = new Map<Duplex, Pipeline>()
-  /** Connections that became WebSockets of clients. */
+  /** Connections that became WebSockets of clients, or speak HTTP/2. */
   readonly #upgraded = new WeakSet<Duplex>()
   #closing: Promise<void> | null = null
+  #isDraining = false
   #warned = false
 
   constructor(options: GatewayOptions) {
@@ -162,7 +163,11 @@ export class Gateway {
     const checks = keyValue ? KEY_VALUE_CHECKS : OPAQUE_CHECKS
     const traced = options.traces?.ofClients(service) ?? service
     this.#clients = new Clients(traced, limits, checks, this.#store.reads)
+    const failed = (error: unknown): void =>
+      options.log('error', 'request.failed', { error: describe(error) })
+    this.#etcd = keyValue ? this.#createEtcd(failed) : null
     this.#dispatch = createDispatch({
+      etcd: this.#etcd,
       service,
       store: this.#store,
       delegate: options.delegate,
@@ -171,7 +176,7 @@ export class Gateway {
       tokens: () => this.#accessOptions,
       access: (request) => this.#access(request),
       admit: ({ socket }, priority) => this.#connections.admit(socket, priority),
-      failed: (error) => options.log('error', 'request.failed', { error: describe(error) }),
+      failed,
     })
     this.#webSockets = new WebSocketServer({
       noServer: true,
@@ -215,6 +220,7 @@ export class Gateway {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
     this.#access = createAccess(this.#accessOptions, this.#isSameUser)
     this.#clients.renew(tokens)
+    this.#etcd?.loaded?.renewTokens(tokens)
     for (const exchange of [...this.#pipelines.values()].flat()) {
       if (!isExpired(exchange.caller?.epoch, tokens)) continue
       exchange.expire(errorBody('unauthorised', TOKEN_EXPIRED))
@@ -250,12 +256,18 @@ export class Gateway {
   }
 
   /** New connections see this certificate. Only for a gateway that was made with one. */
-  renewCertificate(tls: { readonly cert: Buffer; readonly key: Buffer }): void {
-    const server = this.#server as unknown as HttpsServer
+  renewCertificate(tls: PortTls): void {
+    const server = this.#server as TlsServer
     if (typeof server.setSecureContext !== 'function') {
       throw new Error('on Bun a renewed certificate needs a restart of the node')
     }
-    server.setSecureContext(tls)
+    server.setSecureContext(secureContextOf(tls))
+  }
+
+  /** The node is about to stop. gRPC clients repeat no write that failed, so they are told to use other nodes while their calls still succeed. */
+  drain(): void {
+    this.#isDraining = true
+    this.#etcd?.loaded?.drain()
   }
 
   /** Accepts no new client, answers what is pending with `closing`, and closes every client's socket. Idempotent, bounded. */
@@ -270,6 +282,7 @@ export class Gateway {
     this.#server.close()
     this.#leaseHolders?.close()
     this.#clients.close()
+    this.#etcd?.loaded?.close()
     for (const exchanges of this.#pipelines.values()) {
       for (const exchange of [...exchanges]) exchange.interrupt()
     }
@@ -299,16 +312,10 @@ export class Gateway {
       noDelay: true,
       ...UPGRADE_SETTINGS,
     }
-    const { tls } = this.#options
-    const server =
-      tls === undefined || tls === null
-        ? createHttpServer(settings)
-        : (createHttpsServer({
-            ...settings,
-            cert: Buffer.from(tls.cert),
-            key: Buffer.from(tls.key),
-            handshakeTimeout: limits.headerTimeoutMs,
-          }) as Server)
+    const { listener: server, http } = createPort(settings, this.#options.tls ?? null, {
+      http2: (socket, bytes) => void this.#acceptGrpc(socket, bytes),
+      unparsed: (error, socket) => this.#unparsed(error, socket),
+    })
     // Under TLS too this is the TCP connection: one whose handshake never ends counts from the start.
     server.on('connection', (socket: Socket) => this.#connected(socket))
     server.on('secureConnection', (socket: Socket) => {
@@ -317,12 +324,40 @@ export class Gateway {
     })
     const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
       this.#requested(request, response)
-    server.on('request', onRequest)
+    http.on('request', onRequest)
     // The client waits for `100 Continue` before it sends the body. The handler asks for the body once it has not refused the request.
-    server.on('checkContinue', onRequest)
-    server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
-    server.on('clientError', (error, socket) => this.#unparsed(error, socket))
+    http.on('checkContinue', onRequest)
+    http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
     return server
+  }
+
+  #createEtcd(failed: (error: unknown) => void): LazyEtcd {
+    const connections = this.#connections
+    return new LazyEtcd({
+      store: this.#store,
+      service: this.#options.service,
+      limits: this.#limits,
+      access: (request) => this.#access(request),
+      isToken: (token) => knowsToken(this.#accessOptions, token),
+      admit: (socket, { role }) => connections.admit(socket, role === 'admin' ? role : 'ordinary'),
+      connections,
+      shares: this.#clients.shares,
+      traces: this.#options.traces,
+      failed,
+    })
+  }
+
+  async #acceptGrpc(socket: Socket, bytes: Duplex): Promise<void> {
+    try {
+      const etcd = await this.#etcd?.load()
+      const isRefused = this.#isDraining || this.#closing !== null || socket.destroyed
+      if (etcd === undefined || isRefused) return void socket.destroy()
+      this.#upgraded.add(socket)
+      etcd.accept(socket, bytes)
+    } catch (error) {
+      this.#options.log('error', 'request.failed', { error: describe(error) })
+      socket.destroy()
+    }
   }
 
   #unparsed(error: Error, socket: Duplex): void {
@@ -377,6 +412,8 @@ export class Gateway {
     if (next === undefined) {
       this.#pipelines.delete(socket)
       this.#connections.rest(socket)
+      // A stream could not announce this in its headers.
+      if (this.#closing !== null) socket.end(() => socket.destroy())
     } else if (place === 0 && !next.answered) void this.#dispatch(next)
   }
 

@@ -16,6 +16,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^ps is not installed here$/,
   /^(zsh|fish) is not installed here$/,
   /^(nginx|caddy|javac) is not installed here$/,
+  /^(etcd|etcdctl|traefik|kube-apiserver|kubectl|patroni|initdb) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^this is no git checkout$/,

@@ -30,8 +30,11 @@ export interface Caller {
   readonly idSuffix?: () => string
 }
 
+/** What is judged of a request. */
+export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion'>
+
 /** Resolves with the caller, or with the refusal to answer with. */
-export type Access = (request: IncomingMessage) => Promise<Caller | Refusal>
+export type Access = (request: Asking) => Promise<Caller | Refusal>
 
 /** What the request alone shows. A caller that is not `proved` may call only if it runs as the same user as the node. */
 export type Claim = { readonly caller: Caller; readonly proved: boolean }
@@ -67,25 +70,9 @@ export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Ac
   }
 }
 
-export function createClaims(
-  options: AccessOptions,
-): (request: IncomingMessage) => Claim | Refusal {
-  const { tokens, epoch, earlier = null } = options
-  const known = knownTokens(tokens, epoch)
-  if (earlier !== null) {
-    for (const { role, ...more } of knownTokens(earlier.tokens, earlier.epoch)) {
-      known.push({ role: withoutAdmin(role), ...more })
-    }
-  }
+export function createClaims(options: AccessOptions): (request: Asking) => Claim | Refusal {
+  const find = createFindToken(options)
   const hosts = new Set((options.hosts ?? []).map((host) => hostnameOf(host) ?? host))
-
-  const find = (token: string): KnownToken | null => {
-    const digest = sha256(token)
-    let found: KnownToken | null = null
-    // Every token is compared, whichever matches, and digests have one length.
-    for (const one of known) if (timingSafeEqual(one.digest, digest)) found = one
-    return found
-  }
 
   return (request) => {
     const origin = request.headers.origin ?? null
@@ -103,6 +90,27 @@ export function createClaims(
     const foreign = whyForeignPage(request, hosts)
     if (foreign !== null) return refuse('forbidden-origin', foreign)
     return { caller: { role: 'write', origin }, proved: false }
+  }
+}
+
+export function knowsToken(valid: TokenEpochs, token: string): boolean {
+  return createFindToken(valid)(token) !== null
+}
+
+function createFindToken(valid: TokenEpochs): (token: string) => KnownToken | null {
+  const { tokens, epoch, earlier = null } = valid
+  const known = knownTokens(tokens, epoch)
+  if (earlier !== null) {
+    for (const { role, ...more } of knownTokens(earlier.tokens, earlier.epoch)) {
+      known.push({ role: withoutAdmin(role), ...more })
+    }
+  }
+  return (token) => {
+    const digest = sha256(token)
+    let found: KnownToken | null = null
+    // Every token is compared, whichever matches, and digests have one length.
+    for (const one of known) if (timingSafeEqual(one.digest, digest)) found = one
+    return found
   }
 }
 
@@ -128,7 +136,7 @@ function tokenNeeded(reason: string): Refusal {
 }
 
 /** The token a request carries, or null. A malformed Authorization header counts as a token that is wrong. */
-function tokenOf(request: IncomingMessage): string | null {
+function tokenOf(request: Asking): string | null {
   const { authorization } = request.headers
   if (authorization !== undefined) return /^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? ''
   if (request.headers.upgrade === undefined) return null
@@ -136,12 +144,12 @@ function tokenOf(request: IncomingMessage): string | null {
   return token === undefined ? null : token.slice(TOKEN_SUBPROTOCOL_PREFIX.length)
 }
 
-export function subprotocolsOf(request: IncomingMessage): string[] {
+export function subprotocolsOf(request: Asking): string[] {
   return (request.headers['sec-websocket-protocol'] ?? '').split(',').map((one) => one.trim())
 }
 
 /** Why a request is not taken for one that a program on this machine has sent itself, or null. */
-function whyNotLocal(request: IncomingMessage): string | null {
+function whyNotLocal(request: Asking): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
   // What nginx before 1.29.7 speaks by default, and hardly any client. A later nginx of the node's own user looks like any local program.
   if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
@@ -163,7 +171,7 @@ export function isLoopbackHost(hostname: string): boolean {
 const FOREIGN_PAGE = 'a web page of another origin may not call this node without a token'
 
 /** Why a request without a token is a web page's and not a program's, or null. */
-function whyForeignPage(request: IncomingMessage, hosts: ReadonlySet<string>): string | null {
+function whyForeignPage(request: Asking, hosts: ReadonlySet<string>): string | null {
   const isOwn = (url: URL): boolean => isLoopbackHost(nameIn(url)) || hosts.has(nameIn(url))
   const host = urlOfHost(request.headers.host ?? '')
   if (host === null || !isOwn(host)) {

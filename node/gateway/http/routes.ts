@@ -4,6 +4,7 @@ import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
 import { type Access, refusalWithout } from '../access/access.ts'
 import type { Priority } from '../connections.ts'
+import { belongsToEtcd, type LazyEtcd } from '../etcd/lazy.ts'
 import { errorBodyOf, Refusal, refuse, refuseOverloaded } from '../requests/refusal.ts'
 import { checkCluster } from '../requests/request-checks.ts'
 import {
@@ -52,6 +53,7 @@ export interface RouteParts extends AdminParts, TicketParts {
   readonly delegate: FindDelegate
   /** The state machine knows keys; without it there are no endpoints for them. */
   readonly keyValue: boolean
+  readonly etcd: LazyEtcd | null
   /** The caller may do what it asks for. False: there are too many clients. */
   readonly admit: (request: IncomingMessage, priority: Priority) => boolean
   readonly failed: (error: unknown) => void
@@ -155,6 +157,9 @@ async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange):
   exchange.target = parseTarget(request.url ?? '')
   const { path } = exchange.target
   const route = find(method, path)
+  if (route === null && parts.etcd !== null && belongsToEtcd(path)) {
+    return (await parts.etcd.load()).serveJson(exchange)
+  }
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // A stranger learns nothing of which paths there are.

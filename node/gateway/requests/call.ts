@@ -3,7 +3,7 @@
  * thing at a time, and each wait rejects with a Refusal when the call is given up.
  */
 import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
-import type { Reader } from './read-turns.ts'
+import type { Reader, ReadTurns } from './read-turns.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
 
 const CROWDED = 'too many reads wait for their answers'
@@ -14,6 +14,8 @@ const GONE = 'the client has gone'
 export interface CallOptions {
   /** Ends the connection of a client that does not take its answers. */
   readonly cutOff: () => void
+  /** The account of its connection, if the calls of that share one. Its owner ends it. Such a call cannot run `inSlices`. */
+  readonly reader?: Reader
   /** As the client gave it: a write checks it, and runs once however often it comes with this key. */
   readonly idempotencyKey?: string | undefined
   /** Puts a span around a request to the state machine. */
@@ -25,12 +27,14 @@ export class Call {
   readonly reader: Reader
   readonly idempotencyKey: string | undefined
   readonly #traced: CallOptions['traced']
+  readonly #ownsReader: boolean
   #isOver = false
   /** Ends what the call waits for, with this error. */
   #abandon: ((refusal: Refusal) => void) | null = null
 
-  constructor(reader: Reader, { idempotencyKey, traced }: CallOptions) {
-    this.reader = reader
+  constructor(reads: ReadTurns, { cutOff, reader, idempotencyKey, traced }: CallOptions) {
+    this.reader = reader ?? reads.open(cutOff)
+    this.#ownsReader = reader === undefined
     this.idempotencyKey = idempotencyKey
     this.#traced = traced
   }
@@ -55,7 +59,7 @@ export class Call {
   /** The answer has left, or the client has gone. Every call must end so. */
   end(): void {
     this.#isOver = true
-    this.reader.end()
+    if (this.#ownsReader) this.reader.end()
     this.#abandon?.(refuse('closing', GONE))
   }
 

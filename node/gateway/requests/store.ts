@@ -101,7 +101,7 @@ export class Store {
 
   /** One for each request. The front end ends it. */
   begin(options: CallOptions): Call {
-    return new Call(this.reads.open(options.cutOff), options)
+    return new Call(this.reads, options)
   }
 
   /** Refuses the writes that wait for a session, and all later ones that need it. Idempotent. */

@@ -17,7 +17,8 @@ export class Clients {
   readonly #limits: GatewayLimits
   readonly #checks: Checks
   readonly #reads: ReadTurns
-  readonly #shares: RequestShares
+  /** gRPC connections take theirs from the same room. */
+  readonly shares: RequestShares
   readonly #clients = new Set<ClientConnection>()
   readonly #unsubscribe: () => void
   #emptied = (): void => {}
@@ -31,7 +32,7 @@ export class Clients {
     this.#limits = limits
     this.#checks = checks
     this.#reads = reads
-    this.#shares = new RequestShares(limits.sharedRequestsMax)
+    this.shares = new RequestShares(limits.sharedRequestsMax)
     this.#unsubscribe = service.onLeaderChange((leader) => {
       const answer = leaderAnswer(leader, this.#clients.size)
       for (const client of this.#clients) client.send(answer)
@@ -52,7 +53,7 @@ export class Clients {
       limits: this.#limits,
       checks: this.#checks,
       reads: this.#reads,
-      shares: this.#shares,
+      shares: this.shares,
       reportJson: (report) => this.#reportJson(report),
       ended: () => {
         this.#clients.delete(client)

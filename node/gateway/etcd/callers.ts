@@ -1,0 +1,27 @@
+/** Who calls the etcd API. The rules are those of every other route (access/access.ts); a client certificate counts too. */
+import type { Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import type { Access, Asking, Caller } from '../access/access.ts'
+import { Refusal } from '../requests/refusal.ts'
+import { INVALID_TOKEN, NO_CREDENTIALS } from './status.ts'
+
+/** Rejects with a Status or a Refusal. etcd's clients send their token bare, as `token` or `authorization`. */
+export async function callerOf(access: Access, asking: Asking): Promise<Caller> {
+  const { socket, httpVersion } = asking
+  const { token, authorization, ...headers } = asking.headers
+  const given = (token || authorization)?.toString().replace(/^Bearer +/i, '')
+  // A browser shows its certificate for any page.
+  const isProgram = headers.origin === undefined && headers['sec-fetch-site'] === undefined
+  if (!given && isProgram && hasCertificate(socket)) return { role: 'write', origin: null }
+  const shown = given ? { ...headers, authorization: `Bearer ${given}` } : headers
+  const caller = await access({ headers: shown, socket, httpVersion })
+  if (!(caller instanceof Refusal)) return caller
+  if (caller.body.code !== 'unauthorised') throw caller
+  throw given ? INVALID_TOKEN : NO_CREDENTIALS
+}
+
+/** The port asks for certificates only when an authority is named. `authorized` alone is also true of a resumed session that had none. */
+function hasCertificate(socket: Socket): boolean {
+  const secure = socket as Partial<TLSSocket>
+  return secure.authorized === true && secure.getPeerCertificate?.()?.raw !== undefined
+}

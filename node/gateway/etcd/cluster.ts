@@ -1,0 +1,66 @@
+/** What etcd's clients ask about the cluster: MemberList, Status, Alarm and Authenticate. */
+import type { MemberStatus, NodeStatus } from '../../service.ts'
+import type { Rpc, Unary } from './rpc.ts'
+import type { Requests } from './schema.ts'
+import { Status, WRONG_PASSWORD } from './status.ts'
+
+/** The etcd whose behaviour this node has. Clients choose features by it: Kubernetes asks watches for their progress from 3.5.13 on. */
+export const ETCD_VERSION = { etcdserver: '3.5.16', etcdcluster: '3.5.0' }
+
+const ALARM_GET = 0
+const NO_SPACE = { name: 'NOSPACE', number: 1 }
+/** By the kind of the node's alarm. `quota` is not among them: it stands before writes are refused, and would fail health checks. */
+const ALARMS = new Map([
+  ['disk-full', NO_SPACE],
+  ['divergence', { name: 'CORRUPT', number: 2 }],
+])
+
+export const memberList: Unary<object> = (rpc) =>
+  respond(rpc, { members: rpc.backend.service.status().members.map(memberOf) })
+
+export const status: Unary<object> = (rpc) => {
+  const node = rpc.backend.service.status()
+  const alarms = alarmsOf(node).map(({ name }) => `memberID:${node.memberId} alarm:${name}`)
+  return respond(rpc, {
+    version: ETCD_VERSION.etcdserver,
+    dbSize: node.state?.bytes,
+    dbSizeInUse: node.state?.bytes,
+    leader: node.leaderId,
+    raftIndex: node.commitIndex,
+    raftTerm: node.term,
+    raftAppliedIndex: node.appliedIndex,
+    errors: node.leaderId === null ? ['etcdserver: no leader', ...alarms] : alarms,
+    isLearner: node.role === 'learner',
+  })
+}
+
+export const alarm: Unary<Requests['AlarmRequest']> = (rpc, { action }) => {
+  if (action !== ALARM_GET) {
+    throw new Status('unimplemented', 'an alarm ends with its cause: use `raft-p2p doctor`')
+  }
+  const node = rpc.backend.service.status()
+  const alarms = alarmsOf(node).map(({ number }) => ({ memberID: node.memberId, alarm: number }))
+  return respond(rpc, { alarms })
+}
+
+/** The password is a token, and is its own session: so it holds on every node, until the cluster renews its secret. */
+export const authenticate: Unary<Requests['AuthenticateRequest']> = (rpc, { password }) => {
+  if (!rpc.backend.isToken(password)) throw WRONG_PASSWORD
+  return respond(rpc, { token: password })
+}
+
+function respond(rpc: Rpc, fields: object): Uint8Array {
+  const { backend } = rpc
+  return rpc.encode({ header: backend.header(backend.store.etcd.revision), ...fields })
+}
+
+function memberOf({ memberId, name, url, role }: MemberStatus): object {
+  const urls = url === null ? [] : [url.replace(/^ws/, 'http').replace(/\/$/, '')]
+  return { ID: memberId, name, peerURLs: urls, clientURLs: urls, isLearner: role === 'learner' }
+}
+
+function alarmsOf({ alarms, state }: NodeStatus): (typeof NO_SPACE)[] {
+  const found = alarms.flatMap(({ kind }) => ALARMS.get(kind) ?? [])
+  if (state !== null && state.bytes >= state.bytesMax) found.push(NO_SPACE)
+  return [...new Set(found)]
+}

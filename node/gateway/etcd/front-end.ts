@@ -1,0 +1,62 @@
+/**
+ * The etcd API v3: gRPC and its JSON gateway, as a front end of the store. The gateway loads this folder, and with it
+ * the protobuf library, at the first such request.
+ */
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { TokenEpochs } from '../../options/client-tokens.ts'
+import type { Service } from '../../service.ts'
+import type { Exchange } from '../http/exchange.ts'
+import { GrpcConnection } from './grpc-connection.ts'
+import { serveJson } from './json.ts'
+import type { Backend, FrontParts } from './rpc.ts'
+
+export type EtcdParts = Omit<FrontParts, 'backend'> & Omit<Backend, 'header'>
+
+export class EtcdFrontEnd {
+  readonly #parts: FrontParts
+  readonly #connections = new Set<GrpcConnection>()
+
+  constructor({ store, service, isToken, ...others }: EtcdParts) {
+    this.#parts = { ...others, backend: { store, service, isToken, header: headersOf(service) } }
+  }
+
+  /** `bytes` is the socket, or a stream over it. It begins with the preface of HTTP/2. */
+  accept(socket: Socket, bytes: Duplex): void {
+    const connection = new GrpcConnection(socket, bytes, this.#parts)
+    this.#connections.add(connection)
+    socket.on('close', () => this.#connections.delete(connection))
+  }
+
+  serveJson(exchange: Exchange): Promise<void> {
+    return serveJson(this.#parts, exchange)
+  }
+
+  renewTokens(tokens: TokenEpochs): void {
+    for (const connection of this.#connections) connection.renewTokens(tokens)
+  }
+
+  drain(): void {
+    for (const connection of this.#connections) connection.drain()
+  }
+
+  close(): void {
+    for (const connection of this.#connections) connection.close()
+  }
+}
+
+/** The status is costly, so the ids are read from it only until the node has them. */
+function headersOf(service: Service): Backend['header'] {
+  let clusterId: { readonly low: number; readonly high: number; toString(): string } | null = null
+  let memberId: number | null = null
+  return (revision) => {
+    if (memberId === null) {
+      const status = service.status()
+      const id = BigInt(`0x${status.clusterId?.replace(/[^\da-f]/g, '').slice(0, 16) || 0}`)
+      const [low, high] = [Number(id & 0xffff_ffffn), Number(id >> 32n)]
+      clusterId = { low, high, toString: () => String(id) }
+      memberId = status.memberId
+    }
+    return { clusterId, memberId, revision, raftTerm: service.leader().term }
+  }
+}

@@ -1,0 +1,169 @@
+/** etcd's JSON gateway: `POST /v3/...`, `/version` and `/health`, from the handlers that serve gRPC. */
+import type { Caller } from '../access/access.ts'
+import { corsHeaders } from '../http/browsers.ts'
+import type { Exchange, StreamSource } from '../http/exchange.ts'
+import { Refusal } from '../requests/refusal.ts'
+import { callerOf } from './callers.ts'
+import { ETCD_VERSION } from './cluster.ts'
+import { decodeJsonMessages, jsonOf, requestBytesMax } from './codec.ts'
+import { jsonMethod } from './methods.ts'
+import { type FrontParts, type Method, requireRole, type Streaming, StreamRpc } from './rpc.ts'
+import { NO_BYTES } from './schema.ts'
+import { NO_CREDENTIALS, Status, statusOf, TOO_MANY_REQUESTS } from './status.ts'
+
+const JSON_HEADERS = { 'content-type': 'application/json' }
+const IGNORED_BODY_BYTES_MAX = 1024
+
+/** Answers every exchange and never rejects. */
+export async function serveJson(parts: FrontParts, exchange: Exchange): Promise<void> {
+  try {
+    const { path } = exchange.target
+    if (path === '/version' || path === '/health') await answerProbe(parts, exchange)
+    else await serveMethod(parts, exchange, path.replace(/^\/\w+\//, ''))
+  } catch (error) {
+    const { code, message, httpStatus } = statusOf(error, parts.failed)
+    const body = lineOf({ error: message, code, message })
+    exchange.reply({ status: httpStatus, headers: JSON_HEADERS, body })
+  }
+}
+
+/** Open to every caller, as `/readyz` is. */
+async function answerProbe({ backend }: FrontParts, exchange: Exchange): Promise<void> {
+  // Patroni sends a body with its GET, and an unread one would end the connection.
+  if (exchange.hasBody) await exchange.body('the body', IGNORED_BODY_BYTES_MAX)
+  if (exchange.target.path === '/version') return exchange.json(ETCD_VERSION)
+  const { ready, reason } = backend.service.readiness()
+  const body = lineOf({ health: String(ready), reason: ready ? '' : reason })
+  exchange.reply({ status: ready ? 200 : 503, headers: JSON_HEADERS, body })
+}
+
+async function serveMethod(parts: FrontParts, exchange: Exchange, path: string): Promise<void> {
+  const { backend, limits } = parts
+  const { request, call } = exchange
+  const method = jsonMethod(path)
+  let caller: Caller | null = null
+  if (method.role !== null) {
+    try {
+      caller = await callerOf(parts.access, request)
+    } catch (error) {
+      if (error === NO_CREDENTIALS && isPatroniStarting(exchange, path)) return echoMember(exchange)
+      throw error
+    }
+    if (exchange.answered) return
+    exchange.caller = caller
+    exchange.header(corsHeaders(request))
+    if (!parts.admit(request.socket, caller)) {
+      exchange.header({ connection: 'close' })
+      throw TOO_MANY_REQUESTS
+    }
+    requireRole(caller.role, method.role)
+  }
+  if (request.method !== 'POST') throw new Status('unimplemented', 'Method Not Allowed')
+  const bytesMax = method.role === null ? requestBytesMax(method, limits) : limits.frameBytesMax
+  const body = await exchange.body('the request', bytesMax)
+  const decode = (bytes: Uint8Array) => decodeJsonMessages(method.request, bytes, limits)
+  const requests = await call.convert('read', body.length, () => decode(body))
+  const role = caller?.role ?? null
+  if (method.streaming) return serveStream(parts, exchange, method, method.streaming, requests)
+  if (requests.length > 1) throw new Status('invalidArgument', 'this method takes one message')
+  const [given] = requests.length === 0 ? decode(Buffer.from('{}')) : requests
+  const encode = (response: object) => lineOf(jsonOf(method.response, response))
+  const response = await method.unary({ backend, call, role, encode }, given as never)
+  exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
+}
+
+/** Patroni asks for the members before it authenticates, and does not start without an answer. */
+function isPatroniStarting({ request }: Exchange, path: string): boolean {
+  return path === 'cluster/member/list' && /^Patroni\//.test(request.headers['user-agent'] ?? '')
+}
+
+/** Tells the caller nothing but the address that it has used. */
+function echoMember(exchange: Exchange): void {
+  const { socket, headers } = exchange.request
+  const url = `${'encrypted' in socket ? 'https' : 'http'}://${headers.host}`
+  exchange.json({ members: [{ clientURLs: [url] }] })
+}
+
+/** A line for each response. An error before the first one is thrown, so that it gets its HTTP status. */
+async function serveStream(
+  parts: FrontParts,
+  exchange: Exchange,
+  method: Method,
+  handler: Streaming<never>,
+  requests: readonly object[],
+): Promise<void> {
+  const lines = new Lines((error) => rpc.end(error))
+  let begin = (_error?: unknown): void => {}
+  const begun = exchange.call.wait<void>((resolve, reject, onAbandon) => {
+    begin = (error) => (error === undefined ? resolve() : reject(error))
+    onAbandon(() => rpc.end())
+  }, method.role === 'write')
+  const rpc: StreamRpc = new StreamRpc({
+    backend: parts.backend,
+    role: exchange.caller?.role ?? null,
+    reader: exchange.call.reader,
+    requiresLeader: exchange.request.headers['grpc-metadata-hasleader'] === 'true',
+    watches: { count: 0 },
+    encode: (response) => lineOf({ result: jsonOf(method.response, response) }),
+    write: (bytes, taken) => {
+      lines.add(bytes, taken)
+      begin()
+    },
+    ended: (error) => {
+      if (error !== undefined) lines.add(errorLineOf(statusOf(error, parts.failed)))
+      lines.add(NO_BYTES)
+      begin(error)
+    },
+  })
+  void rpc.run(handler, requests)
+  await begun
+  exchange.stream(lines)
+}
+
+class Lines implements StreamSource {
+  readonly headers = { ...JSON_HEADERS, 'x-accel-buffering': 'no' }
+  readonly sizeBytes = null
+  readonly #end: (error?: Refusal) => void
+  readonly #queue: { readonly bytes: Uint8Array; readonly taken: (() => void) | undefined }[] = []
+  #give: ((bytes: Uint8Array) => void) | null = null
+
+  constructor(end: (error?: Refusal) => void) {
+    this.#end = end
+  }
+
+  /** No bytes end the stream. */
+  add(bytes: Uint8Array, taken?: () => void): void {
+    this.#queue.push({ bytes, taken })
+    this.#flush()
+  }
+
+  next(give: (bytes: Uint8Array) => void): void {
+    this.#give = give
+    queueMicrotask(() => this.#flush())
+  }
+
+  interrupt(error: Refusal['body']): void {
+    this.#end(new Refusal(error))
+  }
+
+  close(): void {
+    this.#end()
+  }
+
+  #flush(): void {
+    const give = this.#give
+    const line = give && this.#queue.shift()
+    if (!line) return
+    this.#give = null
+    give(line.bytes)
+    line.taken?.()
+  }
+}
+
+function errorLineOf({ code, message, httpStatus }: Status): Uint8Array {
+  return lineOf({ error: { grpc_code: code, http_code: httpStatus, code, message } })
+}
+
+function lineOf(value: object): Uint8Array {
+  return Buffer.from(`${JSON.stringify(value)}\n`)
+}

@@ -1,0 +1,146 @@
+/** The KV service: translates its messages to the store's requests, and the results back. */
+import {
+  COMPARE_TARGET,
+  type Compare,
+  type DeleteRangeRequest,
+  type KeyValue,
+  type KvRequest,
+  type KvResponse,
+  type PutRequest,
+  type RangeRequest,
+  type TxnRequest,
+} from '../../../protocol/etcd/messages.ts'
+import { isReadOnly } from '../../../protocol/etcd/requests.ts'
+import { type Rpc, requireRole, type Unary } from './rpc.ts'
+import { bigintOf, bytesOf, int64Of, NO_BYTES, numberOf, type Requests } from './schema.ts'
+import { KEY_NOT_FOUND, TOO_MANY_OPS } from './status.ts'
+
+/** Each takes two levels of a message, and protobuf libraries stop at 100. */
+const TXN_DEPTH_MAX = 32
+
+/** By `target`. */
+const OPERANDS = ['version', 'createRevision', 'modRevision', null, 'lease'] as const
+
+const RESPONSE_FIELDS = {
+  range: 'responseRange',
+  put: 'responsePut',
+  deleteRange: 'responseDeleteRange',
+  txn: 'responseTxn',
+} as const
+
+export const range: Unary<Requests['RangeRequest']> = (rpc, given) => run(rpc, rangeOf(given))
+
+export const put: Unary<Requests['PutRequest']> = (rpc, given) => run(rpc, putOf(given))
+
+export const deleteRange: Unary<Requests['DeleteRangeRequest']> = (rpc, given) =>
+  run(rpc, deleteRangeOf(given))
+
+export const txn: Unary<Requests['TxnRequest']> = (rpc, given) => {
+  const request = txnOf(given, 1)
+  if (!isReadOnly(request)) requireRole(rpc.role, 'write')
+  return run(rpc, request)
+}
+
+export const compact: Unary<Requests['CompactionRequest']> = async (rpc, given) => {
+  const { revision } = await rpc.backend.store.etcd.compact(rpc.call, numberOf(given.revision))
+  return rpc.encode({ header: rpc.backend.header(revision) })
+}
+
+export function keyValueOf(kv: KeyValue): object {
+  const { key, createRevision, modRevision, version, value, lease } = kv
+  return { key, createRevision, modRevision, version, value, lease: int64Of(lease) }
+}
+
+function run(rpc: Rpc, request: KvRequest): Promise<Uint8Array> {
+  const { backend } = rpc
+  return backend.store.etcd.kv(rpc.call, request, (result) =>
+    rpc.encode(responseOf(result, backend.header(result.revision))),
+  )
+}
+
+function rangeOf(given: Requests['RangeRequest']): RangeRequest {
+  return {
+    type: 'range',
+    key: bytesOf(given.key),
+    rangeEnd: bytesOf(given.rangeEnd),
+    limit: numberOf(given.limit),
+    revision: numberOf(given.revision),
+    sortOrder: given.sortOrder,
+    sortTarget: given.sortTarget,
+    serializable: given.serializable,
+    keysOnly: given.keysOnly,
+    countOnly: given.countOnly,
+    minModRevision: numberOf(given.minModRevision),
+    maxModRevision: numberOf(given.maxModRevision),
+    minCreateRevision: numberOf(given.minCreateRevision),
+    maxCreateRevision: numberOf(given.maxCreateRevision),
+  }
+}
+
+function putOf(given: Requests['PutRequest']): PutRequest {
+  const { prevKv, ignoreValue, ignoreLease } = given
+  const [key, value, lease] = [bytesOf(given.key), bytesOf(given.value), bigintOf(given.lease)]
+  return { type: 'put', key, value, lease, prevKv, ignoreValue, ignoreLease }
+}
+
+function deleteRangeOf(given: Requests['DeleteRangeRequest']): DeleteRangeRequest {
+  const { key, rangeEnd, prevKv } = given
+  return { type: 'deleteRange', key: bytesOf(key), rangeEnd: bytesOf(rangeEnd), prevKv }
+}
+
+function txnOf(given: Requests['TxnRequest'], depth: number): TxnRequest {
+  if (depth > TXN_DEPTH_MAX) throw TOO_MANY_OPS
+  return {
+    type: 'txn',
+    compare: given.compare.map(compareOf),
+    success: given.success.map((step) => stepOf(step, depth)),
+    failure: given.failure.map((step) => stepOf(step, depth)),
+  }
+}
+
+/** An operand that does not belong to the target counts as zero. */
+function compareOf(given: Requests['Compare']): Compare {
+  const { result, target, operand } = given
+  const field = OPERANDS[target]
+  const isValue = target === COMPARE_TARGET.value && operand === 'value'
+  return {
+    key: bytesOf(given.key),
+    rangeEnd: bytesOf(given.rangeEnd),
+    result,
+    target,
+    value: isValue ? bytesOf(given.value) : NO_BYTES,
+    number: field && field === operand ? bigintOf(given[field]) : 0n,
+  }
+}
+
+function stepOf(given: Requests['RequestOp'], depth: number): KvRequest {
+  switch (given.step) {
+    case 'requestRange':
+      return rangeOf(given.requestRange)
+    case 'requestPut':
+      return putOf(given.requestPut)
+    case 'requestDeleteRange':
+      return deleteRangeOf(given.requestDeleteRange)
+    case 'requestTxn':
+      return txnOf(given.requestTxn, depth + 1)
+    case undefined:
+      throw KEY_NOT_FOUND
+  }
+}
+
+function responseOf(result: KvResponse, header: object): object {
+  switch (result.type) {
+    case 'range':
+      return { header, kvs: result.kvs.map(keyValueOf), more: result.more, count: result.count }
+    case 'put':
+      return { header, prevKv: result.prevKv && keyValueOf(result.prevKv) }
+    case 'deleteRange':
+      return { header, deleted: result.deleted, prevKvs: result.prevKvs.map(keyValueOf) }
+    case 'txn': {
+      const responses = result.responses.map((step) => ({
+        [RESPONSE_FIELDS[step.type]]: responseOf(step, { revision: step.revision }),
+      }))
+      return { header, succeeded: result.succeeded, responses }
+    }
+  }
+}

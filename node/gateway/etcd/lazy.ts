@@ -1,0 +1,26 @@
+/** Loads the etcd front end at its first use, so that a node without etcd clients pays nothing for it. */
+import type { EtcdFrontEnd, EtcdParts } from './front-end.ts'
+
+/** Patroni begins with `/v3beta` for an older etcd. */
+export function belongsToEtcd(path: string): boolean {
+  return /^\/(v3(beta)?\/|version$|health$)/.test(path)
+}
+
+export class LazyEtcd {
+  readonly #parts: EtcdParts
+  #loading: Promise<EtcdFrontEnd> | null = null
+  /** Null until it is loaded. */
+  loaded: EtcdFrontEnd | null = null
+
+  constructor(parts: EtcdParts) {
+    this.#parts = parts
+  }
+
+  load(): Promise<EtcdFrontEnd> {
+    this.#loading ??= import('./front-end.ts').then(({ EtcdFrontEnd }) => {
+      this.loaded = new EtcdFrontEnd(this.#parts)
+      return this.loaded
+    })
+    return this.#loading
+  }
+}

@@ -1,0 +1,92 @@
+/** Every method of the etcd API: its gRPC path, its paths in the JSON gateway, its role and its handler, or what to use instead. */
+import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import * as cluster from './cluster.ts'
+import * as kv from './kv.ts'
+import * as leases from './leases.ts'
+import * as locks from './locks.ts'
+import type { Method, Streaming, Unary } from './rpc.ts'
+import { messageType, type Requests } from './schema.ts'
+import { Status } from './status.ts'
+import { watch } from './watches.ts'
+
+type Row = readonly [grpcPath: string, jsonPaths: string, method: Method]
+
+function unary<Name extends keyof Requests>(
+  role: ClientRole | null,
+  request: Name,
+  response: string,
+  handler: Unary<Requests[Name]>,
+): Method {
+  return { role, request: messageType(request), response: messageType(response), unary: handler }
+}
+
+function stream<Name extends keyof Requests>(
+  role: ClientRole,
+  request: Name,
+  response: string,
+  streaming: Streaming<Requests[Name]>,
+): Method {
+  return { role, request: messageType(request), response: messageType(response), streaming }
+}
+
+function instead(advice: string): Method {
+  return unary('read', 'Empty', 'Empty', () => {
+    throw new Status('unimplemented', `raft-p2p does not have this method: ${advice}`)
+  })
+}
+
+const DONE = 'HeaderResponse'
+const HASHES = instead('members compare their state by themselves; use `raft-p2p doctor`')
+const USERS = instead('there are three roles and no users; use `raft-p2p token` as the password')
+const UNKNOWN = instead('see `raft-p2p --help`')
+
+// biome-ignore format: a table
+const ROWS: readonly Row[] = [
+  ['etcdserverpb.KV/Range', 'kv/range', unary('read', 'RangeRequest', 'RangeResponse', kv.range)],
+  ['etcdserverpb.KV/Put', 'kv/put', unary('write', 'PutRequest', 'PutResponse', kv.put)],
+  ['etcdserverpb.KV/DeleteRange', 'kv/deleterange', unary('write', 'DeleteRangeRequest', 'DeleteRangeResponse', kv.deleteRange)],
+  ['etcdserverpb.KV/Txn', 'kv/txn', unary('read', 'TxnRequest', 'TxnResponse', kv.txn)],
+  ['etcdserverpb.KV/Compact', 'kv/compaction', unary('write', 'CompactionRequest', DONE, kv.compact)],
+  ['etcdserverpb.Watch/Watch', 'watch', stream('read', 'WatchRequest', 'WatchResponse', watch)],
+  ['etcdserverpb.Lease/LeaseGrant', 'lease/grant', unary('write', 'LeaseGrantRequest', 'LeaseResponse', leases.grant)],
+  ['etcdserverpb.Lease/LeaseRevoke', 'lease/revoke kv/lease/revoke', unary('write', 'LeaseRequest', DONE, leases.revoke)],
+  ['etcdserverpb.Lease/LeaseKeepAlive', 'lease/keepalive', stream('write', 'LeaseRequest', 'LeaseResponse', leases.keepAlive)],
+  ['etcdserverpb.Lease/LeaseTimeToLive', 'lease/timetolive kv/lease/timetolive', unary('read', 'LeaseRequest', 'LeaseResponse', leases.timeToLive)],
+  ['etcdserverpb.Lease/LeaseLeases', 'lease/leases kv/lease/leases', unary('read', 'Empty', 'LeaseLeasesResponse', leases.list)],
+  ['v3lockpb.Lock/Lock', 'lock/lock', unary('write', 'CampaignRequest', 'LockResponse', locks.lock)],
+  ['v3lockpb.Lock/Unlock', 'lock/unlock', unary('write', 'UnlockRequest', DONE, locks.unlock)],
+  ['v3electionpb.Election/Campaign', 'election/campaign', unary('write', 'CampaignRequest', 'CampaignResponse', locks.campaign)],
+  ['v3electionpb.Election/Proclaim', 'election/proclaim', unary('write', 'ProclaimRequest', DONE, locks.proclaim)],
+  ['v3electionpb.Election/Resign', 'election/resign', unary('write', 'ProclaimRequest', DONE, locks.resign)],
+  ['v3electionpb.Election/Leader', 'election/leader', unary('read', 'LeaderRequest', 'LeaderResponse', locks.leader)],
+  ['v3electionpb.Election/Observe', 'election/observe', stream('read', 'LeaderRequest', 'LeaderResponse', locks.observe)],
+  ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', unary('read', 'Empty', 'MemberListResponse', cluster.memberList)],
+  ['etcdserverpb.Maintenance/Status', 'maintenance/status', unary('read', 'Empty', 'StatusResponse', cluster.status)],
+  ['etcdserverpb.Maintenance/Alarm', 'maintenance/alarm', unary('read', 'AlarmRequest', 'AlarmResponse', cluster.alarm)],
+  ['etcdserverpb.Auth/Authenticate', 'auth/authenticate', unary(null, 'AuthenticateRequest', 'AuthenticateResponse', cluster.authenticate)],
+
+  ['etcdserverpb.Cluster/MemberAdd', 'cluster/member/add', instead('run `raft-p2p join` on the new machine')],
+  ['etcdserverpb.Cluster/MemberRemove', 'cluster/member/remove', instead('use `raft-p2p members remove`')],
+  ['etcdserverpb.Cluster/MemberUpdate', 'cluster/member/update', instead('restart the node with `raft-p2p join --advertise`')],
+  ['etcdserverpb.Cluster/MemberPromote', 'cluster/member/promote', instead('use `raft-p2p members promote`')],
+  ['etcdserverpb.Maintenance/Snapshot', 'maintenance/snapshot', instead('use `raft-p2p snapshot save`')],
+  ['etcdserverpb.Maintenance/MoveLeader', 'maintenance/transfer-leadership', instead('use `raft-p2p leader transfer`')],
+  ['etcdserverpb.Maintenance/Defragment', 'maintenance/defragment', instead('nothing needs defragmenting; `raft-p2p status` shows the size')],
+  ['etcdserverpb.Maintenance/Hash', 'maintenance/hash', HASHES],
+  ['etcdserverpb.Maintenance/HashKV', 'maintenance/hashkv', HASHES],
+  ['etcdserverpb.Maintenance/Downgrade', 'maintenance/downgrade', instead('use `raft-p2p snapshot restore` with a backup of the older version')],
+]
+
+const BY_GRPC_PATH = new Map(ROWS.map(([path, , method]) => [`/${path}`, method]))
+const BY_JSON_PATH = new Map(
+  ROWS.flatMap(([, paths, method]) => paths.split(' ').map((path) => [path, method] as const)),
+)
+
+export function grpcMethod(path: string): Method {
+  return BY_GRPC_PATH.get(path) ?? (path.startsWith('/etcdserverpb.Auth/') ? USERS : UNKNOWN)
+}
+
+/** `path` is what follows `/v3/`. */
+export function jsonMethod(path: string): Method {
+  return BY_JSON_PATH.get(path) ?? (path.startsWith('auth/') ? USERS : UNKNOWN)
+}

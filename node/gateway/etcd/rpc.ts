@@ -1,0 +1,186 @@
+/** What a handler of an etcd method sees, whether the call came by gRPC or as JSON. */
+import type { Socket } from 'node:net'
+import type { Type } from 'protobufjs'
+import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import type { Service, Traces } from '../../service.ts'
+import { type Access, type Caller, refusalWithout } from '../access/access.ts'
+import type { Connections } from '../connections.ts'
+import type { GatewayLimits } from '../limits.ts'
+import type { Call } from '../requests/call.ts'
+import type { Reader } from '../requests/read-turns.ts'
+import type { RequestShares } from '../requests/request-shares.ts'
+import type { Store } from '../requests/store.ts'
+import { PERMISSION_DENIED } from './status.ts'
+
+/** A stream with more unread bytes gets no further response. */
+const UNREAD_BYTES_MAX = 256 * 1024
+
+/** What all handlers share. */
+export interface Backend {
+  readonly store: Store
+  readonly service: Service
+  /** The `header` of a response. */
+  header(revision: number): object
+  isToken(token: string): boolean
+}
+
+/** What both transports get from the gateway. */
+export interface FrontParts {
+  readonly backend: Backend
+  readonly limits: GatewayLimits
+  readonly access: Access
+  /** The caller may do what it asks for. False: there are too many clients. */
+  readonly admit: (socket: Socket, caller: Caller) => boolean
+  readonly connections: Pick<Connections, 'asked' | 'rest'>
+  readonly shares: RequestShares
+  readonly traces: Traces | undefined
+  readonly failed: (error: unknown) => void
+}
+
+export interface Rpc {
+  readonly backend: Backend
+  readonly call: Call
+  /** Null for a method that is open to every caller. */
+  readonly role: ClientRole | null
+  /** A response of the method, in the format of the transport. */
+  encode(response: object): Uint8Array
+}
+
+/** Resolves with the encoded response. */
+export type Unary<Request> = (rpc: Rpc, request: Request) => Promise<Uint8Array> | Uint8Array
+
+/** The stream ends when the promise settles. */
+export type Streaming<Request> = (rpc: StreamRpc, requests: AsyncIterable<Request>) => Promise<void>
+
+export type Method = {
+  /** Null: open to every caller. */
+  readonly role: ClientRole | null
+  readonly request: Type
+  readonly response: Type
+} & (
+  | { readonly unary: Unary<never>; readonly streaming?: undefined }
+  | { readonly streaming: Streaming<never>; readonly unary?: undefined }
+)
+
+export function requireRole(role: ClientRole | null, wanted: ClientRole): void {
+  if (role === null || refusalWithout(role, wanted) !== null) throw PERMISSION_DENIED
+}
+
+interface StreamParts extends Omit<Rpc, 'call'> {
+  readonly reader: Reader
+  /** The client wants an error, and no retry, when the cluster has no leader. */
+  readonly requiresLeader: boolean
+  /** The open watches of the connection. */
+  readonly watches: { count: number }
+  readonly write: (bytes: Uint8Array, taken: () => void) => void
+  /** Called once. `error` is undefined for success. */
+  readonly ended: (error: unknown) => void
+}
+
+/** A call with a stream of responses. */
+export class StreamRpc implements Rpc {
+  readonly backend: Backend
+  readonly role: ClientRole | null
+  readonly encode: Rpc['encode']
+  readonly call: Call
+  readonly requiresLeader: boolean
+  readonly watches: { count: number }
+  /** Resolves when the stream is over, for whatever reason. */
+  readonly over: Promise<void>
+  readonly #parts: StreamParts
+  readonly #calls = new Set<Call>()
+  #resolveOver = (): void => {}
+  #waiting: (() => void)[] = []
+  #unreadBytes = 0
+  #isOver = false
+
+  constructor(parts: StreamParts) {
+    this.#parts = parts
+    this.backend = parts.backend
+    this.role = parts.role
+    this.encode = parts.encode
+    this.requiresLeader = parts.requiresLeader
+    this.watches = parts.watches
+    this.call = this.#begin()
+    this.over = new Promise((resolve) => {
+      this.#resolveOver = resolve
+    })
+  }
+
+  get isOver(): boolean {
+    return this.#isOver
+  }
+
+  get hasRoom(): boolean {
+    return this.#unreadBytes < UNREAD_BYTES_MAX
+  }
+
+  /** Runs the handler. It gets the next request only when the client has taken its responses. */
+  async run(
+    handler: Streaming<never>,
+    requests: AsyncIterable<object> | Iterable<object>,
+  ): Promise<void> {
+    try {
+      await handler(this, this.#paced(requests) as AsyncIterable<never>)
+      this.end()
+    } catch (error) {
+      this.end(error)
+    }
+  }
+
+  /** For work beside that of `call`. */
+  async withCall<T>(work: (call: Call) => Promise<T>): Promise<T> {
+    const call = this.#begin()
+    try {
+      return await work(call)
+    } finally {
+      this.#calls.delete(call)
+    }
+  }
+
+  send(response: object): void {
+    if (this.#isOver) return
+    const bytes = this.encode(response)
+    this.#unreadBytes += bytes.length
+    this.#parts.write(bytes, () => {
+      this.#unreadBytes -= bytes.length
+      if (this.hasRoom) this.#wake()
+    })
+  }
+
+  /** Resolves when the client has taken enough, or the stream is over. */
+  async room(): Promise<void> {
+    while (!this.hasRoom && !this.#isOver) {
+      await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    }
+  }
+
+  /** Idempotent. */
+  end(error?: unknown): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    for (const call of this.#calls) call.end()
+    this.#wake()
+    this.#resolveOver()
+    this.#parts.ended(error)
+  }
+
+  async *#paced(requests: AsyncIterable<object> | Iterable<object>): AsyncIterable<object> {
+    for await (const request of requests) {
+      await this.room()
+      if (this.#isOver) return
+      yield request
+    }
+  }
+
+  #begin(): Call {
+    const { reader } = this.#parts
+    const call = this.backend.store.begin({ cutOff: reader.cutOff, reader })
+    this.#calls.add(call)
+    return call
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiting.splice(0)) resolve()
+  }
+}

@@ -1,0 +1,231 @@
+/** The Watch service: many watches on one stream. Each is a cursor into the history, so a client that reads slowly costs no memory. */
+import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
+import type { ErrorBody } from '../../../protocol/protocol.ts'
+import type { EtcdWatch } from '../requests/etcd-watch.ts'
+import { Refusal } from '../requests/refusal.ts'
+import { keyValueOf } from './kv.ts'
+import type { Streaming, StreamRpc } from './rpc.ts'
+import { bigintOf, bytesOf, int64Of, numberOf, type Requests } from './schema.ts'
+import { Status } from './status.ts'
+
+/** Of a response that is about no watch, or about all. */
+const NO_WATCH = -1
+const FILTER = { noPut: 0, noDelete: 1 }
+const EVENT_TYPE = { put: 0, delete: 1 }
+/** For watches with `progress_notify`. Kubernetes' installers set etcd to this interval. */
+const PROGRESS_MS = 5000
+/** For watches with `fragment`. gRPC clients accept 4 MiB by default. */
+const FRAGMENT_BYTES = 1024 * 1024
+/** What an event takes besides its keys and values, at most. */
+const EVENT_BYTES = 100
+
+interface Watcher {
+  readonly id: bigint
+  readonly watch: EtcdWatch
+  readonly mayFragment: boolean
+  readonly wantsProgress: boolean
+  /** It has had no event since the last progress notification was due. */
+  isQuiet: boolean
+  cancel: () => void
+}
+
+export const watch: Streaming<Requests['WatchRequest']> = async (rpc, requests) => {
+  const watchers = new Watchers(rpc)
+  try {
+    for await (const request of requests) {
+      if (request.kind === 'createRequest') await watchers.create(request.createRequest)
+      else if (request.kind === 'cancelRequest') {
+        watchers.cancel(bigintOf(request.cancelRequest.watchId))
+      } else if (request.kind === 'progressRequest') watchers.askProgress()
+    }
+    // The watches outlive the client's half of the stream.
+    await rpc.over
+  } finally {
+    watchers.close()
+  }
+}
+
+class Watchers {
+  readonly #rpc: StreamRpc
+  readonly #byId = new Map<bigint, Watcher>()
+  /** Those that are to read on. */
+  readonly #due = new Set<Watcher>()
+  #isReading = false
+  #nextId = 0n
+  #isProgressAsked = false
+  #notifying: ReturnType<typeof setInterval> | undefined
+
+  constructor(rpc: StreamRpc) {
+    this.#rpc = rpc
+  }
+
+  async create(request: Requests['WatchCreateRequest']): Promise<void> {
+    const rpc = this.#rpc
+    const { limits } = rpc.backend.store
+    const wanted = bigintOf(request.watchId)
+    if (wanted !== 0n && this.#byId.has(wanted)) {
+      return this.#refuse('mvcc: duplicate watch ID provided on the WatchStream')
+    }
+    if (rpc.watches.count >= limits.watchesMax) {
+      return this.#refuse(`a connection has at most ${limits.watchesMax} watches (--max-watches)`)
+    }
+    rpc.watches.count++
+    const watch = await this.#open(request).finally(() => rpc.watches.count--)
+    if (watch === null) return
+    while (wanted === 0n && this.#byId.has(this.#nextId)) this.#nextId++
+    const id = wanted === 0n ? this.#nextId++ : wanted
+    const { fragment: mayFragment, progressNotify: wantsProgress } = request
+    const watcher = { id, watch, mayFragment, wantsProgress, isQuiet: true, cancel: () => {} }
+    this.#byId.set(id, watcher)
+    rpc.watches.count++
+    if (wantsProgress) this.#notifying ??= setInterval(() => this.#notify(), PROGRESS_MS)
+    this.#send(watch.revision, { watchId: int64Of(id), created: true })
+    this.#readOn(watcher)
+  }
+
+  /** An unknown id gets no response. */
+  cancel(id: bigint): void {
+    const watcher = this.#byId.get(id)
+    if (watcher === undefined) return
+    this.#remove(watcher)
+    this.#send(this.#revision, { watchId: int64Of(id), canceled: true })
+    this.#answerProgress()
+  }
+
+  askProgress(): void {
+    this.#isProgressAsked = true
+    this.#answerProgress()
+  }
+
+  close(): void {
+    clearInterval(this.#notifying)
+    for (const watcher of this.#byId.values()) this.#remove(watcher)
+  }
+
+  get #revision(): number {
+    return this.#rpc.backend.store.etcd.revision
+  }
+
+  /** Null: this watch is refused, and the stream goes on. */
+  async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
+    const rpc = this.#rpc
+    try {
+      return await rpc.backend.store.etcd.watch(rpc.call, {
+        key: bytesOf(request.key),
+        rangeEnd: bytesOf(request.rangeEnd),
+        startRevision: numberOf(request.startRevision),
+        prevKv: request.prevKv,
+        noPut: request.filters.includes(FILTER.noPut),
+        noDelete: request.filters.includes(FILTER.noDelete),
+      })
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+      const { body, details } = error
+      if (details.etcd === undefined && body.code !== 'too-large') throw this.#endOf(body)
+      this.#refuse(error.message)
+      return null
+    }
+  }
+
+  /** Go's client gives up its watches at etcd's "no leader", and resumes them, on any endpoint, after other texts. */
+  #endOf(error: ErrorBody): Error {
+    const isWanted = this.#rpc.requiresLeader && error.code === 'no-leader'
+    return isWanted ? new Refusal(error) : new Status('unavailable', error.message)
+  }
+
+  #readOn(watcher: Watcher): void {
+    this.#due.add(watcher)
+    if (!this.#isReading) void this.#readDue().catch((error: unknown) => this.#rpc.end(error))
+  }
+
+  async #readDue(): Promise<void> {
+    const rpc = this.#rpc
+    this.#isReading = true
+    // An answer comes from inside the read budget, which must not be entered again from there.
+    await null
+    for (const watcher of this.#due) {
+      if (!rpc.hasRoom) await rpc.room()
+      if (rpc.isOver) return
+      if (!this.#due.delete(watcher)) continue
+      watcher.cancel = watcher.watch.next((given) => {
+        if ('code' in given) return rpc.end(this.#endOf(given))
+        if ('events' in given) {
+          this.#sendEvents(watcher, given.events, given.revision)
+          this.#readOn(watcher)
+        } else {
+          this.#remove(watcher)
+          const { compactRevision } = given
+          this.#send(0, { watchId: int64Of(watcher.id), canceled: true, compactRevision })
+        }
+        this.#answerProgress()
+      })
+    }
+    this.#isReading = false
+  }
+
+  #sendEvents(watcher: Watcher, events: readonly WatchEvent[], revision: number): void {
+    if (events.length === 0) return
+    watcher.isQuiet = false
+    const watchId = int64Of(watcher.id)
+    const parts = watcher.mayFragment ? fragmentsOf(events) : [events]
+    for (const part of parts) {
+      const fragment = part !== parts.at(-1)
+      this.#send(revision, { watchId, fragment, events: part.map(eventOf) })
+    }
+  }
+
+  /** The response says of all watches that they have had every event up to its revision, and none beyond. So it waits until they have caught up. */
+  #answerProgress(): void {
+    if (!this.#isProgressAsked) return
+    const revision = this.#revision
+    for (const { watch } of this.#byId.values()) if (watch.progress < revision) return
+    this.#isProgressAsked = false
+    this.#send(revision, { watchId: NO_WATCH })
+  }
+
+  #notify(): void {
+    if (!this.#rpc.hasRoom) return
+    const revision = this.#revision
+    for (const watcher of this.#byId.values()) {
+      // A watch from a future revision would resume too early.
+      const isDue = watcher.wantsProgress && watcher.isQuiet && watcher.watch.progress === revision
+      if (isDue) this.#send(revision, { watchId: int64Of(watcher.id) })
+      watcher.isQuiet = true
+    }
+  }
+
+  #refuse(cancelReason: string): void {
+    this.#send(this.#revision, { watchId: NO_WATCH, created: true, canceled: true, cancelReason })
+  }
+
+  #remove(watcher: Watcher): void {
+    watcher.cancel()
+    this.#byId.delete(watcher.id)
+    this.#due.delete(watcher)
+    this.#rpc.watches.count--
+  }
+
+  #send(revision: number, fields: object): void {
+    this.#rpc.send({ header: this.#rpc.backend.header(revision), ...fields })
+  }
+}
+
+function eventOf({ type, kv, prevKv }: WatchEvent): object {
+  return { type: EVENT_TYPE[type], kv: keyValueOf(kv), prevKv: prevKv && keyValueOf(prevKv) }
+}
+
+function fragmentsOf(events: readonly WatchEvent[]): WatchEvent[][] {
+  const parts: WatchEvent[][] = []
+  let room = 0
+  for (const event of events) {
+    const { kv, prevKv } = event
+    const bytes = EVENT_BYTES + 2 * kv.key.length + kv.value.length + (prevKv?.value.length ?? 0)
+    if (bytes > room) {
+      parts.push([])
+      room = FRAGMENT_BYTES
+    }
+    parts.at(-1)?.push(event)
+    room -= bytes
+  }
+  return parts
+}

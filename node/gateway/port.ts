@@ -1,0 +1,179 @@
+/**
+ * The listening port, which HTTP/1.1 shares with the HTTP/2 of gRPC clients. The first bytes of a connection decide. Under TLS the server
+ * prefers HTTP/1.1, so a client that offers both, as browsers and curl do, never gets HTTP/2.
+ */
+import {
+  createServer as createHttpServer,
+  type IncomingMessage,
+  type Server,
+  type ServerOptions,
+  type ServerResponse,
+} from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
+import type { Server as NetServer, Socket } from 'node:net'
+import { Duplex } from 'node:stream'
+import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls'
+
+/** How the preface of HTTP/2 begins. No request of HTTP/1.1 has this method. */
+const PREFACE = Buffer.from('PRI ')
+const TIMED_OUT = Object.assign(new Error('request timeout'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' })
+
+/** PEM. Clients are asked for a certificate only when `clientCa` names who may sign it. */
+export interface PortTls {
+  readonly cert: string | Uint8Array
+  readonly key: string | Uint8Array
+  readonly clientCa?: string | Uint8Array | undefined
+}
+
+type Settings = ServerOptions &
+  Readonly<Record<'headersTimeout' | 'requestTimeout' | 'keepAliveTimeout', number>>
+
+export interface PortEvents {
+  /** `bytes` is the socket, or a stream over it. It is paused, and begins with the preface. */
+  readonly http2: (socket: Socket, bytes: Duplex) => void
+  /** A request of HTTP/1.1 is malformed or late. */
+  readonly unparsed: (error: Error, socket: Duplex) => void
+}
+
+export interface Port {
+  /** Listens, and emits `connection` and `secureConnection`. */
+  readonly listener: NetServer
+  /** Emits the requests of HTTP/1.1. Usually the listener itself. */
+  readonly http: Server
+}
+
+export function createPort(settings: Settings, tls: PortTls | null, events: PortEvents): Port {
+  const isBun = 'Bun' in globalThis
+  const secure = tls && {
+    ...secureContextOf(tls),
+    ALPNProtocols: ['http/1.1', 'h2'],
+    requestCert: tls.clientCa !== undefined,
+    rejectUnauthorized: false,
+    handshakeTimeout: settings.headersTimeout,
+  }
+  const sortWith = (serveHttp1: (socket: Socket) => void) => (socket: Socket) =>
+    sort(socket, settings.headersTimeout, { ...events, serveHttp1 })
+  if (isBun && secure !== null) {
+    // Bun's HTTPS server has no ALPN, without which gRPC clients hang up.
+    const http = createHttpServer(settings).on('clientError', events.unparsed)
+    const listener = createTlsServer(
+      { ...secure, noDelay: true },
+      sortWith(timedHttp1(http, settings)),
+    )
+    return { listener: listener.on('tlsClientError', (_error, socket) => socket.destroy()), http }
+  }
+  const http =
+    secure === null
+      ? createHttpServer(settings)
+      : (createHttpsServer({ ...settings, ...secure }) as Server)
+  http.on('clientError', (error, socket) => {
+    const bytes = isBun ? tunnelOnBun(error, socket as Socket) : null
+    if (bytes === null) events.unparsed(error, socket)
+    else events.http2(socket as Socket, bytes)
+  })
+  if (!isBun) {
+    const event = secure === null ? 'connection' : 'secureConnection'
+    const [serveHttp1] = http.listeners(event) as [(socket: Socket) => void]
+    http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
+  }
+  return { listener: http, http }
+}
+
+export function secureContextOf({ cert, key, clientCa }: PortTls): SecureContextOptions {
+  const ca = clientCa === undefined ? {} : { ca: Buffer.from(clientCa) }
+  return { cert: Buffer.from(cert), key: Buffer.from(key), ...ca }
+}
+
+/** Reads until the protocol is clear, and puts the bytes back. */
+function sort(
+  socket: Socket,
+  timeoutMs: number,
+  to: PortEvents & { readonly serveHttp1: (socket: Socket) => void },
+): void {
+  let first: Buffer = Buffer.alloc(0)
+  const timer = setTimeout(() => {
+    socket.off('data', onData)
+    to.unparsed(TIMED_OUT, socket)
+  }, timeoutMs)
+  const onEnd = (): void => void socket.destroy()
+  const onData = (chunk: Buffer): void => {
+    first = first.length === 0 ? chunk : Buffer.concat([first, chunk])
+    const isHttp2 = PREFACE.subarray(0, first.length).equals(first.subarray(0, PREFACE.length))
+    if (isHttp2 && first.length < PREFACE.length) return
+    clearTimeout(timer)
+    socket.off('data', onData).off('end', onEnd).pause().unshift(first)
+    if (isHttp2) return to.http2(socket, socket)
+    to.serveHttp1(socket)
+    socket.resume()
+  }
+  socket
+    .on('data', onData)
+    .on('end', onEnd)
+    .on('error', () => {})
+  socket.on('close', () => clearTimeout(timer))
+}
+
+/**
+ * Bun's HTTP server reads its sockets natively, at half the cost of a socket that is handed to it. So it gets every connection, and gives
+ * up one whose first bytes are the preface, as it does for CONNECT. Null for any other error, or if this Bun lacks those internals.
+ */
+function tunnelOnBun(
+  error: Error & { code?: string; rawPacket?: Buffer },
+  socket: Socket,
+): Duplex | null {
+  if (error.code !== 'HPE_PAUSED_H2_UPGRADE') return null
+  const internal = (owner: object, name: string): unknown => {
+    const symbol = Object.getOwnPropertySymbols(owner).find((one) => one.description === name)
+    return symbol && Reflect.get(owner, symbol)
+  }
+  const handle = internal(socket, 'handle') as { upgradeToTunnel?: () => void } | undefined
+  const enableStreaming = internal(Object.getPrototypeOf(socket), 'kEnableStreaming')
+  if (handle?.upgradeToTunnel === undefined || typeof enableStreaming !== 'function') return null
+  handle.upgradeToTunnel()
+  enableStreaming.call(socket, true)
+  const bytes = new Duplex({
+    read: () => void socket.resume(),
+    write: (chunk, _encoding, done) => void socket.write(chunk, done),
+    final: (done) => void socket.end(done),
+  })
+  bytes
+    .on('error', () => {})
+    .on('close', () => socket.destroy())
+    .push(error.rawPacket)
+  socket.on('data', (chunk) => bytes.push(chunk) || socket.pause()).on('error', () => {})
+  socket.on('end', () => socket.destroy()).on('close', () => bytes.destroy())
+  return bytes
+}
+
+/** Hands sockets to an HTTP server of Bun, which applies none of its timeouts to those. */
+function timedHttp1(http: Server, settings: Settings): (socket: Socket) => void {
+  const states = new WeakMap<Duplex, { timer?: NodeJS.Timeout; last?: IncomingMessage }>()
+  const limit = (socket: Duplex, ms: number, expire: () => void): void => {
+    const state = states.get(socket) ?? {}
+    clearTimeout(state.timer)
+    if (!socket.destroyed) state.timer = setTimeout(expire, ms)
+  }
+  const late = (socket: Duplex): void => void http.emit('clientError', TIMED_OUT, socket)
+  const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
+    const { socket } = request
+    const state = states.get(socket) ?? {}
+    state.last = request
+    limit(socket, settings.requestTimeout, () => request.complete || late(socket))
+    response.on('finish', () => {
+      // A second later than the server has announced, as Node does.
+      if (state.last === request)
+        limit(socket, settings.keepAliveTimeout + 1000, () => socket.destroy())
+    })
+  }
+  http.on('request', onRequest).on('checkContinue', onRequest)
+  http.on('upgrade', (_request, socket) => {
+    clearTimeout(states.get(socket)?.timer)
+    delete states.get(socket)?.last
+  })
+  return (socket) => {
+    states.set(socket, {})
+    limit(socket, settings.headersTimeout, () => late(socket))
+    socket.on('close', () => clearTimeout(states.get(socket)?.timer))
+    http.emit('connection', socket)
+  }
+}

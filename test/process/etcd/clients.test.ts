@@ -1,0 +1,148 @@
+// timeout: 120 s
+// long
+/** The npm package etcd3, and Traefik, against three nodes. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError } from 'etcd3'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, eventually, http, Running, raft, TOPIC } from '../harness.ts'
+import { areInstalled, freePort, leading, startEndpoints } from './programs.ts'
+
+const judge = suite('etcd3 and Traefik')
+let cluster: Awaited<ReturnType<typeof startEndpoints>>
+let clients: Etcd3[] = []
+
+function clientOf(at: number, password?: string): Etcd3 {
+  const auth = password === undefined ? {} : { auth: { username: 'any', password } }
+  clients.push(new Etcd3({ hosts: cluster.urls[at] as string, ...auth }))
+  return clients.at(-1) as Etcd3
+}
+
+judge.before(async () => {
+  cluster = await startEndpoints({ args: ['--election', '3s'] })
+})
+judge.after.each(() => {
+  for (const client of clients) client.close()
+  clients = []
+})
+judge.after(cleanUp)
+
+judge('etcd3: keys, past revisions and software transactions', async () => {
+  const [one, other] = [clientOf(0), clientOf(1)]
+  const { header } = await one.put('count').value(0)
+  const increment = (client: Etcd3) =>
+    client
+      .stm({ retries: 100 })
+      .transact(async (tx) => tx.put('count').value(((await tx.get('count').number()) ?? 0) + 1))
+  await Promise.all([one, other, one, other, one, other].map(increment))
+  assert.is(await other.get('count').number(), 6)
+  assert.is(await other.get('count').revision(header.revision).number(), 0)
+})
+
+judge('etcd3: a read token reads, and does not write', async () => {
+  const { stdout } = await raft([
+    'token',
+    '--role',
+    'read',
+    '--topic',
+    TOPIC,
+    '--connect',
+    cluster.urls[0] as string,
+  ])
+  const reader = clientOf(0, stdout.trim())
+  assert.is(await reader.get('count').number(), 6)
+  assert.instance(
+    await reader
+      .put('count')
+      .value(7)
+      .exec()
+      .catch((error) => error),
+    EtcdPermissionDeniedError,
+  )
+})
+
+judge('etcd3: watches with filters and previous values', async () => {
+  const [one, other] = [clientOf(0), clientOf(2)]
+  const seen: string[] = []
+  const watcher = await one.watch().prefix('w/').only('delete').withPreviousKV().create()
+  watcher
+    .on('put', () => seen.push('put'))
+    .on('delete', (kv, before) => seen.push(`${kv.key} ${before?.value}`))
+  const lease = other.lease(60)
+  await lease.put('w/a').value('leased')
+  await other.put('x').value('elsewhere')
+  await lease.revoke()
+  await eventually('the event', () => seen.length > 0)
+  assert.equal(seen, ['w/a leased'])
+  await watcher.cancel()
+})
+
+judge('etcd3: locks and elections', async () => {
+  const [one, other] = [clientOf(0), clientOf(1)]
+  const lock = await one.lock('L').acquire()
+  assert.instance(
+    await other
+      .lock('L')
+      .acquire()
+      .catch((error) => error),
+    EtcdLockFailedError,
+  )
+  await lock.release()
+  assert.is(await other.lock('L').do(() => 'mine'), 'mine')
+
+  const observer = await clientOf(2).election('E').observe()
+  const first = one.election('E').campaign('first')
+  await first.wait()
+  const second = other.election('E').campaign('second')
+  await eventually('the first leader', () => observer.leader() === 'first')
+  await first.resign()
+  await second.wait()
+  await eventually('the second leader', () => observer.leader() === 'second')
+  await observer.cancel()
+  await second.resign()
+})
+
+const withTraefik = areInstalled('traefik') ? judge : judge.skip
+
+withTraefik('Traefik: a changed route goes live, also after the leader was killed', async () => {
+  const servers = ['a', 'b', 'c'].map((name) =>
+    createServer((_, response) => response.end(name))
+      .listen(0, '127.0.0.1')
+      .unref(),
+  )
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const leader = await leading(cluster.nodes)
+  const others = cluster.nodes.filter((node) => node !== leader)
+  const client = clientOf(cluster.nodes.findIndex((node) => node !== leader))
+  const routeTo = (at: number) =>
+    client
+      .put('traefik/http/services/app/loadbalancer/servers/0/url')
+      .value(`http://127.0.0.1:${(servers[at]?.address() as AddressInfo | undefined)?.port}`)
+  await routeTo(0)
+  await client.put('traefik/http/routers/app/rule').value('PathPrefix(`/`)')
+  await client.put('traefik/http/routers/app/service').value('app')
+  const address = `127.0.0.1:${await freePort()}`
+  const traefik = new Running({
+    command: [
+      ...['traefik', '--global.checknewversion=false', '--global.sendanonymoususage=false'],
+      ...[`--entrypoints.web.address=${address}`, '--providers.providersthrottleduration=100ms'],
+      `--providers.etcd.endpoints=${cluster.urls.map((url) => new URL(url).host)}`,
+    ],
+  })
+  const serves = (name: string) =>
+    eventually(
+      () => `${name}\n${traefik.tail()}`,
+      async () => (await http(`http://${address}`, '/')).text === name,
+    )
+  await serves('a')
+  await routeTo(1)
+  await serves('b')
+  await leader.kill()
+  await leading(others)
+  await routeTo(2)
+  await serves('c')
+})
+
+judge.run()

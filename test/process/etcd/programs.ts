@@ -1,0 +1,142 @@
+/** The real programs that judge the etcd API, and the clusters they run against. `.ci/run` puts them on the PATH. */
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { GrpcClient } from '../../support/grpc.ts'
+import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
+import {
+  eventually,
+  http,
+  type NodeOptions,
+  NodeProcess,
+  Running,
+  temporaryDirectory,
+} from '../harness.ts'
+
+/** False after printing the reason for a skip. */
+export function areInstalled(...programs: readonly string[]): boolean {
+  const missing = programs.find(
+    (name) => spawnSync('sh', ['-c', `command -v ${name}`]).status !== 0,
+  )
+  if (missing !== undefined) console.log(`SKIP ${missing} is not installed here`)
+  return missing === undefined
+}
+
+/** Below the range from which the kernel gives out ports, so that no connection takes it while its server is down. */
+export async function freePort(): Promise<number> {
+  for (;;) {
+    const port = 10_000 + Math.floor(Math.random() * 20_000)
+    const isFree = await new Promise((resolve) => {
+      const server = createServer().on('error', () => resolve(false))
+      server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
+    })
+    if (isFree) return port
+  }
+}
+
+/** A real etcd of one member. */
+export async function startEtcd(
+  more: readonly string[] = [],
+): Promise<{ url: string; running: Running }> {
+  const [url, peer] = [
+    `http://127.0.0.1:${await freePort()}`,
+    `http://127.0.0.1:${await freePort()}`,
+  ]
+  const flags = {
+    ...{
+      'data-dir': temporaryDirectory(),
+      'log-level': 'error',
+      'initial-cluster': `default=${peer}`,
+    },
+    ...{ 'listen-client-urls': url, 'advertise-client-urls': url },
+    ...{ 'listen-peer-urls': peer, 'initial-advertise-peer-urls': peer },
+  }
+  const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
+  const running = new Running({ command: ['etcd', ...args, ...more] })
+  await eventually(
+    () => running.tail(),
+    async () => (await http(url, '/health')).status === 200,
+  )
+  return { url, running }
+}
+
+/** Three nodes that keep their ports when they restart, since etcd's clients have a fixed list of endpoints. */
+export async function startEndpoints(
+  options: NodeOptions = {},
+): Promise<{ nodes: NodeProcess[]; urls: string[] }> {
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const nodes: NodeProcess[] = []
+  for (let count = 0; count < 3; count++) {
+    nodes.push(new NodeProcess({ ...options, env, listen: `127.0.0.1:${await freePort()}` }))
+    // A restarted node takes the first free slot under the data root, which must be its own.
+    await nodes.at(-1)?.url()
+  }
+  await leading(nodes)
+  return { nodes, urls: await Promise.all(nodes.map((node) => node.url())) }
+}
+
+/** Waits until all answer a read and name one of them as the leader. With or without `tlsFlags`. */
+export function leading(nodes: readonly NodeProcess[]): Promise<NodeProcess> {
+  const statusOf = async (node: NodeProcess) => {
+    const client = new GrpcClient(await node.url(), { ca: AUTHORITY, ...LOCAL_CERTIFICATE })
+    const { code } = await client.call('KV/Range', { key: Buffer.from('any') })
+    const { response } =
+      code === 0 ? await client.call('Maintenance/Status') : { response: undefined }
+    client.close()
+    return response
+  }
+  return eventually(
+    () => `a leader\n${nodes.map((node) => node.running.tail())}`,
+    async () => {
+      const all = await Promise.all(nodes.map(statusOf))
+      const leader = all[0]?.leader
+      if (leader === undefined || all.some((one) => one?.leader !== leader)) return false
+      return nodes[all.findIndex((one) => one.header.member_id === leader)]
+    },
+  )
+}
+
+export function fileWith(text: string, name = 'file'): string {
+  const path = join(temporaryDirectory(), name)
+  writeFileSync(path, text)
+  return path
+}
+
+/** Of `join`. LOCAL_CERTIFICATE serves as a client's certificate too. */
+export function tlsFlags(): string[] {
+  const { cert, key } = LOCAL_CERTIFICATE
+  return [
+    '--tls-cert',
+    fileWith(cert),
+    '--tls-key',
+    fileWith(key),
+    '--tls-client-ca',
+    fileWith(AUTHORITY),
+  ]
+}
+
+/** Runs a program to its end. */
+export async function run(
+  command: readonly string[],
+  input = '',
+): Promise<{ code: number | null; stdout: string; stderr: string }> {
+  const running = new Running({ command, stdin: true })
+  running.child.stdin?.on('error', () => {}).end(input)
+  const { code } = await running.ended()
+  return { code, stdout: running.stdout, stderr: running.stderr }
+}
+
+/** Its output; throws if it fails. */
+export async function succeed(command: readonly string[], input = ''): Promise<string> {
+  const { code, stdout, stderr } = await run(command, input)
+  if (code !== 0) throw new Error(`${command.join(' ')}: exit ${code}\n${stdout}${stderr}`)
+  return stdout
+}
+
+export function prints(running: Running, pattern: RegExp): Promise<RegExpExecArray> {
+  return eventually(
+    () => `${pattern} in\n${running.tail()}`,
+    () => pattern.exec(running.stdout) ?? false,
+  )
+}

@@ -16,7 +16,7 @@ import {
 import { VALUE_BYTES } from './cases.ts'
 import type { LoadCase, LoadOutcome, LoadReport, LoadRequest } from './load.ts'
 
-export type ContenderName = 'raft-p2p' | 'base' | 'etcd' | 'baseline'
+export type ContenderName = 'raft-p2p' | 'base' | 'grpc' | 'etcd' | 'baseline'
 
 export interface Contender {
   readonly name: ContenderName
@@ -108,7 +108,7 @@ function loadedBy(
 }
 
 async function startRaft(
-  name: 'raft-p2p' | 'base',
+  name: 'raft-p2p' | 'base' | 'grpc',
   root: string,
   { nodes, profiles }: StartOptions,
 ): Promise<Contender> {
@@ -123,7 +123,12 @@ async function startRaft(
   const addresses = urls.map((url) => url.replace(/^http/, 'ws')).join(',')
   const revision = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root })
   const pids = cluster.map((node) => node.pid)
-  return loadedBy(new LoadGenerator(['raft-p2p', addresses, library], env), {
+  // As etcd's load does, that of gRPC goes to the leader.
+  const load =
+    name === 'grpc'
+      ? ['etcd', new URL(urls[leader] as string).port]
+      : ['raft-p2p', addresses, library]
+  return loadedBy(new LoadGenerator(load, env), {
     name,
     version: revision.status === 0 ? revision.stdout.toString().trim() : 'unknown',
     urls: addresses.split(','),
@@ -222,7 +227,7 @@ async function startBaseline({ nodes }: StartOptions): Promise<Contender | strin
 
 /** Returns the contender, or in one sentence why it can not take part. */
 export function start(name: ContenderName, options: StartOptions): Promise<Contender | string> {
-  if (name === 'raft-p2p') return startRaft(name, ROOT, options)
+  if (name === 'raft-p2p' || name === 'grpc') return startRaft(name, ROOT, options)
   if (name === 'base') return startRaft(name, options.base ?? ROOT, options)
   if (name === 'etcd') return startEtcd(options)
   if (name === 'baseline') return startBaseline(options)

@@ -171,7 +171,7 @@ export class EtcdConnection {
     const common = this.#areNamesKnown
       ? Buffer.of(0x80 | 64, 0x80 | 63, 0x80 | 62)
       : Buffer.concat([
-          Buffer.concat([Buffer.of(0x40 | 1), text('etcd')]),
+          Buffer.concat([Buffer.of(0x40 | 1), text('localhost')]),
           Buffer.concat([Buffer.of(0x40 | 31), text('application/grpc')]),
           Buffer.concat([Buffer.of(0x40), text('te'), text('trailers')]),
         ])

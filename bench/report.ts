@@ -74,6 +74,7 @@ export function byCase(results: readonly CaseResult[]): Map<string, Map<Contende
 const COLOURS: Readonly<Record<ContenderName, string>> = {
   'raft-p2p': '#2f6f9f',
   base: '#7fb2d6',
+  grpc: '#3f8f7f',
   etcd: '#c98a2b',
   baseline: '#9aa5ad',
 }

@@ -22,7 +22,7 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
   --set NAME            ${Object.keys(SETS).join(', ')} (default: ${STANDARD_SET})
   --cases LIST          in place of a set: OPERATION:CLIENTS/CONNECTIONS[@VALUE_BYTES][#KEYS],... with the operations put,
                         get (linearizable), stale, mix (90% gets, 10% puts), txn, watch (fan-out) and lock (hand-overs)
-  --with LIST           raft-p2p, base, etcd, baseline (default: all that are here)
+  --with LIST           raft-p2p, base, etcd, baseline (default: all that are here), and grpc: raft-p2p through its etcd API
   --etcd FILE           the etcd program (default: etcd on the PATH)
   --base DIR            another checkout of this project, which is built, takes its turns as "base": did a change help?
   --nodes N             3, 5 or 7 (default: 3)
@@ -85,7 +85,7 @@ async function measure(
   const samples: Sample[] = []
   const edge = (client: number): void => {
     samples.push(sample(contender.servers, client))
-    if (profiles === null || contender.name !== 'raft-p2p') return
+    if (profiles === null || !['raft-p2p', 'grpc'].includes(contender.name)) return
     profiled = [...contender.servers, client]
     for (const pid of profiled) process.kill(pid, 'SIGUSR2')
   }

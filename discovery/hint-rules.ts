@@ -15,6 +15,12 @@ const isHere = inNetworks([
   ...['64:ff9b::7f00:0/104', '64:ff9b::a9fe:0/112'],
 ])
 
+/** Many networks have the same of these addresses. */
+const isPrivate = inNetworks([
+  ...['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
+  ...['100.64.0.0/10', 'fc00::/7'],
+])
+
 /** An IP address in any form, IPv4 in IPv6 included. */
 export function isAddressHere(address: string): boolean {
   return isHere(address.replace(/^\[|\]$/g, '').replace(/%.*$/, ''))
@@ -25,6 +31,10 @@ export function namesHere(url: string): boolean {
   if (!URL.canParse(url)) return true
   const host = new URL(url).hostname.replace(/\.$/, '')
   return /(^|\.)localhost$/i.test(host) || isAddressHere(host)
+}
+
+export function namesPrivate(url: string): boolean {
+  return URL.canParse(url) && isPrivate(new URL(url).hostname.replace(/^\[|\]$/g, ''))
 }
 
 /** All of a node's own addresses mean this machine, so that its peers are on this machine too. */

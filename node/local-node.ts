@@ -176,6 +176,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       urls: (working) => this.#urls(working),
       clusterId: record.clusterId,
       random: Math.random,
+      limits: { relayBytesPerSecond: options.relay ? options.relayBytesPerSecond : 0 },
       log: (event, fields) => log('debug', event, fields),
       acceptClient: (channel, hello, handshakeHash) => {
         const epoch = epochOfClient(this.#runtime.clientAccess, hello.proofs, handshakeHash)

@@ -231,6 +231,17 @@ const OPTIONS = {
     ...list('URL', 'ws:// or wss:// URLs', parseNodeUrl),
     help: 'addresses of nodes to connect to',
   },
+  relay: {
+    flag: 'no-relay',
+    ...SWITCH_OFF,
+    help: 'do not relay links between other nodes',
+  },
+  relayBytesPerSecond: {
+    flag: 'relay-rate',
+    ...size(128 * KIB, 16 * GIB),
+    help: 'bytes a second that this node relays at most',
+    default: '64MiB',
+  },
   /** 100 ms: a tenth of the election timeout, so that nine lost heartbeats in a row are needed for a false alarm. */
   heartbeatMs: {
     flag: 'heartbeat',

@@ -14,7 +14,11 @@ import type { Identity } from '../storage/identity.ts'
 import type { Link, Transport } from '../transport/transport.ts'
 
 /** After these reasons the peer may still be alive. A missing pong is not among them, though this node closes that link too. */
-export const CLOSED_BY_US: ReadonlySet<string> = new Set(['closed-by-us', 'protocol-error'])
+export const CLOSED_BY_US: ReadonlySet<string> = new Set([
+  'closed-by-us',
+  'protocol-error',
+  'relay-lost',
+])
 
 /** Peers whose addresses are remembered: four times what a cluster has members. */
 const PEERS_KEPT_MAX = 256

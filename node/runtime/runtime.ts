@@ -239,7 +239,8 @@ export class Runtime implements Service, TransportEvents {
     const { hello } = link
     const { nodeKey, clusterId, name } = hello
     const peer = nodeKey.slice(0, 8)
-    this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: 'direct' })
+    const relay = link.relayKey === null ? {} : { relay: link.relayKey.slice(0, 8) }
+    this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: link.carrier, ...relay })
     this.#alarms.refusals.linked(nodeKey)
     const news = this.#peers.linkUp(link)
     this.#founding.linkUp(nodeKey, hello)
@@ -260,6 +261,7 @@ export class Runtime implements Service, TransportEvents {
     const { nodeKey, name } = link.hello
     this.#parts.log('info', 'link.down', { peer: nodeKey.slice(0, 8), name, reason, last })
     this.#peers.linkDown(link)
+    if (reason === 'moved') return
     this.#parts.streams?.linkDown(link.hello)
     if (last) this.#founding.linkDown(nodeKey)
     const peer = peerIdOf(link.hello)

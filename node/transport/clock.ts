@@ -4,6 +4,8 @@ export interface Clock {
   nowMs(): number
   /** Runs `run` once after `delayMs`; the returned function calls it off. */
   later(delayMs: number, run: () => void): () => void
+  /** Runs `run` right after the present call. Default: as a microtask. */
+  soon?(run: () => void): void
 }
 
 export const systemClock: Clock = {

@@ -25,6 +25,8 @@ import {
 } from '../raft/fields.ts'
 import { toHex, writeHex } from '../raft/hex.ts'
 import { RAFT_FRAMES, type RaftMessage } from '../raft/messages.ts'
+import { EXIT_FRAMES } from './link-exit.ts'
+import { RELAY_FRAMES } from './relay-frames.ts'
 import { REFUSAL_REASONS } from './transport.ts'
 
 export { MalformedFrame } from '../raft/fields.ts'
@@ -47,6 +49,8 @@ const CONTROL_FRAMES = {
   goodbye: { code: 5, fields: { reason: oneOf(REFUSAL_REASONS) } },
   /** The next bytes of a large frame, which has `sizeBytes` in all (frame-parts.ts). */
   part: { code: 6, fields: { isChunk: flag, sizeBytes: u32, body: rest } },
+  ...EXIT_FRAMES,
+  ...RELAY_FRAMES,
 }
 
 export type ControlFrame = FrameOf<typeof CONTROL_FRAMES>

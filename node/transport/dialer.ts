@@ -14,7 +14,13 @@ import type { DialHint } from './transport.ts'
 export interface DialerOptions
   extends Pick<
     TransportLimits,
-    'redialMsMin' | 'redialMsMax' | 'refusedMs' | 'hintsMax' | 'dialsMax' | 'hintFailuresMax'
+    | 'redialMsMin'
+    | 'redialMsMax'
+    | 'upgradeMsMax'
+    | 'refusedMs'
+    | 'hintsMax'
+    | 'dialsMax'
+    | 'hintFailuresMax'
   > {
   /** In [0, 1). */
   readonly random: () => number
@@ -23,6 +29,8 @@ export interface DialerOptions
   readonly dial: (target: DialTarget) => void
   /** A link to this node is up, or the key is this node's own. */
   readonly isLinked: (nodeKey: string) => boolean
+  /** The same, over a direct link. */
+  readonly isLinkedDirectly: (nodeKey: string) => boolean
 }
 
 export interface DialTarget {
@@ -79,7 +87,10 @@ export class Dialer {
     let count = 0
     for (const target of this.#targets.values()) {
       if (!target.isNew) continue
-      if (target.dialling || this.#wants(target)) count++
+      // A dial of a linked node can bring no further node. Behind a router it may take seconds to fail.
+      const { expectedKey } = target
+      if (expectedKey !== null && this.#options.isLinked(expectedKey)) target.isNew = false
+      else if (target.dialling || this.#wants(target)) count++
       else target.isNew = false
     }
     return count
@@ -162,7 +173,9 @@ export class Dialer {
     } else if (result === 'refused') {
       this.#postpone(target, this.#jittered(this.#options.refusedMs))
     } else {
-      this.#postpone(target, this.#pause(target.failures))
+      const key = keyOf(target)
+      const isUpgrade = key !== null && this.#options.isLinked(key)
+      this.#postpone(target, this.#pause(target.failures, isUpgrade))
     }
   }
 
@@ -206,8 +219,8 @@ export class Dialer {
     return this.#targets.delete(targetId(worst.url, worst.expectedKey))
   }
 
-  #pause(failures: number): number {
-    return this.#jittered(redialPauseMs(this.#options, failures))
+  #pause(failures: number, isUpgrade = false): number {
+    return this.#jittered(redialPauseMs(this.#options, failures, isUpgrade))
   }
 
   #jittered(pauseMs: number): number {
@@ -221,7 +234,7 @@ export class Dialer {
   #wants(target: Target): boolean {
     if (target.dialling || this.#ownUrls.has(target.url)) return false
     const key = keyOf(target)
-    return key === null || !this.#options.isLinked(key)
+    return key === null || !this.#options.isLinkedDirectly(key)
   }
 
   /** No timer runs while every target is linked: `lost` schedules the next dial. */
@@ -279,11 +292,14 @@ export class Dialer {
   }
 }
 
+/** `isUpgrade`: the node is linked over a worse carrier, so there is no hurry. */
 export function redialPauseMs(
-  { redialMsMin, redialMsMax }: Pick<TransportLimits, 'redialMsMin' | 'redialMsMax'>,
+  limits: Pick<TransportLimits, 'redialMsMin' | 'redialMsMax' | 'upgradeMsMax'>,
   failures: number,
+  isUpgrade = false,
 ): number {
-  return Math.min(redialMsMax, redialMsMin * 2 ** Math.max(0, failures - 1))
+  const msMax = isUpgrade ? limits.upgradeMsMax : limits.redialMsMax
+  return Math.min(msMax, limits.redialMsMin * 2 ** Math.max(0, failures - 1))
 }
 
 function keyOf(target: Target): string | null {

@@ -8,7 +8,10 @@ import type { TransportLimits } from './limits.ts'
 import type { DialResult } from './peer-link.ts'
 
 export interface KeyDialerOptions
-  extends Pick<TransportLimits, 'redialMsMin' | 'redialMsMax' | 'refusedMs' | 'hintsMax'> {
+  extends Pick<
+    TransportLimits,
+    'redialMsMin' | 'redialMsMax' | 'upgradeMsMax' | 'refusedMs' | 'hintsMax'
+  > {
   /** In [0, 1). */
   readonly random: () => number
   readonly clock: Clock
@@ -16,6 +19,8 @@ export interface KeyDialerOptions
   readonly dial: (nodeKey: string, ended: (result: DialResult) => void) => void
   /** No link to this node is as good as one over this carrier. */
   readonly isWanted: (nodeKey: string) => boolean
+  /** Members are dialled beyond the limit of hints. */
+  readonly isMember: (nodeKey: string) => boolean
 }
 
 interface Offer {
@@ -24,6 +29,7 @@ interface Offer {
   isNew: boolean
   /** Null while no dial is scheduled. */
   cancel: (() => void) | null
+  dueMs: number
 }
 
 export class KeyDialer {
@@ -54,10 +60,12 @@ export class KeyDialer {
   /** Also for a node that is offered already, when there is a new way to it: that ends the back-off. */
   offer(nodeKey: string, delayMs = 0): void {
     const known = this.#offers.get(nodeKey)
+    const { clock, hintsMax, isMember } = this.#options
     if (known !== undefined) known.failures = 0
-    else if (this.#offers.size >= this.#options.hintsMax) return
-    else this.#offers.set(nodeKey, { failures: 0, isNew: true, cancel: null })
-    this.#schedule(nodeKey, delayMs)
+    else if (this.#offers.size >= hintsMax && !isMember(nodeKey)) return
+    else this.#offers.set(nodeKey, { failures: 0, isNew: true, cancel: null, dueMs: 0 })
+    const isDueSooner = known?.cancel != null && known.dueMs <= clock.nowMs() + delayMs
+    if (!isDueSooner) this.#schedule(nodeKey, delayMs)
   }
 
   withdraw(nodeKey: string): void {
@@ -86,6 +94,7 @@ export class KeyDialer {
     const offer = this.#offers.get(nodeKey)
     if (offer === undefined || !this.#running) return
     offer.cancel?.()
+    offer.dueMs = this.#options.clock.nowMs() + delayMs
     offer.cancel = this.#options.clock.later(delayMs, () => {
       offer.cancel = null
       if (this.#dialling.has(nodeKey)) return

@@ -23,6 +23,15 @@ export const TRANSPORT_LIMITS = {
   dialsMax: 16,
   /** Failures in a row after which a hint is forgotten. */
   hintFailuresMax: 8,
+  /** The longest pause between dials of an address whose node is linked over a worse carrier. */
+  upgradeMsMax: 10_000,
+  /** What this node forwards as a relay, in all circuits together. 0: it does not relay. */
+  relayBytesPerSecond: 64 * 1024 * 1024,
+  circuitsMax: 2048,
+  /** Circuits with an end that is no member. Before founding no node is. */
+  strangerCircuitsMax: 512,
+  /** Circuits that one node has opened. */
+  circuitsPerNodeMax: 64,
 }
 
 export type TransportLimits = Readonly<typeof TRANSPORT_LIMITS>

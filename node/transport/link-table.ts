@@ -2,14 +2,17 @@
  * Chooses the links that the runtime sees: one to each peer process, and none to another cluster, to a copy of a node or to this node
  * itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
  *
- * Two nodes may dial each other at the same moment. Example: n1 has the lower key. The link that n1 dialled stays, and n2 closes the one
- * that n2 dialled, but only after the other link has answered a ping, which shows that n1 has it too. Until then the newer link is a
- * *spare*: its frames count, and it takes over when the shown link ends.
+ * Two nodes may have several links for a while: both dialled at once, or a better carrier has come up. Both ends rank them alike, and
+ * leave the others once the best has answered a ping (link-exit.ts). Until then a link that is not shown is a *spare*: its frames count,
+ * and it takes over when the shown link ends.
  */
+import { CARRIERS, type Carrier } from '../../protocol/carriers.ts'
 import { FEATURE_LEVEL_FIRST } from '../members/feature-level.ts'
 import { peerIdOf } from '../raft/types.ts'
 import type { Clock } from './clock.ts'
+import { ORDERED_LANES } from './link-exit.ts'
 import type { LinkEvents, PeerLink } from './peer-link.ts'
+import { CARRIERS_LEVEL, type RelayFrame } from './relay-frames.ts'
 import type {
   Hello,
   Link,
@@ -24,10 +27,15 @@ export interface LinkTableOptions {
   readonly bootId: string
   readonly clock: Clock
   readonly clusterId: () => string | null
-  /** The last link to this node has ended, `livedMs` after its hello. */
+  /** A link to this node has ended, `livedMs` after its hello, and none as good remains. */
   readonly lost: (nodeKey: string, livedMs: number) => void
   /** This node and that one refuse each other. */
   readonly refused: (nodeKey: string) => void
+  /** Another link to this node is shown, or none if `isLast`. `reason`: why the one before is not; null: there was none. */
+  readonly changed: (nodeKey: string, reason: LinkDownReason | null, isLast: boolean) => void
+  readonly relayFrame: (link: PeerLink, frame: RelayFrame) => void
+  /** A dial has reached another node than the expected one, and that is no fault. */
+  readonly isStrayDial: (link: PeerLink) => boolean
 }
 
 /** How long an older link has to answer before a newcomer with its key takes its place. */
@@ -46,6 +54,8 @@ export class LinkTable implements LinkEvents {
   readonly #all = new Set<PeerLink>()
   /** By node key, links to one process; the first is the one shown, the others are spares. */
   readonly #peers = new Map<string, PeerLink[]>()
+  /** Shown links that are being left, each with its successor. */
+  readonly #moves = new Map<PeerLink, PeerLink>()
   /** Inbound connections that have proved neither the topic nor the key of a member, and what to call when they have. */
   readonly #unproven = new Map<PeerLink, () => void>()
   /** Why a link is being closed, when it is this side's doing. */
@@ -78,6 +88,18 @@ export class LinkTable implements LinkEvents {
 
   linkTo(nodeKey: string): PeerLink | undefined {
     return this.#peers.get(nodeKey)?.[0]
+  }
+
+  /** The link that takes frames for this node. */
+  sendingLinkTo(nodeKey: string): PeerLink | undefined {
+    const shown = this.linkTo(nodeKey)
+    return shown && (this.#moves.get(shown) ?? shown)
+  }
+
+  hasLinkAsGood(nodeKey: string, carrier: Carrier): boolean {
+    const links = this.#peers.get(nodeKey) ?? []
+    const rank = CARRIERS.indexOf(carrier)
+    return links.some((link) => isUsable(link) && CARRIERS.indexOf(link.carrier) <= rank)
   }
 
   start(events: TransportEvents): void {
@@ -113,7 +135,8 @@ export class LinkTable implements LinkEvents {
       return call()
     } finally {
       this.#depth--
-      if (this.#depth === 0 && this.#waiting.length > 0) queueMicrotask(() => this.#emitWaiting())
+      const { soon = queueMicrotask } = this.#options.clock
+      if (this.#depth === 0 && this.#waiting.length > 0) soon(() => this.#emitWaiting())
     }
   }
 
@@ -181,11 +204,16 @@ export class LinkTable implements LinkEvents {
     this.#emit((events) => events.frame(shown, frame))
   }
 
+  relayFrame(link: PeerLink, frame: RelayFrame): void {
+    if (this.#peers.get(link.hello.nodeKey)?.includes(link)) this.#options.relayFrame(link, frame)
+  }
+
   refused(link: PeerLink, reason: RefusalReason, detail: string): void {
     const { url, nodeKey } = link
     const clusterId = reason === 'wrong-cluster' && link.hasHello ? link.hello.clusterId : null
     if (!this.#reasons.has(link)) this.#reasons.set(link, 'protocol-error')
-    if (this.#isNewRefusal(link, reason)) {
+    const isStray = reason === 'wrong-key' && this.#options.isStrayDial(link)
+    if (!isStray && this.#isNewRefusal(link, reason)) {
       this.#emit((events) => events.refused({ reason, url, nodeKey, detail, clusterId }))
     }
     this.#remove(link)
@@ -248,6 +276,7 @@ export class LinkTable implements LinkEvents {
     dropOldest(this.#boots, BOOTS_REMEMBERED_MAX)
     link.reportDial('linked')
     link.ping()
+    this.#options.changed(hello.nodeKey, null, false)
     this.#emit((events) => events.linkUp(link))
   }
 
@@ -255,8 +284,36 @@ export class LinkTable implements LinkEvents {
     link.reportDial('linked')
     if (links.length >= LINKS_PER_PEER_MAX) return this.close(link, 'replaced')
     links.push(link)
-    const lowerDials = this.#options.nodeKey < link.hello.nodeKey
-    const best = links.find((other) => other.isInitiator === lowerDials) ?? (links[0] as PeerLink)
+    this.#settle(links)
+  }
+
+  /** The better carrier, then the link that the node with the lower key has dialled, then the lower hash. */
+  #bestOf(links: readonly PeerLink[]): PeerLink | undefined {
+    const rank = ({ carrier, isInitiator, hello }: PeerLink): number =>
+      2 * CARRIERS.indexOf(carrier) + Number(isInitiator !== this.#options.nodeKey < hello.nodeKey)
+    // A peer that cannot leave links keeps the oldest of equals.
+    const tie = (a: PeerLink, b: PeerLink): number =>
+      canLeave(a) ? Buffer.compare(a.handshakeHash, b.handshakeHash) : 0
+    return links.filter(isUsable).sort((a, b) => rank(a) - rank(b) || tie(a, b))[0]
+  }
+
+  /** Gives up all links but the best, once that has shown that it works both ways. */
+  #settle(links: PeerLink[]): void {
+    const best = this.#bestOf(links)
+    if (best === undefined || links.filter(isUsable).length < 2) return
+    if (!canLeave(best)) return this.#closeSurplus(links, best)
+    best.probe(null, (alive) => {
+      const shown = links[0] as PeerLink
+      if (!alive || best !== this.#bestOf(links) || this.#moves.has(shown)) return
+      for (const link of links.filter((one) => one !== best && isUsable(one))) {
+        if (link === shown) this.#move(links, link, best)
+        else link.exit.begin({ arrived: () => {}, emptied: () => {} })
+      }
+    })
+  }
+
+  /** With a node of feature level 1: each end closes the surplus links that it has dialled. */
+  #closeSurplus(links: PeerLink[], best: PeerLink): void {
     for (const surplus of [...links]) {
       if (surplus === best || !surplus.isInitiator) continue
       best.probe(CONFLICT_MS, (alive) => {
@@ -265,25 +322,59 @@ export class LinkTable implements LinkEvents {
     }
   }
 
+  /** New frames go to `to` at once. It is shown when all earlier ones have arrived. */
+  #move(links: PeerLink[], from: PeerLink, to: PeerLink): void {
+    this.#moves.set(from, to)
+    to.hold()
+    from.exit.begin({
+      arrived: (lane) => to.release(lane),
+      emptied: () => this.#replace(links, from, to, 'moved'),
+    })
+  }
+
+  #replace(links: PeerLink[], old: PeerLink, next: PeerLink, reason: LinkDownReason): void {
+    this.#moves.delete(old)
+    for (const lane of ORDERED_LANES) next.release(lane)
+    links.unshift(...links.splice(links.indexOf(next), 1))
+    this.#settle(links)
+    this.#options.changed(next.hello.nodeKey, reason, false)
+    this.#emit((events) => {
+      events.linkUp(next)
+      events.linkDown(old, reason, false)
+    })
+  }
+
   #remove(link: PeerLink): void {
     if (!link.hasHello) return
     const { nodeKey } = link.hello
     const links = this.#peers.get(nodeKey)
-    const place = links?.indexOf(link) ?? -1
-    if (links === undefined || place === -1) return
-    links.splice(place, 1)
-    if (place > 0) return
-    const own = this.#reasons.get(link)
-    const reason = own ?? (link.wasReset ? 'reset' : 'closed-by-peer')
-    const next = links[0]
-    if (next !== undefined) {
-      this.#emit((events) => events.linkUp(next))
-      this.#emit((events) => events.linkDown(link, reason, false))
-      return
+    const shown = links?.[0]
+    if (links === undefined || shown === undefined || !links.includes(link)) return
+    links.splice(links.indexOf(link), 1)
+    const reason = this.#reasonOf(link)
+    const target = this.#moves.get(shown)
+    if (!this.hasLinkAsGood(nodeKey, link.carrier)) {
+      this.#options.lost(nodeKey, this.#options.clock.nowMs() - link.upMs)
     }
+    if (link === target) {
+      // The shown link takes no frames any more, and its successor has lost some.
+      this.#moves.delete(shown)
+      return this.close(shown, reason)
+    }
+    if (link !== shown) return this.#settle(links)
+    const next = target ?? this.#bestOf(links)
+    if (next !== undefined) return this.#replace(links, link, next, reason)
     this.#peers.delete(nodeKey)
-    this.#options.lost(nodeKey, this.#options.clock.nowMs() - link.upMs)
+    for (const left of links) this.close(left, 'replaced')
+    this.#options.changed(nodeKey, reason, true)
     this.#emit((events) => events.linkDown(link, reason, true))
+  }
+
+  /** On a relayed link, silence and errors may be the relay's. */
+  #reasonOf(link: PeerLink): LinkDownReason {
+    const reason = this.#reasons.get(link) ?? (link.wasReset ? 'reset' : 'closed-by-peer')
+    const isDoubtful = reason === 'reset' || reason === 'ping-timeout'
+    return link.carrier === 'relayed' && isDoubtful ? 'relay-lost' : reason
   }
 
   // --- telling ------------------------------------------------------------------------------------------------------
@@ -331,6 +422,14 @@ export class LinkTable implements LinkEvents {
 /** Where the operator finds a refused peer. Only printable characters: the text goes into logs. */
 function at({ hello: { urls } }: Link): string {
   return urls[0] === undefined ? '' : ` at ${urls[0].replace(/[^!-~]/g, '?')}`
+}
+
+function isUsable(link: PeerLink): boolean {
+  return !link.exit.hasBegun
+}
+
+function canLeave(link: PeerLink): boolean {
+  return link.hello.featureLevel >= CARRIERS_LEVEL
 }
 
 function sameProcess(a: Link['hello'], b: Link['hello']): boolean {

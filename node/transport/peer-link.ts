@@ -11,7 +11,7 @@ import {
   decodeClientHello,
   isClientHello,
 } from '../../protocol/secure/client-hello.ts'
-import { TopicProof } from '../../protocol/secure/topic-proof.ts'
+import type { TopicProof } from '../../protocol/secure/topic-proof.ts'
 import type { Clock } from './clock.ts'
 import {
   type Batch,
@@ -24,12 +24,15 @@ import {
 import type { ExchangeTurns } from './exchange-turns.ts'
 import { PARTS_LEVEL, PartJoiner } from './frame-parts.ts'
 import { decodeHello, encodeHello } from './hello.ts'
+import { LinkExit, type OrderedLane } from './link-exit.ts'
+import type { RelayFrame } from './relay-frames.ts'
 import { SendQueue, WAITING_FRAME_BYTES } from './send-queue.ts'
 import type { Hello, Link, PeerFrame, RefusalReason } from './transport.ts'
 
 export interface LinkOptions {
   /** The topic's link capability, 32 bytes. */
   readonly capability: Uint8Array
+  readonly makeProof: MakeProof
   readonly hello: () => Hello
   /** This node's own, now. */
   readonly clusterId: () => string | null
@@ -45,6 +48,9 @@ export interface LinkOptions {
   /** One write, unless a single frame is larger: what an urgent frame may have to wait for. */
   readonly batchBytesMax: number
 }
+
+type Proof = Pick<TopicProof, 'start' | 'receive'>
+export type MakeProof = (how: ConstructorParameters<typeof TopicProof>[0]) => Proof
 
 /** Takes over a connection whose other end has proved the topic and is a client. */
 export type AcceptClient = (channel: Channel, hello: ClientHello, handshakeHash: Uint8Array) => void
@@ -76,6 +82,7 @@ export interface LinkEvents {
   helloAccepted(link: PeerLink): void
   helloChanged(link: PeerLink): void
   frame(link: PeerLink, frame: PeerFrame): void
+  relayFrame(link: PeerLink, frame: RelayFrame): void
   refused(link: PeerLink, reason: RefusalReason, detail: string): void
   oversized(link: PeerLink, frame: PeerFrame['type'], bytes: number): void
   closed(link: PeerLink): void
@@ -86,6 +93,8 @@ export class PeerLink implements Link {
   readonly isInitiator: boolean
   /** The address that was dialled; null for an inbound link. */
   readonly url: string | null
+  /** The node that was dialled; null: any, or the link is inbound. */
+  readonly expectedKey: string | null
   readonly carrier: Carrier
   readonly relayKey: string | null
   rttMs: number | null = null
@@ -98,9 +107,12 @@ export class PeerLink implements Link {
   upMs = 0
   /** The other end or the network cut it off, instead of closing. */
   wasReset = false
+  readonly exit = new LinkExit(
+    (frame) => this.#sendControl(frame),
+    () => this.close(),
+  )
   readonly #options: LinkOptions
   readonly #events: LinkEvents
-  readonly #expectedKey: string | null
   readonly #channel: Channel
   readonly #dialEnded: (result: DialResult, nodeKey: string | null) => void
   #cancelTimer: () => void
@@ -108,7 +120,7 @@ export class PeerLink implements Link {
   #nodeKey: string | null = null
   #handshakeHash: Uint8Array = new Uint8Array()
   /** Set once Noise has proved the key. */
-  #proof: TopicProof | null = null
+  #proof: Proof | null = null
   /** Set while the other end waits for an exchange that this node may not afford yet. */
   #cancelExchange: (() => void) | null = null
   #hello: Hello | null = null
@@ -137,7 +149,7 @@ export class PeerLink implements Link {
     this.url = parts.url
     this.carrier = parts.carrier
     this.relayKey = parts.relayKey
-    this.#expectedKey = parts.expectedKey
+    this.expectedKey = parts.expectedKey
     this.#options = parts.options
     this.#events = parts.events
     this.#channel = parts.channel
@@ -175,6 +187,11 @@ export class PeerLink implements Link {
 
   get nodeKey(): string | null {
     return this.#nodeKey
+  }
+
+  /** The same at both ends. */
+  get handshakeHash(): Uint8Array {
+    return this.#handshakeHash
   }
 
   /** Only asked for after `helloAccepted`. */
@@ -222,6 +239,15 @@ export class PeerLink implements Link {
     return true
   }
 
+  /** While this link takes over from another one: see `SendQueue.hold`. */
+  hold(): void {
+    this.#queue.hold()
+  }
+
+  release(lane: OrderedLane): void {
+    this.#queue.release(lane)
+  }
+
   ping(): void {
     this.#pingNonce = (this.#pingNonce + 1) >>> 0
     // Bounded by the link's own timeout, after which it is closed.
@@ -230,14 +256,15 @@ export class PeerLink implements Link {
   }
 
   /** Calls back with whether the other end answers a ping that leaves now; false at once when the link ends. */
-  probe(timeoutMs: number, answered: (alive: boolean) => void): void {
+  probe(timeoutMs: number | null, answered: (alive: boolean) => void): void {
     if (!this.isUp) return answered(false)
     const finish = (alive: boolean): void => {
-      cancel()
+      cancel?.()
       this.#probes = this.#probes.filter((other) => other !== finish)
       answered(alive)
     }
-    const cancel = this.#options.clock.later(timeoutMs, () => finish(false))
+    const { clock } = this.#options
+    const cancel = timeoutMs === null ? null : clock.later(timeoutMs, () => finish(false))
     this.#probes.push(finish)
     // An answer to an earlier ping proves only that the peer was alive before the question came up.
     this.#pingsSent.clear()
@@ -291,12 +318,12 @@ export class PeerLink implements Link {
     this.#nodeKey = nodeKey
     this.#handshakeHash = handshakeHash
     // With the XX pattern Noise takes any key: a wrong one shows only here.
-    if (this.#expectedKey !== null && nodeKey !== this.#expectedKey) {
+    if (this.expectedKey !== null && nodeKey !== this.expectedKey) {
       return this.refuse('wrong-key', `another node answers there: ${nodeKey.slice(0, 8)}`)
     }
     this.#stage = 'proof'
-    const { capability } = this.#options
-    this.#proof = new TopicProof({ capability, handshakeHash, isInitiator: this.isInitiator })
+    const { capability, makeProof } = this.#options
+    this.#proof = makeProof({ capability, handshakeHash, isInitiator: this.isInitiator })
     if (this.#options.isMember(nodeKey)) this.#events.proved(this)
     if (this.isInitiator) this.#channel.write(this.#proof.start())
   }
@@ -409,6 +436,12 @@ export class PeerLink implements Link {
       }
       case 'hello':
         return this.#onHello(frame.body)
+      case 'leave':
+        return this.exit.receive(frame)
+      case 'neighbours':
+      case 'toRelay':
+      case 'fromRelay':
+        return this.#events.relayFrame(this, frame)
       case 'founding':
         return this.#events.frame(this, frame)
       default: {

@@ -4,25 +4,28 @@
  */
 
 import type { WorkingAddresses } from '../../discovery/addresses.ts'
-import { isOnlyHere, namesHere } from '../../discovery/hint-rules.ts'
-import { type Carrier, isBetterCarrier } from '../../protocol/carriers.ts'
+import { isOnlyHere, namesHere, namesPrivate } from '../../discovery/hint-rules.ts'
+import type { Carrier } from '../../protocol/carriers.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
+import { TopicProof } from '../../protocol/secure/topic-proof.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import type { PeerIdentity } from '../raft/types.ts'
-import type { Clock } from './clock.ts'
 import { Dialer, type DialTarget } from './dialer.ts'
 import { ExchangeTurns } from './exchange-turns.ts'
 import { KeyDialer } from './key-dialer.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { LinkAddresses, type Route } from './link-addresses.ts'
 import { LinkTable } from './link-table.ts'
+import type { KeyedNetwork, KeyedNetworkEvents, Network } from './network.ts'
 import { type AcceptClient, type DialResult, type LinkOptions, PeerLink } from './peer-link.ts'
+import { Relaying } from './relaying.ts'
 import type {
   DialHint,
   Hello,
   Link,
   PeerFrame,
   RefusalReason,
+  RelayLoad,
   Transport,
   TransportEvents,
   UnreachedNode,
@@ -31,6 +34,8 @@ import { UnreachedNodes } from './unreached.ts'
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000
+/** The time that other carriers have to reach a node before a stranger at its private address is reported. */
+const STRAY_MS = 10_000
 
 export interface TransportOptions
   extends Pick<Hello, 'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name'> {
@@ -47,34 +52,6 @@ export interface TransportOptions
   readonly random: () => number
   readonly log?: (event: string, fields: Readonly<Record<string, unknown>>) => void
   readonly limits?: Partial<TransportLimits>
-}
-
-export interface Network {
-  readonly clock: Clock
-  /** Calls back exactly once, later than the call, with a channel or null. Returns a function that gives up: null comes then. */
-  connect(target: DialTarget, connected: (channel: Channel | null) => void): () => void
-  /** A network in memory has no addresses. */
-  routeOf?(channel: Channel): Route | undefined
-  /** Idempotent; resolves when nothing of it is open any more. */
-  close(): Promise<void>
-}
-
-/** A further carrier, which reaches nodes by key instead of by address. */
-export interface KeyedNetwork {
-  readonly carrier: Carrier
-  /** As `Network.connect`, within a time limit of its own. This end is the initiator of the channel. */
-  connect(nodeKey: string, connected: (channel: Channel | null) => void): () => void
-  /** Idempotent; resolves when nothing of it is open any more. */
-  close(): Promise<void>
-}
-
-/** What a KeyedNetwork tells the transport. */
-export interface KeyedNetworkEvents {
-  /** The node can be dialled from now on. Repeat it when there is a new way to the node: that ends the back-off. */
-  offer(nodeKey: string): void
-  withdraw(nodeKey: string): void
-  /** A channel that a node or a client has opened. `proved` as in `PeerTransport.accept`. */
-  accept(channel: Channel, proved?: () => void): void
 }
 
 /** How long a closing transport waits for the system to take what is queued. */
@@ -95,6 +72,7 @@ export class PeerTransport implements Transport {
   readonly #keyed = new Map<KeyedNetwork, KeyDialer>()
   readonly #unreached: UnreachedNodes
   readonly #table: LinkTable
+  readonly #relaying: Relaying
   readonly #linkOptions: Omit<LinkOptions, 'hello'>
   readonly #addresses = new LinkAddresses(() => this.links)
   readonly #aborts = new Set<() => void>()
@@ -118,6 +96,7 @@ export class PeerTransport implements Transport {
     const clusterId = (): string | null => this.#clusterId
     this.#linkOptions = {
       capability: options.capability,
+      makeProof: network.makeProof ?? ((how) => new TopicProof(how)),
       clusterId,
       clock,
       acceptClient: options.acceptClient ?? ((channel) => channel.close()),
@@ -133,6 +112,8 @@ export class PeerTransport implements Transport {
       clock,
       dial: (target) => this.#dial(target),
       isLinked: (nodeKey) => this.#isLinked(nodeKey),
+      isLinkedDirectly: (nodeKey) =>
+        nodeKey === this.#nodeKey || this.#table.hasLinkAsGood(nodeKey, 'direct'),
     })
     this.#unreached = new UnreachedNodes(clock)
     this.#table = new LinkTable({
@@ -147,6 +128,20 @@ export class PeerTransport implements Transport {
       refused: (nodeKey) => {
         for (const dialer of this.#dialers) dialer.refused(nodeKey)
       },
+      changed: (nodeKey, reason, isLast) => {
+        if (reason !== null && reason !== 'moved') this.#relaying.linkLost(nodeKey, reason, isLast)
+        if (this.#closing === null) this.#relaying.announce()
+      },
+      relayFrame: (link, frame) => this.#relaying.receive(link, frame),
+      isStrayDial: (link) => this.#isStrayDial(link),
+    })
+    this.#relaying = new Relaying({
+      limits,
+      clock,
+      table: this.#table,
+      isMember: this.#linkOptions.isMember,
+      secure: (bytes, isInitiator) => network.secure(bytes, isInitiator),
+      register: (relayed) => this.addNetwork(relayed),
     })
   }
 
@@ -157,6 +152,10 @@ export class PeerTransport implements Transport {
 
   get unreached(): readonly UnreachedNode[] {
     return this.#unreached.list(this.#members, (nodeKey) => this.#isLinked(nodeKey))
+  }
+
+  get relaying(): RelayLoad {
+    return this.#relaying.load
   }
 
   get #dialers(): (Dialer | KeyDialer)[] {
@@ -192,11 +191,10 @@ export class PeerTransport implements Transport {
       ...this.#limits,
       random: this.#options.random,
       clock: this.#network.clock,
-      isWanted: (nodeKey) => {
-        const link = this.#table.linkTo(nodeKey)
-        return link === undefined || isBetterCarrier(carrier, link.carrier)
-      },
+      isWanted: (nodeKey) => !this.#table.hasLinkAsGood(nodeKey, carrier),
+      isMember: this.#linkOptions.isMember,
       dial: (nodeKey, dialEnded) => {
+        this.#unreached.named(nodeKey)
         const how = { carrier, url: null, expectedKey: nodeKey, dialEnded }
         this.#connect((connected) => network.connect(nodeKey, connected), how)
       },
@@ -204,10 +202,10 @@ export class PeerTransport implements Transport {
     this.#keyed.set(network, dialer)
     if (this.accepts) dialer.start()
     return {
-      offer: (nodeKey) => {
+      offer: (nodeKey, delayMs) => {
         if (nodeKey === this.#nodeKey) return
         this.#unreached.named(nodeKey)
-        dialer.offer(nodeKey)
+        dialer.offer(nodeKey, delayMs)
       },
       withdraw: (nodeKey) => dialer.withdraw(nodeKey),
       accept: (channel, proved) =>
@@ -235,7 +233,7 @@ export class PeerTransport implements Transport {
   }
 
   send(peer: PeerIdentity, frames: readonly PeerFrame[]): boolean {
-    const link = this.#table.linkTo(peer.nodeKey)
+    const link = this.#table.sendingLinkTo(peer.nodeKey)
     if (link === undefined || link.hello.storageId !== peer.storageId) return false
     return link.send(frames)
   }
@@ -285,6 +283,7 @@ export class PeerTransport implements Transport {
     this.#table.deferEvents(() => {
       for (const link of this.#table.all) this.#table.close(link, 'closed-by-us')
     })
+    this.#relaying.close()
     await Promise.all([this.#network, ...this.#keyed.keys()].map((network) => network.close()))
   }
 
@@ -294,7 +293,7 @@ export class PeerTransport implements Transport {
     const endMs = clock.nowMs() + FLUSH_MS_MAX
     return new Promise((resolve) => {
       const look = (): void => {
-        const isEmpty = this.#table.shown.every((link) => link.queuedBytes === 0)
+        const isEmpty = this.#table.all.every((link) => !link.isUp || link.queuedBytes === 0)
         if (isEmpty || clock.nowMs() >= endMs) resolve()
         else clock.later(FLUSH_POLL_MS, look)
       }
@@ -304,6 +303,13 @@ export class PeerTransport implements Transport {
 
   #isLinked(nodeKey: string): boolean {
     return nodeKey === this.#nodeKey || this.#table.linkTo(nodeKey) !== undefined
+  }
+
+  /** Example: n1 and n2 are in two homes, and both have 192.168.1.2. n1 dials the address of n2 and reaches itself. */
+  #isStrayDial({ nodeKey, expectedKey, url }: PeerLink): boolean {
+    if (expectedKey === null || url === null) return false
+    if (nodeKey === this.#nodeKey || this.#isLinked(expectedKey)) return true
+    return namesPrivate(url) && this.#unreached.forMs(expectedKey) < STRAY_MS
   }
 
   #dial(target: DialTarget): void {
@@ -334,7 +340,7 @@ export class PeerTransport implements Transport {
     const route = this.#network.routeOf?.(channel) ?? {}
     const link = new PeerLink({
       ...how,
-      relayKey: null,
+      relayKey: this.#relaying.relayOf(channel),
       linkId: this.#nextLinkId++,
       channel,
       options: { ...this.#linkOptions, hello: () => this.#ownHello(route) },
@@ -362,6 +368,8 @@ export class PeerTransport implements Transport {
   #scheduleBeat(): void {
     this.#cancelBeat = this.#network.clock.later(this.#limits.pingMs, () => {
       this.#beat()
+      // A list that met a full queue is sent again.
+      this.#relaying.announce()
       // A peer on this machine may have been told an address before any was known to work.
       if (this.#addresses.haveChanged()) for (const link of this.#table.all) link.sendHello()
       this.#scheduleBeat()

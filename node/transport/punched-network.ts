@@ -14,7 +14,7 @@ import {
   WebSocketByteStream,
 } from '../../protocol/secure/web-socket-byte-stream.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
-import type { KeyedNetwork, KeyedNetworkEvents } from './peer-transport.ts'
+import type { KeyedNetwork, KeyedNetworkEvents } from './network.ts'
 
 /** Returns what discovery is to tell. */
 export function addPunchedCarrier(

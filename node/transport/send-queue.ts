@@ -7,6 +7,7 @@ import type { Channel } from '../../protocol/secure/channel.ts'
 import type { Clock } from './clock.ts'
 import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
 import { firstPart, splitPart } from './frame-parts.ts'
+import { ORDERED_LANES, type OrderedLane } from './link-exit.ts'
 import { SendWindow } from './send-window.ts'
 
 /** What a frame that waits costs besides its bytes. */
@@ -31,8 +32,13 @@ export class SendQueue {
   readonly #options: SendQueueOptions
   readonly #window = new SendWindow()
   readonly #urgent: WireFrame[] = []
+  /** Relayed links: they carry heartbeats too, and have windows of their own. */
+  readonly #circuits: WireFrame[] = []
   readonly #bulk: WireFrame[] = []
   readonly #chunks: WireFrame[] = []
+  readonly #lanes = { circuits: this.#circuits, bulk: this.#bulk, chunks: this.#chunks }
+  /** By lane: frames that must not overtake those of the link before this one. */
+  readonly #held = new Map<WireFrame[], WireFrame[]>()
   #waitingBytes = 0
   #blocked = false
   #pings = 0
@@ -54,8 +60,24 @@ export class SendQueue {
 
   /** `bytes`: of the frames, each with WAITING_FRAME_BYTES. */
   push(frames: readonly WireFrame[], bytes: number): void {
-    for (const frame of frames) this.#laneOf(frame).push(frame)
+    for (const frame of frames) {
+      const lane = this.#laneOf(frame)
+      const waiting = this.#held.get(lane) ?? lane
+      waiting.push(frame)
+    }
     this.#waitingBytes += bytes
+    this.#flush()
+  }
+
+  /** Further frames of the ordered lanes wait, each lane for its `release`. */
+  hold(): void {
+    for (const name of ORDERED_LANES) this.#held.set(this.#lanes[name], [])
+  }
+
+  release(name: OrderedLane): void {
+    const lane = this.#lanes[name]
+    for (const frame of this.#held.get(lane) ?? []) lane.push(frame)
+    this.#held.delete(lane)
     this.#flush()
   }
 
@@ -81,7 +103,8 @@ export class SendQueue {
   }
 
   clear(): void {
-    this.#urgent.length = this.#bulk.length = this.#chunks.length = 0
+    this.#urgent.length = this.#circuits.length = this.#bulk.length = this.#chunks.length = 0
+    this.#held.clear()
     this.#waitingBytes = 0
   }
 
@@ -99,6 +122,12 @@ export class SendQueue {
         return this.#urgent
       case 'raft':
         return frame.message.type === 'append' ? this.#bulk : this.#urgent
+      case 'leave':
+        return frame.isAnswer || frame.lane === 'done' ? this.#urgent : this.#lanes[frame.lane]
+      case 'neighbours':
+      case 'toRelay':
+      case 'fromRelay':
+        return this.#circuits
       case 'snapshotChunk':
       case 'stream':
         return this.#chunks
@@ -108,7 +137,7 @@ export class SendQueue {
   }
 
   get #hasDue(): boolean {
-    if (this.#urgent.length > 0) return true
+    if (this.#urgent.length + this.#circuits.length > 0) return true
     return this.#bulk.length + this.#chunks.length > 0 && !this.#window.isFull
   }
 
@@ -127,7 +156,9 @@ export class SendQueue {
     const window = this.#window
     const taken: WireFrame[] = []
     window.resume(this.sentMs)
-    const urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
+    let urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
+    // Half of a batch remains for this node's own Appends.
+    urgentBytes += this.#take(this.#circuits, taken, batchBytesMax / 2 - urgentBytes)
     for (const frame of taken) if (frame.type === 'ping') window.pinged(frame.nonce, this.sentMs)
     if (window.isFull || this.#urgent.length > 0) return taken
     const pieceBytes = Math.min(window.pieceBytes, batchBytesMax)

@@ -31,11 +31,25 @@ export interface UnreachedNode {
   readonly forMs: number
 }
 
+/** Of this node as a relay. */
+export interface RelayLoad {
+  /** Open now. */
+  readonly circuits: number
+  /** Since the start. */
+  readonly forwardedBytes: number
+  /** Since the start, because a limit was reached. */
+  readonly refusedCircuits: number
+}
+
 export type LinkDownReason =
   | 'closed-by-peer'
   | 'reset'
   | 'ping-timeout'
   | 'replaced'
+  /** To a better link, which is up. Unlike after every other reason, no frame was lost. */
+  | 'moved'
+  /** The circuit has failed, which says nothing about the peer. */
+  | 'relay-lost'
   | 'closed-by-us'
   | 'protocol-error'
 
@@ -97,6 +111,8 @@ export interface Transport {
   /** All links up now. */
   readonly links: readonly Link[]
   readonly unreached: readonly UnreachedNode[]
+  /** Absent in a transport that has no relay. */
+  readonly relaying?: RelayLoad
   /**
    * Queues frames for a peer; all frames of one turn leave in one write, raft heartbeats first. Returns false when there is no link or
    * its queue is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.

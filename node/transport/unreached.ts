@@ -30,6 +30,12 @@ export class UnreachedNodes {
     this.named(nodeKey)
   }
 
+  /** For how long the node has been without a link, if it has none. */
+  forMs(nodeKey: string): number {
+    const nowMs = this.#clock.nowMs()
+    return nowMs - (this.#nodes.get(nodeKey)?.sinceMs ?? nowMs)
+  }
+
   list(members: ReadonlySet<string>, isLinked: (nodeKey: string) => boolean): UnreachedNode[] {
     const nowMs = this.#clock.nowMs()
     return [...this.#nodes].flatMap(([nodeKey, { sinceMs, namedMs }]) => {

@@ -11,7 +11,7 @@ import { sourceAddressTowards, type WorkingAddresses } from '../../discovery/add
 import { isAddressHere } from '../../discovery/hint-rules.ts'
 import { PEER_PATH } from '../../protocol/protocol.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
-import { type KeyPair, NoiseChannel } from '../../protocol/secure/noise-channel.ts'
+import { type ByteStream, type KeyPair, NoiseChannel } from '../../protocol/secure/noise-channel.ts'
 import {
   MESSAGE_BYTES_MAX,
   WebSocketByteStream,
@@ -23,7 +23,8 @@ import type { DialTarget } from './dialer.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import type { Route } from './link-addresses.ts'
 import { dropOldest } from './link-table.ts'
-import { type Network, PeerTransport, type TransportOptions } from './peer-transport.ts'
+import type { Network } from './network.ts'
+import { PeerTransport, type TransportOptions } from './peer-transport.ts'
 import type { Transport } from './transport.ts'
 
 export type { TransportOptions } from './peer-transport.ts'
@@ -159,6 +160,10 @@ class WebSocketNetwork implements Network {
     return () => end(null)
   }
 
+  secure(bytes: ByteStream, isInitiator: boolean): Channel {
+    return new NoiseChannel(bytes, { isInitiator, keyPair: this.#keyPair })
+  }
+
   routeOf(channel: Channel): Route | undefined {
     return this.#routes.get(channel)
   }
@@ -187,10 +192,7 @@ class WebSocketNetwork implements Network {
   }
 
   #channel(socket: WebSocket, isInitiator: boolean, route: Route): Channel {
-    const channel = new NoiseChannel(new WebSocketByteStream(socket), {
-      isInitiator,
-      keyPair: this.#keyPair,
-    })
+    const channel = this.secure(new WebSocketByteStream(socket), isInitiator)
     this.#routes.set(channel, route)
     return channel
   }

@@ -326,7 +326,26 @@ export const requestFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
   }),
 )
 
+const carrierFrame: fc.Arbitrary<ControlFrame> = fc.oneof(
+  fc.record({
+    type: fc.constant('leave' as const),
+    lane: fc.constantFrom('circuits', 'bulk', 'chunks', 'done'),
+    isAnswer: fc.boolean(),
+  }),
+  fc.record({ type: fc.constant('neighbours' as const), nodeKeys: fc.array(hex(64)) }),
+  fc.record({
+    type: fc.constantFrom('toRelay' as const, 'fromRelay' as const),
+    peerKey: hex(64),
+    circuitId: u32,
+    isOpener: fc.boolean(),
+    event: fc.constantFrom('open', 'data', 'credit', 'close', 'break'),
+    creditBytes: u32,
+    body: bytes,
+  }),
+)
+
 const controlFrame: fc.Arbitrary<ControlFrame> = fc.oneof(
+  carrierFrame,
   fc.record({ type: fc.constant('hello' as const), body: bytes }),
   fc.record({ type: fc.constantFrom('ping' as const, 'pong' as const), nonce: u32 }),
   fc.record({

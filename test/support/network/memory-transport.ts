@@ -6,13 +6,12 @@
 import { createHash } from 'node:crypto'
 import type { Clock } from '../../../node/transport/clock.ts'
 import type { DialTarget } from '../../../node/transport/dialer.ts'
-import {
-  type Network,
-  PeerTransport,
-  type TransportOptions,
-} from '../../../node/transport/peer-transport.ts'
+import type { Network } from '../../../node/transport/network.ts'
+import { PeerTransport, type TransportOptions } from '../../../node/transport/peer-transport.ts'
 import type { Transport } from '../../../node/transport/transport.ts'
 import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts'
+import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'
+import { PlainChannel } from './plain-channel.ts'
 
 /** What a sender may have under way on one connection before it has to wait. */
 const WINDOW_BYTES = 256 * 1024
@@ -62,10 +61,10 @@ export class MemoryNetwork {
   }
 
   /** Answers under the URLs it has at the time of a dial, once it is started. */
-  createTransport(options: TransportOptions): Transport {
+  createTransport(options: TransportOptions, more: Partial<Network> = {}): Transport {
     const nodeKey = Buffer.from(options.keyPair.publicKey).toString('hex')
     const port: NetworkPort = new NetworkPort(this, nodeKey, options.urls)
-    const transport = new PeerTransport(options, port)
+    const transport = new PeerTransport(options, Object.assign(port, more))
     port.accept = (channel) => {
       if (!transport.accepts) return false
       transport.accept(channel)
@@ -107,6 +106,14 @@ export class MemoryNetwork {
       if (this.#nextTimer(this.#nowMs) === null) this.deliver()
     }
     this.#nowMs = endMs
+  }
+
+  /** Runs the timers without a delay, and delivers nothing. */
+  runDueTimers(): void {
+    for (let timer = this.#nextTimer(this.#nowMs); timer; timer = this.#nextTimer(this.#nowMs)) {
+      this.#timers.delete(timer)
+      timer.run()
+    }
   }
 
   /** Advances with the wall clock, or slower on a busy machine, until the returned function is called. */
@@ -179,6 +186,7 @@ class NetworkPort implements Network {
   readonly urls: () => readonly string[]
   readonly clock: Clock
   readonly #network: MemoryNetwork
+  #circuits = 0
   accept: (channel: Channel) => boolean = () => false
 
   constructor(network: MemoryNetwork, nodeKey: string, urls: () => readonly string[]) {
@@ -200,6 +208,10 @@ class NetworkPort implements Network {
       ended = true
       connected(null)
     }
+  }
+
+  secure(bytes: ByteStream): Channel {
+    return new PlainChannel(bytes, this.nodeKey, this.#circuits++)
   }
 
   async close(): Promise<void> {

@@ -119,7 +119,13 @@ rules('a stranger that always has new addresses gets a few dials a second', () =
   let dials = 0
   const dialer: Dialer = new Dialer({
     ...{ redialMsMin: 100, redialMsMax: 2000, refusedMs: 5000, hintsMax: 256, dialsMax: 16 },
-    ...{ hintFailuresMax: 8, random: () => 0.5, isLinked: () => false },
+    ...{
+      hintFailuresMax: 8,
+      random: () => 0.5,
+      isLinked: () => false,
+      isLinkedDirectly: () => false,
+      upgradeMsMax: 1,
+    },
     clock: {
       nowMs: () => nowMs,
       later: (_delayMs, run) => {

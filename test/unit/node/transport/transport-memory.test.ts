@@ -34,12 +34,15 @@ function peerOf(network: MemoryNetwork, byte: number, more: PeerOptions = {}): T
   return new TestPeer(host, fixed, (options) => network.createTransport(options))
 }
 
-function trio(): { network: MemoryNetwork; peers: [TestPeer, TestPeer, TestPeer] } {
+function trio(more: PeerOptions = {}): {
+  network: MemoryNetwork
+  peers: [TestPeer, TestPeer, TestPeer]
+} {
   const network = new MemoryNetwork()
   const peers: [TestPeer, TestPeer, TestPeer] = [
-    peerOf(network, 1),
-    peerOf(network, 2),
-    peerOf(network, 3),
+    peerOf(network, 1, more),
+    peerOf(network, 2, more),
+    peerOf(network, 3, more),
   ]
   for (const peer of peers) {
     peer.start()
@@ -73,7 +76,7 @@ memory('nothing moves before it is delivered', () => {
 })
 
 memory('a cut leaves a link half open until it answers no ping; healed, it comes back', () => {
-  const { network, peers } = trio()
+  const { network, peers } = trio({ limits: { relayBytesPerSecond: 0 } })
   const [a, b, c] = peers
   network.advance(SECOND)
   network.cut(a.nodeKey, b.nodeKey)

@@ -303,6 +303,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       linksClosed = resolve
     })
     const discovery = this.#discovery?.close(links)
+    this.#gateway.drain()
     await this.beforeStop()
     this.#streams.close()
     await handOver(this.#runtime)

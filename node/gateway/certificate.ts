@@ -55,9 +55,9 @@ export class Certificate {
   static of(options: {
     readonly tlsCert: string | null
     readonly tlsKey: string | null
-    readonly tlsClientCa?: string | null
+    readonly tlsClientCa: string | null
   }): Certificate | null {
-    const { tlsCert: cert, tlsKey: key, tlsClientCa: clientCa = null } = options
+    const { tlsCert: cert, tlsKey: key, tlsClientCa: clientCa } = options
     return cert === null || key === null ? null : new Certificate({ cert, key, clientCa })
   }
 

@@ -184,6 +184,11 @@ const OPTIONS = {
   },
   tlsCert: { flag: 'tls-cert', ...text('FILE'), help: 'certificate chain, PEM; turns on TLS' },
   tlsKey: { flag: 'tls-key', ...text('FILE'), help: 'private key of the certificate, PEM' },
+  tlsClientCa: {
+    flag: 'tls-client-ca',
+    ...text('FILE'),
+    help: 'authorities whose client certificates may read and write through the etcd API, PEM',
+  },
   /** Off: a local shell needs no secret. */
   requireToken: {
     flag: 'require-token',
@@ -616,6 +621,9 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
       `${called('election')} (${electionMs} ms) must be at least three heartbeats of ${heartbeatMs} ms, ` +
         'or one lost packet starts an election',
     )
+  }
+  if (options.tlsClientCa !== null && options.tlsCert === null) {
+    throw new UsageError('--tls-client-ca needs --tls-cert and --tls-key')
   }
   if ((options.tlsCert === null) !== (options.tlsKey === null)) {
     throw new UsageError('--tls-cert and --tls-key are given together or not at all')

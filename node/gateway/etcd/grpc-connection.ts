@@ -71,7 +71,8 @@ export class GrpcConnection {
       .on('session', (session) => {
         this.#session = session
         session.on('error', () => {}).on('close', () => bytes.end())
-        session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+        // After this call Bun stops renewing the windows of streams.
+        if (!('Bun' in globalThis)) session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
       })
       .on('stream', (stream, headers) => this.#opened(stream, headers))
       .emit('connection', bytes)

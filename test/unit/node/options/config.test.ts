@@ -89,6 +89,7 @@ test('every flag is an environment variable and a key of the file', () => {
     advertise: 'wss://a.example/x',
     'tls-cert': 'c.pem',
     'tls-key': 'k.pem',
+    'tls-client-ca': 'ca.pem',
     dht: 'private',
     bootstrap: '127.0.0.1:1,127.0.0.1:2',
     'dht-port': '4000',
@@ -233,6 +234,7 @@ test('values out of range or malformed are refused', () => {
 
 test('options that contradict each other are refused', () => {
   assert.match(refusal({ flags: { election: '250ms' } }), 'three heartbeats')
+  assert.match(refusal({ flags: { 'tls-client-ca': 'c' } }), 'needs --tls-cert')
   assert.match(refusal({ flags: { 'tls-cert': 'c' } }), '--tls-cert and --tls-key')
   assert.match(refusal({ flags: { founders: KEYS.join(), expect: '2' } }), 'names 3 nodes')
   assert.match(refusal({ flags: { expect: '5', 'max-voters': '3' } }), 'less than the 5 founders')

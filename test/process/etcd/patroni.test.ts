@@ -1,0 +1,167 @@
+// timeout: 400 s
+// long
+/** Patroni with two PostgreSQL servers, on the JSON gateway of three nodes, with a token. */
+import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { GrpcClient, type Message } from '../../support/grpc.ts'
+import { cleanUp, eventually, http, Running, raft, TOPIC, temporaryDirectory } from '../harness.ts'
+import { areInstalled, freePort, leading, startEndpoints, succeed } from './programs.ts'
+
+/** The least that later versions of Patroni accept. */
+const TTL_SECONDS = 20
+const START_MS = 120_000
+/** Where Debian keeps the servers. */
+const VERSIONS = '/usr/lib/postgresql'
+const BIN = join(
+  VERSIONS,
+  (existsSync(VERSIONS) && readdirSync(VERSIONS).sort().at(-1)) || '',
+  'bin',
+)
+/** PostgreSQL does not run as root. */
+const AS_USER =
+  process.getuid?.() === 0
+    ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups']
+    : []
+
+interface Database {
+  readonly patroni: Running
+  readonly api: string
+  readonly port: number
+  readonly data: string
+}
+
+process.env.PATH += `:${BIN}`
+const judge = suite('Patroni')
+const test = areInstalled('patroni', 'initdb') ? judge : judge.skip
+let cluster: Awaited<ReturnType<typeof startEndpoints>>
+const databases: Database[] = []
+
+async function startDatabase(name: string, password: string): Promise<Database> {
+  const home = temporaryDirectory()
+  chmodSync(home, 0o777)
+  const [api, port, data] = [`127.0.0.1:${await freePort()}`, await freePort(), join(home, 'data')]
+  const config = {
+    ...{ scope: 'db', name, restapi: { listen: api, connect_address: api } },
+    etcd3: { hosts: cluster.urls.map((url) => new URL(url).host), username: 'patroni', password },
+    bootstrap: {
+      dcs: { ttl: TTL_SECONDS, loop_wait: 1, retry_timeout: 9 },
+      initdb: ['no-sync', { auth: 'trust' }],
+    },
+    postgresql: {
+      ...{ listen: `127.0.0.1:${port}`, connect_address: `127.0.0.1:${port}`, data_dir: data },
+      pgpass: join(home, 'pgpass'),
+      authentication: {
+        superuser: { username: 'postgres' },
+        replication: { username: 'postgres' },
+      },
+      basebackup: ['no-sync', { checkpoint: 'fast' }],
+      parameters: { unix_socket_directories: home, fsync: 'off', shared_buffers: '16MB' },
+    },
+    watchdog: { mode: 'off' },
+  }
+  writeFileSync(join(home, 'patroni.yml'), JSON.stringify(config))
+  const patroni = new Running({ command: [...AS_USER, 'patroni', 'patroni.yml'], cwd: home })
+  databases.push({ patroni, api: `http://${api}`, port, data })
+  return databases.at(-1) as Database
+}
+
+function becomes({ api, patroni }: Database, role: 'primary' | 'replica'): Promise<true> {
+  return eventually(
+    () => `${role}\n${patroni.tail()}`,
+    async () => (await http(api, `/${role}`)).status === 200,
+    START_MS,
+  )
+}
+
+const sql = async ({ port }: Database, text: string): Promise<string> =>
+  (
+    await succeed([
+      'psql',
+      '-qAt',
+      '-h',
+      '127.0.0.1',
+      '-p',
+      String(port),
+      '-U',
+      'postgres',
+      '-c',
+      text,
+    ])
+  ).trim()
+
+/** Both processes, as when the machine fails. The server holds Patroni's output open. */
+async function kill({ patroni, data }: Database): Promise<void> {
+  patroni.signal('SIGKILL')
+  if (existsSync(join(data, 'postmaster.pid'))) {
+    process.kill(Number.parseInt(readFileSync(join(data, 'postmaster.pid'), 'utf8'), 10), 'SIGQUIT')
+  }
+  await patroni.ended()
+}
+
+/** Every holder of the leader key so far, and "" for each time that it was vacant. */
+async function leaders(): Promise<string[]> {
+  const client = new GrpcClient(await (await leading(cluster.nodes)).url())
+  const create_request = { key: Buffer.from('/service/db/leader'), start_revision: 1 }
+  const { responses } = client
+    .open('Watch/Watch')
+    .send({ create_request })
+    .send({ progress_request: {} })
+  await eventually('the history', () => responses.some(({ watch_id }) => watch_id === '-1'))
+  client.close()
+  const names = responses.flatMap(({ events = [] }) =>
+    events.map(({ kv }: Message) => String(kv.value ?? '')),
+  )
+  return names.filter((name, at) => name !== names[at - 1])
+}
+
+judge.after(async () => {
+  await Promise.allSettled(databases.map(kill))
+  await cleanUp()
+})
+
+test('one server becomes the primary, and the other one its replica', async () => {
+  cluster = await startEndpoints()
+  const token = (
+    await raft(['token', '--topic', TOPIC, '--connect', cluster.urls[0] as string])
+  ).stdout.trim()
+  const primary = await startDatabase('p1', token)
+  await becomes(primary, 'primary')
+  await sql(primary, 'create table rows (n int)')
+  await becomes(await startDatabase('p2', token), 'replica')
+})
+
+test('killing the leader of raft-p2p causes no failover', async () => {
+  const [primary, replica] = databases as [Database, Database]
+  const startedAt = await sql(primary, 'select pg_postmaster_start_time()')
+  for (let round = 0; round < 3; round++) {
+    const leader = await leading(cluster.nodes)
+    await leader.kill()
+    await sql(primary, `insert into rows values (${round})`)
+    // Together longer than the lease: it must have been renewed.
+    await new Promise((resolve) => setTimeout(resolve, TTL_SECONDS * 400))
+    leader.restart()
+  }
+  assert.equal(await leaders(), ['p1'])
+  assert.is(await sql(primary, 'select pg_postmaster_start_time()'), startedAt)
+  assert.not.match(primary.patroni.stderr, /demot/i)
+  await eventually(
+    'the rows',
+    async () => (await sql(replica, 'select count(*) from rows')) === '3',
+  )
+})
+
+test('killing the primary causes exactly one', async () => {
+  const [primary, replica] = databases as [Database, Database]
+  await kill(primary)
+  await becomes(replica, 'primary')
+  await eventually(
+    'the promotion',
+    async () => (await sql(replica, 'select pg_is_in_recovery()')) === 'f',
+  )
+  assert.is(await sql(replica, 'insert into rows values (3); select count(*) from rows'), '4')
+  assert.equal(await leaders(), ['p1', '', 'p2'])
+})
+
+judge.run()

@@ -21,6 +21,7 @@ export const TIMEOUT: Flags = { 'timeout D': 'give up after this time (default: 
 export const CLUSTER: Flags = {
   'connect URL,...': 'ws:// or wss:// addresses of nodes (or RAFT_P2P_CONNECT)',
   ...TOPIC,
+  'bootstrap HOST:PORT,...': "the topic's private DHT, as for join (or RAFT_P2P_BOOTSTRAP)",
   ...DATA,
   'token TOKEN': 'client token, for --connect without a topic (or RAFT_P2P_TOKEN)',
   'tls-ca FILE': "certificates to trust, PEM: an authority's or a node's own (or RAFT_P2P_TLS_CA)",

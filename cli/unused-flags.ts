@@ -60,7 +60,7 @@ const USES: readonly Use[] = [
   },
   {
     command: 'context',
-    flags: ['connect', 'topic', 'topic-file', 'data', 'token', 'tls-ca'],
+    flags: ['connect', 'topic', 'topic-file', 'bootstrap', 'data', 'token', 'tls-ca'],
     form: 'context add',
     isUsed: after('add'),
   },

@@ -81,7 +81,7 @@ import type {
   ReadOptions,
   TtlOptions,
 } from './call-options.ts'
-import { Addresses } from './connection/addresses.ts'
+import { Addresses, type AddressSource } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
@@ -273,13 +273,17 @@ export class Client implements OperationMethods {
     const protocols = protocolsFor(options.token)
     if (options.operator === true) protocols.push(OPERATOR_SUBPROTOCOL)
     const followLeader = options.followLeader ?? true
-    const { provesNodes = false } = WebSocket as { readonly provesNodes?: boolean }
+    const { provesNodes = false, source } = WebSocket as {
+      readonly provesNodes?: boolean
+      readonly source?: AddressSource
+    }
     this.#dispatcher = new Dispatcher({
       WebSocket,
       protocols,
       addresses: new Addresses(urls, {
         learning: followLeader,
         trust: provesNodes ? 'proof' : options.token === undefined ? 'none' : 'token',
+        source,
       }),
       followLeader,
       clusterId: options.clusterId ?? null,

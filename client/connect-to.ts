@@ -5,7 +5,7 @@
 import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
 import { loadNativeCode } from '../protocol/native-code.ts'
-import { ANY, checkOptions, oneOf, type Rules } from '../protocol/options/check.ts'
+import { ANY, checkOptions, oneOf, type Rules, TEXT } from '../protocol/options/check.ts'
 import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 import { openTls } from '../protocol/secure/node-tls.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
@@ -15,8 +15,9 @@ import {
   connect as connectWith,
   type Ticks,
 } from './client.ts'
-import type { Socket } from './connection/connection.ts'
+import type { Socket, WebSocketConstructor } from './connection/connection.ts'
 import { type LocalAccess, localWebSocket, type OpenSocket } from './connection/local-web-socket.ts'
+import type { OpenFinder } from './connection/node-finder.ts'
 import { CONNECT } from './options/methods.ts'
 
 /** Also has all options of the browser entry, such as `token` and `followLeader`. */
@@ -28,12 +29,18 @@ export interface ConnectOptions extends CommonOptions {
    * or a certificate. Takes the place of `token`, `tls` and `WebSocket`.
    */
   readonly topic?: string | Uint8Array | undefined
+  /** With a topic and no addresses: `host:port` of the nodes of its private DHT, as `--bootstrap` of `join`. */
+  readonly bootstrap?: string | readonly string[] | undefined
   /** With a topic: what this client may do. Default `write`. Without one, `admin` takes that token from a node of this user. */
   readonly role?: ClientRole | undefined
 }
 
 export const CONNECT_IN_NODE: Rules<ConnectOptions> = {
   topic: ANY,
+  bootstrap: {
+    wanted: 'host:port, or a list of them',
+    fits: (value) => [value].flat().every(TEXT.fits),
+  },
   role: oneOf(...CLIENT_ROLES),
   tls: ANY,
   ...CONNECT,
@@ -45,6 +52,7 @@ export interface Destination {
   readonly urls: readonly string[]
   readonly options: ConnectOptions
   readonly local?: LocalAccess | undefined
+  readonly finder?: OpenFinder | undefined
 }
 
 /** `local`: where the tokens of this user's nodes are found. `{ WebSocket }` overrides. */
@@ -52,9 +60,10 @@ export async function connectTo(
   urls: string | readonly string[],
   all: ConnectOptions = {},
   local?: LocalAccess,
+  openFinder?: OpenFinder,
 ): Promise<Client> {
   checkOptions('connect', all, CONNECT_IN_NODE)
-  const { topic, role = 'write', tls = {}, ...given } = all
+  const { topic, role = 'write', tls = {}, bootstrap: _used, ...given } = all
   checkOptions('tls', tls, TLS)
   const options = { ...defaults(), ...given }
   if (topic === undefined) {
@@ -63,10 +72,16 @@ export async function connectTo(
   }
   // With native code, which clients without a topic do not load.
   await loadNativeCode()
-  const { connectByTopic } = await import('./connection/topic-client.ts')
+  const { connectByFinder, connectByTopic } = await import('./connection/topic-client.ts')
   const { token: _, ...others } = options
+  const connect = (WebSocket: WebSocketConstructor) => connectWith(urls, { ...others, WebSocket })
   const access = { role, operator: options.operator }
-  return connectByTopic(topic, access, (WebSocket) => connectWith(urls, { ...others, WebSocket }))
+  if (openFinder === undefined)
+    return connectByTopic(topic, { ...access, named: [urls].flat() }, connect)
+  const finder = await openFinder()
+  return connectByFinder(finder, () =>
+    connectByTopic(topic, { ...access, named: [], finder }, connect),
+  )
 }
 
 /** As `connectTo` with a token, but it does not wait for a node: the first call does. */

@@ -22,7 +22,8 @@ const CREDENTIAL_VARIABLES = [
 
 /**
  * Connects to the cluster that the node at any of `urls` belongs to. Without `urls` it is the cluster that a command would use: that of
- * `RAFT_P2P_DATA`, `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved context, else that of this user's nodes. Without `token` and `topic`,
+ * `RAFT_P2P_DATA`, `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved context, else that of this user's nodes. A topic without a node on this machine
+ * is looked for on the LAN and in the DHT, and on Node its nodes are reached behind NAT too. Without `token` and `topic`,
  * those of the environment count, and a node of this user is shown the token from its data directory. It fails as `connect` of the browser
  * entry does, and throws TopicError when the topic is malformed.
  */
@@ -41,6 +42,7 @@ export async function connect(
     found.urls,
     found.options,
     found.local ?? afterRefusal(found.options, options.tls),
+    found.finder,
   )
 }
 

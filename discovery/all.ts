@@ -32,8 +32,8 @@ export interface NetworkDiscovery extends CombinedDiscovery {
   view(): NetworkView
   /** A stream to a node that was offered. Returns the function that gives up. */
   punch(nodeKey: string, punched: Punched): () => void
-  /** A node has agreed on a punch, which may take half a minute. */
-  isPunching(): boolean
+  /** A punch through a router with random ports is under way, which may take half a minute. */
+  isGuessingPorts(): boolean
 }
 
 /** What the composition root calls. Nothing starts before `announce`. Without `punch` no stream carries a link. */
@@ -66,7 +66,7 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
     ...createDiscovery(parts),
     view: () => dht?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
     punch: (nodeKey, punched) => dht?.punch(nodeKey, punched) ?? failSoon(punched),
-    isPunching: () => dht?.isPunching ?? false,
+    isGuessingPorts: () => dht?.isGuessingPorts ?? false,
   }
 }
 

@@ -91,6 +91,8 @@ export class DhtDiscovery implements Discovery {
   #self: Announcement | null = null
   #events: DiscoveryEvents | null = null
   #session: Session | null = null
+  /** The own record that the DHT has, as far as is known. */
+  #stored: string | null = null
   #addressesChanged = false
   #unwatch: () => void = () => {}
   #loop: Promise<void> = Promise.resolve()
@@ -105,8 +107,8 @@ export class DhtDiscovery implements Discovery {
     return this.#session?.nodes.address ?? null
   }
 
-  get isPunching(): boolean {
-    return this.#session?.punches?.isUnderWay ?? false
+  get isGuessingPorts(): boolean {
+    return this.#session?.punches?.isGuessingPorts ?? false
   }
 
   view(): NetworkView {
@@ -178,16 +180,21 @@ export class DhtDiscovery implements Discovery {
     swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
     const record = encodeRecord(self, nat.finding, punches !== null)
+    // A DHT node keeps the first record of a key and ignores later ones, until that one is removed.
+    const clear = this.#stored !== textOf(record)
+    this.#stored = textOf(record)
     const query =
       self.port === 0
         ? nodes.client.lookup(topic)
-        : nodes.client.announce(topic, keyPairOf(self), record)
+        : nodes.client.announce(topic, keyPairOf(self), record, { clear })
     const timer = setTimeout(() => query.destroy(), ROUND_MS_MAX)
     let left = HINTS_PER_ROUND_MAX
     try {
       for await (const reply of query) {
         for (const peer of reply.peers) {
-          if (left-- > 0) this.#hintPeer(peer)
+          if (b4a.equals(peer.publicKey, self.keyPair.publicKey)) {
+            if (!clear && textOf(peer.relayAddresses) !== textOf(record)) this.#stored = null
+          } else if (left-- > 0) this.#hintPeer(peer)
         }
         if (this.#pace.closed) query.destroy()
       }
@@ -201,7 +208,6 @@ export class DhtDiscovery implements Discovery {
 
   #hintPeer(peer: AnnouncedPeer): void {
     const nodeKey: string = b4a.toString(peer.publicKey, 'hex')
-    if (nodeKey === b4a.toString(this.#self?.keyPair.publicKey, 'hex')) return
     const record = decodeRecord(peer.relayAddresses)
     const urls = record.endpoints.map((endpoint) => urlOf(endpoint))
     this.#hint(nodeKey, urls)
@@ -348,6 +354,10 @@ async function within(ms: number, work: Promise<unknown>): Promise<void> {
   })
   await Promise.race([work, late])
   clearTimeout(timer)
+}
+
+function textOf(record: readonly Endpoint[]): string {
+  return record.map((endpoint) => urlOf(endpoint)).join()
 }
 
 function keyPairOf({ keyPair }: Announcement): KeyPair {

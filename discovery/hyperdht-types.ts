@@ -22,6 +22,8 @@ export interface Query extends AsyncIterable<{ readonly peers: readonly Announce
 
 export interface QueryOptions {
   readonly retries?: number
+  /** For `announce`: removes the earlier record first. */
+  readonly clear?: boolean
 }
 
 export interface HyperDhtNode extends EventEmitter {
@@ -36,7 +38,10 @@ export interface HyperDhtNode extends EventEmitter {
   remoteAddress(): Endpoint | null
   ping(node: Endpoint): Promise<NatSample>
   /** `holepunch` is asked when both ends know their NATs, just before they punch. */
-  connect(key: Uint8Array, options: { keyPair: KeyPair; holepunch(): boolean }): SwarmStream
+  connect(
+    key: Uint8Array,
+    options: { keyPair: KeyPair; holepunch(theirs: number, own: number): boolean },
+  ): SwarmStream
   addNode(node: Endpoint): void
   toArray(): Endpoint[]
   refresh(): void

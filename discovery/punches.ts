@@ -20,6 +20,7 @@ const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
 const WITNESSES_MIN = 3
 /** Anybody who knows the discovery key can announce keys. */
 const PUNCHES_MAX = 16
+const FIREWALL_RANDOM = 3
 /** HyperDHT's errors that come only after the other node has answered. */
 const ANSWERED = /^(HOLEPUNCH_|REMOTE_|CANNOT_HOLEPUNCH)/
 
@@ -46,6 +47,7 @@ export class Punches {
   readonly #options: PunchesOptions
   readonly #attempts = new Map<string, Attempt>()
   readonly #pauses = new Map<string, { readonly ms: number; readonly endMs: number }>()
+  #guessingEndMs = 0
 
   constructor(options: PunchesOptions) {
     this.#options = options
@@ -62,9 +64,9 @@ export class Punches {
     }
   }
 
-  /** A node has agreed on a punch, and no dial has taken its stream yet. */
-  get isUnderWay(): boolean {
-    return [...this.#attempts.values()].some(({ phase }) => phase !== 'asking')
+  /** A punch through a router with random ports began so recently that it may still succeed. */
+  get isGuessingPorts(): boolean {
+    return performance.now() < this.#guessingEndMs
   }
 
   /** Returns the function that gives up: null comes then. */
@@ -102,7 +104,9 @@ export class Punches {
       attempt.timer = setTimeout(() => this.#fail(nodeKey, attempt), limitMs)
       if (phase === 'open' && attempt.waiting !== null) this.#handOver(nodeKey, attempt)
     }
-    const holepunch = (): boolean => {
+    const holepunch = (theirs: number, own: number): boolean => {
+      if ([theirs, own].includes(FIREWALL_RANDOM))
+        this.#guessingEndMs = performance.now() + PUNCH_MS
       reach('punching', PUNCH_MS)
       return true
     }

@@ -61,12 +61,13 @@ async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
   if (CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
     throw new UsageError('a context needs --connect, --topic, --topic-file or --data', HELP)
   }
-  const names = ['connect', 'data', 'token', 'tls-ca']
-  const [connect, data, token, ca] = names.map((flag) => textFlag(invocation, flag))
+  const names = ['connect', 'data', 'token', 'tls-ca', 'bootstrap']
+  const [connect, data, token, ca, bootstrap] = names.map((flag) => textFlag(invocation, flag))
   const topic = await topicToSave(invocation)
   return {
     ...(typeof connect === 'string' && { connect: connectUrls(connect).join(',') }),
     ...(topic !== null && { topic }),
+    ...(bootstrap && { bootstrap }),
     ...(typeof data === 'string' && { data: resolve(data) }),
     ...(token && { token }),
     ...(ca && { 'tls-ca': resolve(ca) }),

@@ -1,63 +1,51 @@
 /**
  * Finds nodes of a topic on the local network and in the DHT, for a client without a node on its own machine. The addresses are hints,
- * and the client connects to them. Discovery works only for nodes that announce themselves, so it announces a temporary key and port 0,
- * which other nodes ignore.
+ * and the client connects to them. It announces nothing, and never accepts a connection.
  */
-import { discover } from '../../discovery/all.ts'
+import type { OpenFinder } from '../../client/connection/node-finder.ts'
 import { discoveryOptions } from '../../node/local/from-options.ts'
 import { type GivenOptions, resolveOptions } from '../../node/options/config.ts'
-import { newKeyPair } from '../../node/options/key-pair.ts'
 import type { DerivedTopic } from '../../node/options/topic.ts'
-import { loadNativeCode } from '../../protocol/native-code.ts'
+import type { Discovered } from './known-cluster.ts'
+import { NodeSearch } from './node-search.ts'
 
-/** The longest search, and how long it continues after the first address: the other nodes answer soon after it. */
-const SEARCH_MS_MAX = 8000
-const MORE_MS = 500
+const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'no-punch', 'peer']
+/** A search that no client has taken over by then ends, so that a command that does not connect can exit. */
+const UNUSED_MS = 2000
 
-const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'peer']
-
-/** The addresses of the first of these topics that has any. `given`: the options of `join`, which mean the same here. */
-export async function discoverUrls(
+/**
+ * The first of these topics that has nodes. `given`: the options of `join`, which mean the same here. `isPatient`: the user has set no
+ * time limit.
+ */
+export async function discoverCluster(
   topics: readonly DerivedTopic[],
   given: GivenOptions,
-): Promise<string[]> {
-  // The DHT and the link need it. Without it the search would only report that it found nothing.
-  await loadNativeCode()
+  isPatient: boolean,
+): Promise<Discovered | null> {
   const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
-  const searches = topics.map((derived) => {
-    const options = resolveOptions(own, { topic: '', isPhrase: derived.isPhrase, isTty: false })
-    const discovery = discover(discoveryOptions({ ...options, local: false }, ''))
-    return { derived, discovery, found: new Set<string>() }
-  })
-  await new Promise<void>((resolve) => {
-    const limit = setTimeout(resolve, SEARCH_MS_MAX)
-    const soon = (): void => {
-      clearTimeout(limit)
-      setTimeout(resolve, MORE_MS)
-    }
-    for (const { derived, discovery, found } of searches) {
-      discovery.announce(
-        {
-          discoveryKey: derived.discoveryKey,
-          keyPair: newKeyPair(),
-          port: 0,
-          host: '0.0.0.0',
-          urls: [],
-        },
-        {
-          hint({ url }) {
-            if (found.size === 0) soon()
-            found.add(url)
-          },
-          swept: () => {
-            if (found.size > 0) soon()
-          },
-          warning: () => {},
-        },
-      )
-      discovery.eager(true)
-    }
-  })
-  await Promise.all(searches.map(({ discovery }) => discovery.close()))
-  return [...(searches.find(({ found }) => found.size > 0)?.found ?? [])]
+  const start = ({ isPhrase, discoveryKey }: DerivedTopic): NodeSearch => {
+    const options = resolveOptions(own, { topic: '', isPhrase, isTty: false })
+    const where = discoveryOptions({ ...options, local: false }, '')
+    return new NodeSearch({ where, discoveryKey, punches: options.punch, isPatient })
+  }
+  const searches = topics.map(start)
+  await Promise.race(searches.map((search) => search.settled))
+  const index = searches.findIndex((search) => search.urls().length > 0)
+  for (const other of searches) if (other !== searches[index]) other.release()
+  const [topic, found] = [topics[index], searches[index]]
+  if (topic === undefined || found === undefined) return null
+  let search = found
+  let unused: NodeJS.Timeout | null = setTimeout(() => {
+    unused = null
+    found.release()
+  }, UNUSED_MS)
+  const finder: OpenFinder = async () => {
+    if (unused !== null) clearTimeout(unused)
+    else if (!search.hold()) search = start(topic)
+    unused = null
+    const held = search
+    await held.settled
+    return held
+  }
+  return { index, urls: found.urls(), finder, ended: async () => search.ending ?? undefined }
 }

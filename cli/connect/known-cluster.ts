@@ -5,6 +5,7 @@
 
 import { resolve } from 'node:path'
 import type { LocalAccess } from '../../client/connection/local-web-socket.ts'
+import type { OpenFinder } from '../../client/connection/node-finder.ts'
 import { type GivenOptions, parseNodeUrl, UsageError } from '../../node/options/config.ts'
 import type { DerivedTopic } from '../../node/options/topic.ts'
 import { toHex } from '../../node/raft/hex.ts'
@@ -43,6 +44,10 @@ export interface Target {
   readonly token: string | null
   /** Set when the token is from a data directory. */
   readonly local?: LocalAccess | undefined
+  /** Set when the addresses were discovered: it knows later ones, and how to reach nodes behind NAT. */
+  readonly finder?: OpenFinder | undefined
+  /** With a finder: await it after closing the last client, or the process may exit before its goodbye has left. */
+  readonly ended?: (() => Promise<void>) | undefined
   /** Which certificates count for wss://. Default: those that the system's authorities vouch for. */
   readonly tls?: TlsTrust | undefined
   /**
@@ -52,11 +57,20 @@ export interface Target {
   readonly proof: () => Promise<Uint8Array | null>
 }
 
-/** Finds the addresses of nodes of these topics in the network. */
-export type Discover = (topics: readonly DerivedTopic[], options: GivenOptions) => Promise<string[]>
+/** `index`: of the topic that has nodes. */
+export interface Discovered extends Required<Pick<Target, 'urls' | 'finder' | 'ended'>> {
+  readonly index: number
+}
+
+/** Finds the nodes of one of these topics in the network. */
+export type Discover = (
+  topics: readonly DerivedTopic[],
+  options: GivenOptions,
+  isPatient: boolean,
+) => Promise<Discovered | null>
 
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
-export async function findKnownCluster(wanted: Wanted, discover: Discover | null): Promise<Target> {
+export async function findKnownCluster(wanted: Wanted, discover: Discover): Promise<Target> {
   const { env } = wanted.io
   const written = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
   const token = written && bareToken(written)
@@ -66,6 +80,9 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover | null
     const urls = connectUrls(connect)
     if (textFlag(wanted, 'tls-ca') !== null && urls.every((url) => url.startsWith('ws:'))) {
       warn(wanted.io, '--tls-ca has no effect on ws:// addresses: write wss://')
+    }
+    if (textFlag(wanted, 'bootstrap') !== null) {
+      warn(wanted.io, '--bootstrap has no effect: --connect names the nodes')
     }
     const own = listening(await nodesOfUser(env))
     const tls = { ca, fingerprints: fingerprintsOf(own) }
@@ -90,19 +107,25 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover | null
     const tls = { ca, fingerprints: fingerprintsOf(found) }
     return { ...targetOf(found, token, env), tls }
   }
-  if (data !== null || named === null || discover === null) throw noneRuns(nodes, data)
+  if (data !== null || named === null) throw noneRuns(nodes, data)
   const derived = await Promise.all(candidates.map((one) => derive(one, env)))
-  const urls = await discover(derived, givenOptions(wanted))
-  if (urls.length > 0 && textFlag(wanted, 'token') !== null) {
-    warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
+  const options = givenOptions(wanted, { bootstrap: wanted.flags.bootstrap })
+  const discovered = await discover(derived, options, textFlag(wanted, 'timeout') === null)
+  if (discovered !== null) {
+    if (textFlag(wanted, 'token') !== null) {
+      warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
+    }
+    // Each reading of a topic has a discovery key of its own.
+    const { index, ...found } = discovered
+    const reading = named.settle(candidates[index] as string)
+    return { ...found, token: null, proof: proofOf(reading, env) }
   }
-  if (urls.length > 0) return { urls, token: null, proof: () => proofAt(urls, wanted) }
   // Throws for a damaged topic.
   await named.here()
   throw new CommandError(
     'unreachable',
     'no node of that topic was found on this machine, on the local network or in the DHT',
-    'Start one with: raft-p2p join <topic>, or name an address with --connect URL',
+    'Start one with: raft-p2p join <topic>, or name an address with --connect URL. Nodes in a private DHT need --bootstrap here too',
   )
 }
 

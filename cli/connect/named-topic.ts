@@ -58,7 +58,7 @@ export class NamedTopic {
     if (this.#settled !== null) return [this.#settled]
     if (former === null) return [meantTopic(this.written)]
     const place = { data: namedCluster(this.#wanted).data, dataRoot: dataRoot(this.#wanted.io.env) }
-    if (await hasDataOf(former, place)) return [this.#settle(former)]
+    if (await hasDataOf(former, place)) return [this.settle(former)]
     return typeof meant === 'string' ? [former, meant] : [former]
   }
 
@@ -94,10 +94,11 @@ export class NamedTopic {
 
   async #ask(urls: readonly string[]): Promise<string> {
     const attempt = (topic: string) => prove(this.#wanted, urls, topic).then(() => topic)
-    return this.#settle(await underEitherReading(this.written, attempt))
+    return this.settle(await underEitherReading(this.written, attempt))
   }
 
-  #settle(topic: string): string {
+  /** This reading is the cluster's. */
+  settle(topic: string): string {
     if (topic === this.written.former && this.#settled === null)
       warn(this.#wanted.io, FORMER_WARNING)
     this.#settled = topic

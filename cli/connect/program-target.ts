@@ -1,6 +1,6 @@
 /**
  * Where `connect` of the client library goes, and with which credentials: as a command would in the same environment. The one file of cli/
- * that the library loads, and only when the program leaves something open. It must never reach discovery, which is native code.
+ * that the library loads, and only when the program leaves something open. Discovery is native code, and is loaded only when it is needed.
  */
 import type { ConnectOptions, Destination } from '../../client/connect-to.ts'
 import { clientUrl } from '../../client/connection/addresses.ts'
@@ -10,38 +10,42 @@ import { loadConfigFile } from '../../node/local/given-options.ts'
 import { runsInOtherContainer } from '../../node/options/pid-namespace.ts'
 import { processExists } from '../../node/storage/lock-holder.ts'
 import { RaftError } from '../../protocol/errors.ts'
+import { loadNativeCode } from '../../protocol/native-code.ts'
 import { CLIENT_PATH } from '../../protocol/protocol.ts'
+import { CAPABILITY_BYTES } from '../../protocol/secure/client-hello.ts'
 import { CommandError, failureOf } from '../command.ts'
 import {
-  findKnownCluster,
+  findCluster,
   localNodes,
   namesDirectory,
   nodesOfUser,
   type Target,
-} from './known-cluster.ts'
+} from './find-cluster.ts'
 import { endpointsOf, passAmong } from './local-pass.ts'
 import { withContext } from './saved-contexts.ts'
 import type { Wanted } from './wanted.ts'
 
 const ADVICE =
-  'Give connect an address, or set RAFT_P2P_CONNECT; for a node of this machine, RAFT_P2P_DATA or RAFT_P2P_TOPIC'
+  'Give connect an address, or set RAFT_P2P_CONNECT; for a node of this machine, RAFT_P2P_DATA or RAFT_P2P_TOPIC; for a private DHT, `bootstrap` or RAFT_P2P_BOOTSTRAP'
 
 /** `urls` null: the program gave none. What it gave wins over the environment. */
 export async function destinationOf(
   urls: readonly string[] | null,
   given: ConnectOptions,
 ): Promise<Destination> {
-  const { token, topic, role, timeoutMs } = given
+  const { token, topic, role, timeoutMs, bootstrap } = given
   const flags = {
     connect: urls?.map(nodeUrlOf).join(),
-    topic:
-      urls === null && typeof topic === 'string' && !process.env.RAFT_P2P_CONNECT
-        ? topic
-        : undefined,
+    topic: urls === null && !process.env.RAFT_P2P_CONNECT ? await textOf(topic) : undefined,
+    bootstrap: typeof bootstrap === 'string' ? bootstrap : bootstrap?.join(),
     token,
     timeout: timeoutMs === undefined ? undefined : String(Math.ceil(timeoutMs)),
   }
-  const target = await findKnownCluster(await wantedWith(flags), null).catch(explain)
+  const target = await findCluster(await wantedWith(flags)).catch(explain)
+  if (target.finder !== undefined) {
+    const options = { ...given, topic: await topicOf(target) }
+    return { urls: target.urls, options, finder: target.finder }
+  }
   const place = { urls: urls ?? target.urls, options: { ...given, tls: given.tls ?? target.tls } }
   if (topic !== undefined) return place
   // Without a token the kernel may vouch for the program, which then has the write role. A pass gives no more.
@@ -76,6 +80,16 @@ async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined>
     if (failureOf(error).code === 'native-code' && urls.some(namesHere)) return undefined
     throw error
   }
+}
+
+/** Undefined for a link capability, which cannot find nodes, and for a file that has two readings. */
+async function textOf(topic: ConnectOptions['topic']): Promise<string | undefined> {
+  if (!(topic instanceof Uint8Array)) return topic
+  if (topic.length === CAPABILITY_BYTES) return undefined
+  await loadNativeCode()
+  const { spelledTopic, writtenTopic } = await import('../../protocol/secure/written-topic.ts')
+  const { meant, former } = writtenTopic(topic)
+  return typeof meant === 'string' && former === null ? spelledTopic(meant) : undefined
 }
 
 /** As `--connect` takes it. */

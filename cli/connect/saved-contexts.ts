@@ -24,6 +24,7 @@ const isText = text(Number.MAX_SAFE_INTEGER)
 const isFlags = objectOf({
   connect: optional(isText),
   topic: optional(isText),
+  bootstrap: optional(isText),
   data: optional(isText),
   token: optional(isText),
   'tls-ca': optional(isText),

@@ -10,7 +10,8 @@ import { timeoutOf } from './wanted.ts'
 
 export { durationOf, timeoutOf } from './wanted.ts'
 
-export interface ClientTarget extends Pick<Target, 'urls' | 'token' | 'tls' | 'local'> {
+export interface ClientTarget
+  extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {
   /** Default: the command does not know the topic. */
   readonly proof?: Target['proof'] | undefined
   /** What the command may do. A token has its role in itself. */
@@ -36,7 +37,8 @@ export async function openClient(target: ClientTarget): Promise<Client> {
   const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator }
   if (token !== null) return connect(urls, { ...options, token }, target.local)
   const topic = (await proof?.()) ?? null
-  return connect(urls, topic === null ? options : { ...options, topic, role })
+  if (topic === null) return connect(urls, options)
+  return connect(urls, { ...options, topic, role }, undefined, target.finder)
 }
 
 /**
@@ -120,6 +122,7 @@ export async function withClientAt<T>(
     return await work(client)
   } finally {
     client.close()
+    await target.ended?.()
   }
 }
 

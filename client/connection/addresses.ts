@@ -1,5 +1,6 @@
 /** The addresses of nodes that a client knows: it was given some, and the cluster named others. */
 import { CLIENT_PATH } from '../../protocol/protocol.ts'
+import type { LeaderInfo } from '../../protocol/status.ts'
 
 /** More than any cluster has members; beyond it the oldest learned address is forgotten. */
 const LEARNED_MAX = 64
@@ -38,7 +39,18 @@ function withoutSlashesAtEnd(path: string): string {
   return path.slice(0, end)
 }
 
+/** Knows addresses that change, such as those from discovery. */
+export interface AddressSource {
+  /** Best first. */
+  urls(): readonly string[]
+  /** Null: it knows no better address than the one that the cluster names. */
+  urlOfNode(nodeKey: string): string | null
+}
+
 export class Addresses {
+  readonly #source: AddressSource | undefined
+  /** By memberId. */
+  #nodeKeys: ReadonlyMap<unknown, unknown> = new Map()
   readonly #given: readonly string[]
   readonly #learned = new Set<string>()
   readonly #learning: boolean
@@ -54,11 +66,14 @@ export class Addresses {
        * `proof`: it sends nothing before the node has proved the topic, and may use every address.
        */
       readonly trust?: 'none' | 'token' | 'proof'
+      /** Its addresses take the place of the given ones. */
+      readonly source?: AddressSource | undefined
     },
   ) {
     if (given.length === 0) throw new TypeError('connect needs the address of at least one node')
     this.#given = [...new Set(given.map(clientUrl))]
     this.#learning = options.learning
+    this.#source = options.source
     const { trust = 'none' } = options
     // A client that was given only wss:// addresses uses no others, with or without a token.
     const isSecure = this.#given.every((url) => url.startsWith('wss:'))
@@ -79,9 +94,21 @@ export class Addresses {
     return url
   }
 
+  noteMembers(nodeKeys: ReadonlyMap<unknown, unknown>): void {
+    this.#nodeKeys = nodeKeys
+  }
+
+  /** Where to dial the leader. Behind NAT the address that it names is a private one. */
+  ofLeader({ leaderId, leaderUrl }: LeaderInfo): string | null {
+    const nodeKey = this.#nodeKeys.get(leaderId)
+    const better = typeof nodeKey === 'string' ? this.#source?.urlOfNode(nodeKey) : null
+    return this.learn(better ?? leaderUrl)
+  }
+
   /** Every address once, `last` (the one that just failed) at the end. */
   round(last: string | null): string[] {
-    const all = [...this.#given, ...this.#learned]
+    const known = this.#source?.urls().flatMap((url) => namedUrl(url) ?? []) ?? this.#given
+    const all = [...new Set([...known, ...this.#learned])]
     const at = last === null ? -1 : all.indexOf(last)
     return at === -1 ? all : [...all.slice(at + 1), ...all.slice(0, at + 1)]
   }

@@ -539,5 +539,6 @@ function readIntroduction(status: Record<string, unknown> | null) {
     memberId: typeof status?.memberId === 'number' ? status.memberId : null,
     leader: readLeader(status),
     memberUrls: members.map((member: { readonly url?: unknown } | null) => member?.url),
+    nodeKeys: new Map(members.map((member) => [member?.memberId, member?.nodeId])),
   }
 }

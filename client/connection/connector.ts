@@ -159,6 +159,7 @@ export class Connector implements ConnectionOwner {
     const failure = this.#checkCluster(connection, introduction.clusterId)
     if (failure !== null) return failure
     for (const url of introduction.memberUrls) this.#options.addresses.learn(url)
+    this.#options.addresses.noteMembers(introduction.nodeKeys)
     this.#dials.delete(connection)
     if (this.#candidate === connection) this.#candidate = null
     if (this.#current !== null && this.#scouts.has(connection)) {
@@ -317,7 +318,7 @@ export class Connector implements ConnectionOwner {
     if (this.#next !== null) return
     if (leader.leaderId === null || leader.leaderId === current.memberId) return
     if (leader.term === this.#failedTerm) return
-    const url = this.#options.addresses.learn(leader.leaderUrl)
+    const url = this.#options.addresses.ofLeader(leader)
     if (url === null || url === current.url || url === this.#candidate?.url) return
     // The dial to an earlier leader may hang for seconds.
     this.#candidate?.close()
@@ -329,7 +330,7 @@ export class Connector implements ConnectionOwner {
     const leader = this.#leader
     if (leader === null || leader.leaderId === null) return
     const isLeader =
-      memberId === leader.leaderId || url === this.#options.addresses.learn(leader.leaderUrl)
+      memberId === leader.leaderId || url === this.#options.addresses.ofLeader(leader)
     if (isLeader) this.#failedTerm = leader.term
   }
 

@@ -1,5 +1,7 @@
 /** Connects a client that knows the topic. Loaded late: it brings native code. */
+import { RaftError } from '../../protocol/errors.ts'
 import { warn } from '../../protocol/options/warn.ts'
+import { CAPABILITY_BYTES } from '../../protocol/secure/client-hello.ts'
 import { linkCapabilityOf, parseTopic, rootKeyOf } from '../../protocol/secure/topic.ts'
 import {
   FORMER_WARNING,
@@ -7,9 +9,8 @@ import {
   writtenTopic,
 } from '../../protocol/secure/written-topic.ts'
 import type { WebSocketConstructor } from './connection.ts'
+import type { NodeFinder } from './node-finder.ts'
 import { type TopicAccess, topicWebSocket } from './topic-web-socket.ts'
-
-const CAPABILITY_BYTES = 32
 
 /** `topic`: as a person wrote it, the bytes of a topic file, or the link capability. */
 export function connectByTopic<Client>(
@@ -25,4 +26,26 @@ export function connectByTopic<Client>(
     if (reading === written.former) warn(FORMER_WARNING)
     return client
   })
+}
+
+/** The finder is released with the client, or when there is none. */
+export async function connectByFinder<Client extends { readonly closed: AbortSignal }>(
+  finder: NodeFinder,
+  connect: () => Promise<Client>,
+): Promise<Client> {
+  for (;;) {
+    try {
+      const client = await connect()
+      if (client.closed.aborted) finder.release()
+      else client.closed.addEventListener('abort', () => finder.release())
+      return client
+    } catch (cause) {
+      const isUnreachable =
+        cause instanceof RaftError && ['unreachable', 'timeout'].includes(cause.code)
+      if (isUnreachable && finder.needsMoreTime()) continue
+      const failure = { message: finder.explain(), retriable: true, maybeApplied: false, cause }
+      finder.release()
+      throw isUnreachable ? new RaftError({ code: 'unreachable', ...failure }) : cause
+    }
+  }
 }

@@ -20,13 +20,18 @@ import {
   WebSocketByteStream,
 } from '../../protocol/secure/web-socket-byte-stream.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
+import { namedUrl } from './addresses.ts'
 import type { WebSocketConstructor } from './connection.ts'
+import type { NodeFinder } from './node-finder.ts'
 
 export interface TopicAccess {
   /** The topic's link capability, 32 bytes. */
   readonly capability: Uint8Array
   readonly role: ClientRole
   readonly operator?: boolean | undefined
+  /** The addresses that the user gave. Any other may be a private address of another network, and lead to a foreign machine here. */
+  readonly named?: readonly string[]
+  readonly finder?: NodeFinder
 }
 
 /** An answer holds what one turn of the node had for this client. */
@@ -41,11 +46,24 @@ export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
   return class extends TopicWebSocket {
     /** Read by the client: it may follow any address, because each node proves itself. */
     static readonly provesNodes = true
+    static readonly source = access.finder
 
     constructor(url: string) {
       super(url, access, keys)
     }
   }
+}
+
+function directWebSocket(url: string): WebSocket {
+  const peerUrl = url.endsWith(CLIENT_PATH) ? url.slice(0, -CLIENT_PATH.length) + PEER_PATH : url
+  return new WebSocket(peerUrl, {
+    perMessageDeflate: false,
+    maxPayload: MESSAGE_BYTES_MAX,
+    // TLS is only an envelope here: the node proves the topic inside.
+    rejectUnauthorized: false,
+    // A zero mask costs nothing, and these bytes are encrypted.
+    generateMask: () => {},
+  })
 }
 
 class TopicWebSocket {
@@ -56,6 +74,7 @@ class TopicWebSocket {
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null = null
   readonly #access: TopicAccess
   readonly #keys: Uint8Array[]
+  readonly #isNamed: boolean
   #handshakeHash = new Uint8Array()
   readonly #raw: WebSocket
   #channel: NoiseChannel | null = null
@@ -66,15 +85,8 @@ class TopicWebSocket {
   constructor(url: string, access: TopicAccess, keys: Uint8Array[]) {
     this.#access = access
     this.#keys = keys
-    const peerUrl = url.endsWith(CLIENT_PATH) ? url.slice(0, -CLIENT_PATH.length) + PEER_PATH : url
-    this.#raw = new WebSocket(peerUrl, {
-      perMessageDeflate: false,
-      maxPayload: MESSAGE_BYTES_MAX,
-      // TLS is only an envelope here: the node proves the topic inside.
-      rejectUnauthorized: false,
-      // A zero mask costs nothing, and these bytes are encrypted.
-      generateMask: () => {},
-    })
+    this.#isNamed = access.named?.some((one) => namedUrl(one) === url) ?? true
+    this.#raw = (access.finder?.punch(url) as WebSocket | null) ?? directWebSocket(url)
     this.#raw.on('open', () => this.#connected())
     this.#raw.on('error', ({ message }) => this.onerror?.({ message }))
     this.#raw.on('close', (code, reason) => this.#end(code, reason.toString()))
@@ -134,9 +146,10 @@ class TopicWebSocket {
       channel.write(encodeClientHello({ role, proofs, operator }))
       return true
     }
-    if (outcome === 'wrong-topic') {
-      this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
-    } else this.#end(CLOSE_ABNORMAL, 'the node there speaks another protocol')
+    if (outcome !== 'wrong-topic')
+      this.#end(CLOSE_ABNORMAL, 'the node there speaks another protocol')
+    else if (this.#isNamed) this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
+    else this.#end(CLOSE_ABNORMAL, 'a machine of another cluster answers there')
     return false
   }
 
@@ -154,12 +167,14 @@ class TopicWebSocket {
       this.#keys.splice(CLIENT_PROOFS_MAX)
     })
     socket.on('close', (code: number, reason: string) => this.#end(code, reason))
+    this.#access.finder?.connected(true)
     this.onopen?.()
   }
 
   #end(code: number, reason: string): void {
     if (this.#ended) return
     this.#ended = true
+    if (this.#socket !== null) this.#access.finder?.connected(false)
     this.#socket?.terminate()
     this.#channel?.close()
     this.#raw.terminate()

@@ -6,6 +6,9 @@
 
 import { decodeJsonObject, encodeJson } from '../json.ts'
 
+/** Of a topic's link capability. */
+export const CAPABILITY_BYTES = 32
+
 /** Ordered: each role may do what those before it may. */
 export type ClientRole = 'read' | 'write' | 'admin'
 /** From the least to the most privileged. */

@@ -181,6 +181,35 @@ privately('what closed is withdrawn: a newcomer does not find it', async () => {
   assert.not(newcomer.hints.some(({ nodeKey }) => nodeKey === keyOf(gone.self)))
 })
 
+privately('a new address replaces the record that a killed node has left', async () => {
+  const seed = start()
+  const address = await addressOf(seed)
+  const self = announcement({ port: 7702 })
+  const { client, destroy } = await openPrivate([address])
+  const topic = wsTopicOf(discoveryKey)
+  const storedPorts = async (): Promise<string> => {
+    const ports = new Set<number | undefined>()
+    for await (const { peers } of client.lookup(topic)) {
+      const own = peers.filter(({ publicKey }) =>
+        Buffer.from(self.keyPair.publicKey).equals(publicKey),
+      )
+      for (const { relayAddresses } of own) ports.add(relayAddresses[0]?.port)
+    }
+    return [...ports].join()
+  }
+  try {
+    await eventually('the old record', async () => {
+      const query = client.announce(topic, self.keyPair, [{ host: LOOPBACK, port: 7701 }])
+      await query.finished().catch(() => {})
+      return (await storedPorts()) === '7701'
+    })
+    start({ bootstrap: [`${address.host}:${address.port}`] }, self)
+    await eventually('only the new record', async () => (await storedPorts()) === '7702')
+  } finally {
+    await destroy()
+  }
+})
+
 privately('a taken UDP port is a warning, not the end', async () => {
   const taken = createSocket('udp4')
   await new Promise<void>((resolve) => taken.bind(0, LOOPBACK, resolve))

@@ -14,11 +14,11 @@ import type { StateMachine } from '../state/machine.ts'
 import { type Identity, openIdentity } from '../storage/identity.ts'
 import { storageIn } from '../storage/open-storage.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
-import type { Hello } from '../transport/transport.ts'
+import type { Hello, Transport } from '../transport/transport.ts'
 import type { Dice } from './dice.ts'
 import { type DiskFate, type Fate, SimDisk } from './sim-disk.ts'
 import type { SimNetwork } from './sim-network.ts'
-import type { EndpointOwner, SimTransport } from './sim-transport.ts'
+import type { EndpointOwner } from './sim-transport.ts'
 import type { Event, Timeline } from './timeline.ts'
 
 export const DATA_DIRECTORY = '/data'
@@ -89,12 +89,14 @@ export interface MachineHooks {
   watchLog?(process: SimProcess, how: 'create' | 'open', log: LogStorage): LogStorage
   log?(process: SimProcess, level: string, event: string, fields: object): void
   /** Who takes the frames of member streams. */
-  streams?(process: SimProcess, transport: SimTransport): NonNullable<RuntimeParts['streams']>
+  streams?(process: SimProcess, transport: Transport): NonNullable<RuntimeParts['streams']>
 }
 
 export interface World {
   readonly timeline: Timeline
-  readonly network: SimNetwork
+  readonly network: Pick<SimNetwork, 'died' | 'stalled'> & {
+    createTransport(process: SimProcess): Transport
+  }
   readonly hooks: MachineHooks
 }
 
@@ -184,7 +186,7 @@ export class SimProcess implements EndpointOwner {
   readonly #timeline: Timeline
   #runtime: Runtime | null = null
   #identity: Identity | null = null
-  #transport: SimTransport | null = null
+  #transport: Transport | null = null
   #clock: Clock | null = null
   #isAlive = true
   #isPaused = false
@@ -387,7 +389,7 @@ export class SimProcess implements EndpointOwner {
 
   // --- parts --------------------------------------------------------------------------------------------------------
 
-  #makeRuntime(transport: SimTransport, identity: Identity): Runtime {
+  #makeRuntime(transport: Transport, identity: Identity): Runtime {
     const { options, dice, disk, world } = this.machine
     const { hooks } = world
     const storage = storageIn(disk, DATA_DIRECTORY, {

@@ -1,6 +1,6 @@
 /** What two nodes say about themselves once both have proved the topic. Hellos are JSON, bounded and validated. */
 import { decodeJsonObject, encodeJson } from '../../protocol/json.ts'
-import { HELLO_BYTES_MAX } from '../../protocol/secure/noise-channel.ts'
+import { HELLO_BYTES_MAX } from '../../protocol/secure/channel.ts'
 import { FEATURE_LEVEL_FIRST } from '../members/feature-level.ts'
 import { isFeatureLevel, NAME_CHARS_MAX, URL_CHARS_MAX, URLS_MAX } from '../raft/configuration.ts'
 import {

@@ -8,6 +8,9 @@
  *   WebSocketOverChannel   between a client and a node: the client protocol, as over a plain WebSocket
  */
 
+/** Of what each end says about itself right after the proof. */
+export const HELLO_BYTES_MAX = 16 * 1024
+
 export interface ChannelEvents {
   /** `nodeKey` is proved. Only the two ends know `handshakeHash`. */
   open(nodeKey: string, handshakeHash: Uint8Array): void

@@ -3,10 +3,8 @@
  */
 import type { EventEmitter } from 'node:events'
 import SecretStream from '@hyperswarm/secret-stream'
-import type { Channel, ChannelEvents } from './channel.ts'
+import { type Channel, type ChannelEvents, HELLO_BYTES_MAX } from './channel.ts'
 
-/** Of what each end says about itself right after the proof. */
-export const HELLO_BYTES_MAX = 16 * 1024
 /** A handshake and a proof need less than 1 KiB; the hello may already stand behind them in one chunk. */
 const UNTRUSTED_MESSAGE_BYTES_MAX = HELLO_BYTES_MAX + 1024
 const UNTRUSTED_BYTES_MAX = HELLO_BYTES_MAX + 8 * 1024

@@ -6,8 +6,8 @@ import type { Duplex } from 'node:stream'
 import type { RuntimeParts } from '../../node/runtime/parts.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type { SimProcess } from '../../node/testing/sim-machine.ts'
-import type { SimTransport } from '../../node/testing/sim-transport.ts'
 import { MemberStreams, WINDOW_BYTES } from '../../node/transport/member-streams.ts'
+import type { Transport } from '../../node/transport/transport.ts'
 import { App, type AppHost } from './apps/app.ts'
 import { pause } from './apps/app-context.ts'
 import { wrong } from './failure.ts'
@@ -43,7 +43,7 @@ export class StreamPrograms {
   }
 
   /** The program of a process that starts. */
-  start(process: SimProcess, transport: SimTransport): NonNullable<RuntimeParts['streams']> {
+  start(process: SimProcess, transport: Transport): NonNullable<RuntimeParts['streams']> {
     const { name } = process.machine.options
     const app = new App(name, { clockPpm: 1_000_000, sleeps: false }, this.#host)
     const streams = new MemberStreams({

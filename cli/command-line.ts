@@ -76,8 +76,8 @@ function flagValue(
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')
   }
   if (declared.endsWith(',...>')) return values.join(',')
-  // Each of these may have commas of its own.
-  if (declared.endsWith('...>')) return values.join('\n')
+  // An expression has commas of its own.
+  if (long === '--cron') return values.join('\n')
   if (new Set(values).size > 1) warn(io, `${long} is given more than once: the last one counts`)
   const text = values.at(-1) ?? ''
   if (!/<(FILE|DIR)>$/.test(declared)) return text

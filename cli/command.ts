@@ -15,7 +15,7 @@ export type ExitCode = number
 /** One parsed command line. */
 export interface Invocation {
   readonly args: readonly string[]
-  /** By flag name without dashes. A switch is `true`; a flag that may be repeated has its values joined by commas (`A,...`) or by line ends (`A...`). */
+  /** By flag name without dashes. A switch is `true`; a flag that may be repeated has its values joined by commas, and `--cron` by line ends. */
   readonly flags: Readonly<Record<string, unknown>>
   readonly json: boolean
   readonly io: Io

@@ -37,7 +37,9 @@ const requirePackages: Plugin = {
   setup({ onResolve, onLoad }) {
     const namespace = 'package'
     onResolve({ filter: /^[^.]/ }, ({ kind, path }) =>
-      kind === 'dynamic-import' && path in dependencies ? { path, namespace } : null,
+      kind === 'dynamic-import' && (path in dependencies || path === 'esbuild')
+        ? { path, namespace }
+        : null,
     )
     onLoad({ filter: /./, namespace }, ({ path }) => ({
       contents: `module.exports = require('${path}')`,
@@ -54,10 +56,10 @@ const ESBUILD_COPY = '../cjs/esbuild'
 const shippedEsbuild: Plugin = {
   name: 'shipped esbuild',
   setup({ onResolve }) {
-    onResolve({ filter: /^esbuild$/ }, () => ({
-      path: `${ESBUILD_COPY}/lib/main.js`,
-      external: true,
-    }))
+    // `import()` stays for `requirePackages`: Deno would take the file for an ES module.
+    onResolve({ filter: /^esbuild$/ }, ({ kind }) =>
+      kind === 'require-call' ? { path: `${ESBUILD_COPY}/lib/main.js`, external: true } : null,
+    )
   },
 }
 

@@ -4,7 +4,7 @@ import { CLIENT, COMMON, type Flags } from '../flags.ts'
 
 const PROJECT: Flags = {
   'env NAME': 'use this environment of the wrangler file',
-  'cron EXPR...': 'run `scheduled` at these times, on one machine; may be repeated',
+  'cron EXPR': 'run `scheduled` at these times, on one machine; may be repeated',
   'watch PREFIX': 'run `changed` for each change of these keys',
 }
 

@@ -97,7 +97,9 @@ async function startHost(
   const client = await connect()
   closers.push(() => client.close())
   const log = (_: string, line: string): void => {
-    if (!/^version \d+ is ready$/.test(line)) io.stdout.write(`${harmless(line, 'layout')}\n`)
+    // Ctrl-C also reaches the function's process.
+    if (!/^version \d+ is ready$|^the process ended: .*SIGINT$/.test(line))
+      io.stdout.write(`${harmless(line, 'layout')}\n`)
   }
   const host = new FunctionHost({ connect, urls: target.urls, tls: {}, log, ...settings })
   closers.push(() => host.close())

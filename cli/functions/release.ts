@@ -59,13 +59,14 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
 
 /** Loads it here as the machines will, so that a version that cannot run is refused. Returns notes for the user. */
 async function tryOut(
-  { path, source }: Project,
+  { path: given, config, source }: Project,
   draft: Planned,
   choices: Choices,
 ): Promise<string[]> {
   // Bun cannot confine the module. The hosts report a version that does not start.
   if ('Bun' in globalThis) return []
   const { name, bindings, settings, secrets } = draft
+  const path = config === null ? given : name
   const exports = await exportsOf({ ...source, name, bindings, settings, secrets }).catch(
     (error: Error) => {
       throw new UsageError(`${path}: ${error.message}`)

@@ -178,7 +178,7 @@ function failureOf({ errors, message }: BuildFailure, root: string): CommandErro
     return new CommandError('no-bundler', `esbuild does not run: ${message.split('\n')[0]}`, hint)
   }
   const lines = errors.slice(0, ERRORS_SHOWN_MAX).map((one) => describe(one, root))
-  if (errors.length > lines.length) lines.push(`and ${errors.length - lines.length} more errors`)
+  if (errors.length > lines.length) lines.push(`and ${errors.length - lines.length} more`)
   const lacksPackage = errors.some(({ text }) => /^Could not resolve "[^./]/.test(text))
   return new UsageError(lines.join('\n'), lacksPackage ? "Install the project's packages" : null)
 }

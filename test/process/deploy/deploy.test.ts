@@ -1,9 +1,12 @@
 // timeout: 600 s
 // long
 /** Workers projects, deployed as they are into a cluster of three. */
+import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { rmSync } from 'node:fs'
 import { request } from 'node:http'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -55,6 +58,22 @@ async function ask(port: number | undefined, url: string, body?: string): Promis
 
 async function blobCount(name: string): Promise<number> {
   return (await db.list(`functions/${name}/blobs/`, { keysOnly: true })).items.length
+}
+
+/** While the deploy waits for the function's lock, its last asset becomes a pipe. So it stops there, with the others uploaded. */
+async function killInUpload(site: string): Promise<void> {
+  const [name, last] = ['functions/site/deploy', join(site, 'public/z')]
+  const before = await blobCount('site')
+  const running = await db.lock(name, async () => {
+    const started = new Running({ command: [...runtimeCommand('node'), 'deploy', site], env })
+    await eventually('its wait', async () => (await db.queues({ name }))[0]?.count === 2)
+    rmSync(last)
+    execFileSync('mkfifo', [last])
+    return started
+  })
+  await eventually('the upload', async () => (await blobCount('site')) > before)
+  await running.kill()
+  rmSync(last)
 }
 
 deploys.before(async () => {
@@ -133,7 +152,8 @@ deploys(
   'an itty-router app answers at the host name of its route, which no other gets',
   async () => {
     const itty = projectOf(ITTY_APP)
-    assert.match(await run(['deploy', itty]), /^0: deployed todos, version 1/)
+    const { stdout, stderr } = await raft(['deploy'], { env, cwd: itty, runtime: 'deno' })
+    assert.match(stdout, /^deployed todos, version 1/, stderr)
     assert.is(
       await ask(ports[0], 'todos.example.com/todos/7', '["milk"]'),
       '200 {"id":"7","limit":3}',
@@ -174,12 +194,7 @@ deploys('a failed or killed deploy leaves the running version, and no files for 
     'public/a': Buffer.alloc(26 << 20),
   })
   assert.match(tooLarge, /^2: .*public\/a has 27262976 bytes; an asset has at most 25 MiB/)
-  writeFiles(site, { 'public/a': randomBytes(20 << 20) })
-  const changes = db.watch('functions/site/blobs/', { from: (await db.put('now', '')).revision })
-  const killed = new Running({ command: [...runtimeCommand('node'), 'deploy', site], env })
-  await changes.next()
-  killed.signal('SIGKILL')
-  await Promise.all([killed.exited, changes.return(undefined as never)])
+  await killInUpload(writeFiles(site, { 'public/a': randomBytes(2 << 20), 'public/z': 'last' }))
   assert.is(await ask(ports[0], 'site.test/'), '200 first')
 
   assert.match(await deploy({ 'public/a': 'é'.repeat(200_000) }), /^0: deployed site, version 2/)
@@ -201,7 +216,7 @@ deploys('a failed or killed deploy leaves the running version, and no files for 
 
 deploys('each of several schedules runs', async () => {
   const crons = ['0,30 * * * * *', '* * * * * *', '*/2 * * * * *']
-  assert.match(await run(['deploy', hono, ...crons.flatMap((one) => ['--cron', one])]), /^0: /)
+  assert.match(await run(['deploy', ...crons.flatMap((one) => ['--cron', one]), hono]), /^0: /)
   assert.match(await run(['functions']), `notes  version 2  localhost  at ${crons.join('  at ')}`)
   for (const cron of crons.slice(1)) {
     const tick = async () =>

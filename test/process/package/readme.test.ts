@@ -35,7 +35,7 @@ const SECTIONS: readonly (readonly [string, string])[] = [
   ['applications.md', 'Test in a simulated cluster'],
   ['simulator.md', 'Break a cluster in the simulator'],
   ['any-language.md', 'Try it'],
-  ['functions.md', 'Try it'],
+  ['functions.md', 'A single module'],
   ['files.md', 'Try it'],
 ]
 

@@ -89,7 +89,7 @@ async function check({
   const cwd = temporaryDirectory()
   writeFileSync(join(cwd, 'package.json'), JSON.stringify(manifest))
   writeFileSync(join(cwd, 'program.mjs'), PROGRAM)
-  writeFileSync(join(cwd, 'function.js'), FUNCTION)
+  writeFileSync(join(cwd, 'function.ts'), FUNCTION)
   await succeed(cwd, add, { ...REGISTRY_TRUST, ...own })
 
   const topic = randomTopic()
@@ -106,7 +106,7 @@ async function check({
     const host = served(await first.waitForEvent('functions', (one) => served(one) !== undefined))
     const isPinned = await succeed(cwd, [...node, 'program.mjs', `${url}`, topic], env)
     assert.is(isPinned, 'true', 'hyperdht has the pinned dht-rpc')
-    await succeed(cwd, [...cli, 'deploy', 'greet', 'function.js'], env)
+    await succeed(cwd, [...cli, 'deploy', 'greet', 'function.ts'], env)
     const answers = async () => (await http(`${host}`, '/fn/greet/')).text === 'hello'
     await eventually(() => `the function answers\n${first.tail()}`, answers)
     assert.not.match(first.stderr, 'dht-failed', first.stderr)

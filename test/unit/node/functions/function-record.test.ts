@@ -3,7 +3,13 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decrypt, encrypt } from '../../../../node/functions/cipher.ts'
-import { NO_BINDINGS, nameIn, openRecord, sealRecord } from '../../../../node/functions/record.ts'
+import {
+  type FunctionRecord,
+  NO_BINDINGS,
+  nameIn,
+  openRecord,
+  sealRecord,
+} from '../../../../node/functions/record.ts'
 
 const TOKEN = 'the admin token'
 const record = {
@@ -29,6 +35,22 @@ records('one that was signed comes back, for its own name and token only', () =>
   assert.equal(openRecord('hello', sealed, TOKEN), record)
   assert.is(openRecord('other', sealed, TOKEN), null)
   assert.is(openRecord('hello', sealed, 'another token'), null)
+})
+
+records('a host of 0.1.0 sees a schedule only if it would run the version correctly', () => {
+  const [daily, hourly] = ['0 3 * * *', '0 * * * *'].map((text) => ({ text, expression: text }))
+  const bundle = { hash: 'ab', sizeBytes: 1 }
+  const cases = [
+    [{ crons: [daily] }, '0 3 * * *'],
+    [{ crons: [daily, hourly] }, null],
+    [{ crons: [daily], bundle }, null],
+  ] as const
+  for (const [more, cron] of cases) {
+    const sealed = sealRecord({ ...record, ...more } as FunctionRecord, TOKEN)
+    const stored = JSON.parse(sealed.slice(sealed.indexOf('\n')))
+    assert.equal([stored.cron, stored.code === record.code], [cron, cron !== null])
+    assert.equal(openRecord('hello', sealed, TOKEN), { ...record, ...more })
+  }
 })
 
 records('no changed byte and no other text is accepted', () => {

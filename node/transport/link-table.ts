@@ -243,11 +243,18 @@ export class LinkTable implements LinkEvents {
     if (seen !== undefined && seen.bootId !== hello.bootId) {
       if (hello.bootCounter <= seen.bootCounter) {
         const detail = `a copy of the data directory of ${hello.name} was started${at(link)}`
-        link.refuse('clone', detail)
+        this.#refuseCopy(link, detail)
         return false
       }
     }
     return true
+  }
+
+  /** Only if it answers: the hello of a process that has ended may arrive after that of its successor, for example through a slow relay. */
+  #refuseCopy(link: PeerLink, detail: string): void {
+    link.probe(null, (alive) => {
+      if (alive) link.refuse('clone', detail)
+    })
   }
 
   #place(link: PeerLink): void {
@@ -260,7 +267,7 @@ export class LinkTable implements LinkEvents {
       if (!link.isUp) return
       if (this.linkTo(nodeKey) === other) {
         if (alive) {
-          return link.refuse('clone', `a second process${at(link)} has the key of ${name}`)
+          return this.#refuseCopy(link, `a second process${at(link)} has the key of ${name}`)
         }
         for (const old of [...links]) this.close(old, 'replaced')
       }

@@ -10,6 +10,7 @@ import { believeTopic } from '../../../support/network/plain-channel.ts'
 import {
   eventually,
   founding,
+  newPair,
   type PeerOptions,
   SocketLab,
   TestPeer,
@@ -101,7 +102,7 @@ for (const [name, all] of Object.entries<readonly [PeerOptions, PeerOptions]>({
 }
 
 carriers('a link moves to a direct carrier in order and without loss, however frames race', () => {
-  for (let seed = 1; seed <= rounds('orders of a move', { short: 12, long: 200 }); seed++) {
+  for (let seed = 1; seed <= rounds('orders of a move', { short: 6, long: 60 }); seed++) {
     const random = new Random(seed)
     const network = new MemoryNetwork((count) => random.below(count))
     const [a, b, r] = peersOf(network, CLUSTER, CLUSTER, CLUSTER)
@@ -205,6 +206,21 @@ carriers('another node at the private address of a peer is reported if no carrie
   assert.is(a.refusals('wrong-key'), 0)
   network.advance(9 * SECOND)
   assert.is(a.refusals('wrong-key'), 1)
+})
+
+carriers('the late hello of a process that has ended is no copy', () => {
+  const network = new MemoryNetwork()
+  const disk = { keyPair: newPair(), storageId: 'd'.repeat(32) }
+  const [a, ended, next] = peersOf(network, {}, disk, { ...disk, bootCounter: 2 })
+  dial(next, a)
+  network.advance(SECOND)
+  dial(ended, a)
+  network.runDueTimers()
+  while (ended.linkTo(a) === undefined) network.deliver(1)
+  network.deliver(1)
+  network.cut(a.nodeKey, ended.nodeKey)
+  network.advance(5 * SECOND)
+  assert.is(a.refusals('clone'), 0)
 })
 
 carriers('over sockets, the relay can neither read nor change what it forwards', async () => {

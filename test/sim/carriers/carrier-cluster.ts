@@ -72,9 +72,11 @@ export class CarrierCluster {
   async run(): Promise<void> {
     const { dice, count, hasFailed } = this.#world
     count('carrier clusters')
-    const kill = dice.pick([this.#killRelay, this.#killLeader])
+    const kills =
+      this.#machines.length === 5 ? [this.#killRelay, this.#killLeader] : [this.#killLeader]
+    const changes = dice.shuffle([this.#upgrade, this.#suffer])
     await this.#settle()
-    for (const phase of [kill, ...dice.shuffle([this.#upgrade, this.#suffer]), this.#checkLog]) {
+    for (const phase of [...kills, ...changes, this.#checkLog]) {
       if (!hasFailed()) await phase()
       this.#forbidden = 'nothing'
       if (!hasFailed()) await this.#settle()
@@ -88,10 +90,13 @@ export class CarrierCluster {
 
   /** The homes go on over the other server, and follow their leader as before. */
   readonly #killRelay = async (): Promise<void> => {
-    if (this.#machines.length < 5) return
-    const relay = this.#world.dice.pick(
-      this.#machines.slice(0, 2).filter(({ process }) => process !== this.#leader),
+    const leader = this.#leader as SimProcess
+    const links = this.#network.transportOf(leader.index)?.links ?? []
+    const servers = this.#machines.slice(0, 2).filter(({ process }) => process !== leader)
+    const used = servers.filter(({ process }) =>
+      links.some((one) => one.relayKey === process?.nodeKey),
     )
+    const relay = this.#world.dice.pick(used.length > 0 ? used : servers)
     this.#forbidden = 'elections'
     relay.kill('killed')
     this.#world.count('carrier clusters: a relay is killed')

@@ -34,6 +34,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
     find: '    to.hold()\n',
     replace: '',
     breaks,
+    check: 'stream',
   },
   {
     name: 'carriers: a link closes before the other end has left it',

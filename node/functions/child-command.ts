@@ -1,6 +1,7 @@
 /** How a function's process is started on each runtime. Node and Deno let it read its own program only, write no file and start no process. */
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { HEAD_BYTES_MAX } from './http-server.ts'
 import { NOT_ON_BUN } from './record.ts'
 
 const HEAP_MB_MAX = 256
@@ -47,6 +48,8 @@ function runtimeFlags(child: string, unconfined: boolean): string[] {
     ...(known.has('--allow-net') ? ['--allow-net'] : []),
     ...TRUST_FLAGS.filter((flag) => own.includes(flag)),
     `--max-old-space-size=${HEAP_MB_MAX}`,
+    // For the responses that `fetch` receives.
+    `--max-http-header-size=${HEAD_BYTES_MAX}`,
     '--experimental-vm-modules',
     '--no-warnings',
   ]

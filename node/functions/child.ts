@@ -20,7 +20,7 @@ linkToHost()
 
 async function load(start: StartMessage): Promise<Handlers> {
   mapStacks(start.sourceMap)
-  installGlobals()
+  installGlobals(start.bindings)
   const { env, route } = await envOf(start)
   const module = await linked(start.code, {
     'cloudflare:workers': workersModule(env),

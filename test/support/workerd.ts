@@ -35,6 +35,7 @@ export async function startWorkerd(workers: Readonly<Record<string, Worker>>): P
     cwd: folder,
     stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
   })
+  process.once('exit', () => child.kill('SIGKILL'))
   let printed = ''
   child.stderr?.on('data', (chunk) => {
     printed = (printed + chunk).slice(-4000)

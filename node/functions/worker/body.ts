@@ -2,13 +2,15 @@
 import { randomUUID } from 'node:crypto'
 import { Readable } from 'node:stream'
 
-const { Request: NativeRequest, Response: NativeResponse } = globalThis
+const NativeResponse = globalThis.Response
 
-/** A `Request` is the adapter's, and stands for an upload that nobody has touched. */
-export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | Request | null
+export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | null
 
 /** Of streams whose length is known, such as an upload: passed on, they keep their Content-Length. */
 export const streamLengths = new WeakMap<ReadableStream, number>()
+
+/** Middleware often wraps `response.body` anew. If nobody has read that stream, its source is sent in one piece. */
+const sources = new WeakMap<ReadableStream, Content>()
 
 export abstract class Body {
   abstract readonly headers: Headers
@@ -23,33 +25,34 @@ export abstract class Body {
   static take(body: Body): Content {
     const content = Body.#unused(body)
     body.#isTaken = content !== null
-    return content
+    if (!(content instanceof ReadableStream) || !sources.has(content)) return content
+    void content.getReader().cancel()
+    return sources.get(content) as Content
   }
 
   /** The content for a clone. */
   static copy(body: Body): Content {
     const content = Body.#unused(body)
-    if (!(content instanceof ReadableStream || content instanceof NativeRequest)) return content
+    if (!(content instanceof ReadableStream)) return content
     const length = lengthOf(content)
-    const [own, other] = streamOf(content).tee()
+    const [own, other] = content.tee()
     if (length !== undefined) streamLengths.set(own, length).set(other, length)
     body.#content = own
     return other
   }
 
   static #unused(body: Body): Content {
-    const content = body.#content
-    if (body.bodyUsed || (content instanceof ReadableStream && content.locked)) {
-      throw new TypeError('Body has already been used. Use clone() if you need to read it twice.')
-    }
-    return content
+    if (!body.bodyUsed) return body.#content
+    throw new TypeError('Body has already been used. Use clone() if you need to read it twice.')
   }
 
   get body(): ReadableStream<Uint8Array> | null {
     if (this.#content === null || this.#content instanceof ReadableStream) return this.#content
-    this.#content = streamOf(this.#isTaken ? '' : this.#content)
-    if (this.#isTaken) void this.#content.cancel()
-    return this.#content
+    const stream = streamOf(this.#content)
+    if (this.#isTaken) void stream.getReader().cancel()
+    else sources.set(stream, this.#content)
+    this.#content = stream
+    return stream
   }
 
   get bodyUsed(): boolean {
@@ -58,7 +61,6 @@ export abstract class Body {
 
   async arrayBuffer(): Promise<ArrayBuffer> {
     const content = Body.take(this)
-    if (content instanceof NativeRequest) return content.arrayBuffer()
     const source = content instanceof ReadableStream ? ofBytes(content) : content
     return new NativeResponse(source as BodyInit).arrayBuffer()
   }
@@ -115,19 +117,13 @@ export function lengthOf(content: NonNullable<Content>): number | undefined {
   if (typeof content === 'string') return Buffer.byteLength(content)
   if (content instanceof Uint8Array) return content.byteLength
   if (content instanceof Blob) return content.size
-  if (content instanceof ReadableStream) return streamLengths.get(content)
-  const length = content.headers.get('content-length')
-  if (length !== null) return Number(length)
-  return content.headers.has('transfer-encoding') ? undefined : 0
+  return streamLengths.get(content)
 }
 
 export function streamOf(content: NonNullable<Content>): ReadableStream<Uint8Array> {
   if (content instanceof ReadableStream) return content
-  const holder =
-    content instanceof NativeRequest ? content : new NativeResponse(content as BodyInit)
-  const stream = holder.body as ReadableStream<Uint8Array>
-  const length = lengthOf(content)
-  if (length !== undefined) streamLengths.set(stream, length)
+  const stream = new NativeResponse(content as BodyInit).body as ReadableStream<Uint8Array>
+  streamLengths.set(stream, lengthOf(content) as number)
   return stream
 }
 
@@ -167,8 +163,9 @@ export class FixedLengthStream extends TransformStream<BufferSource | string, Ui
   }
 }
 
+/** Deno tells only whether it is locked. */
 function isDisturbed(stream: ReadableStream): boolean {
-  return Readable.isDisturbed(stream as never)
+  return stream.locked || Readable.isDisturbed(stream as never)
 }
 
 /** The runtime would make a stream of unknown length, and many servers refuse a chunked form. */

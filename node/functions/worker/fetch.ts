@@ -1,13 +1,16 @@
 /** `fetch` as in workerd, over the runtime's own: a request can be passed on as it came, and so can its response. */
 import { WebSocket } from 'ws'
-import { Body, lengthOf, ofBytes, streamLengths, streamOf } from './body.ts'
+import { Body, lengthOf, ofBytes, streamLengths } from './body.ts'
 import { decompressed, isKnownEncoding } from './encoding.ts'
 import { FRAMING, fromWire, wirePairs } from './headers.ts'
 import { WorkerRequest, type WorkerRequestInit } from './request.ts'
 import { WorkerResponse } from './response.ts'
 import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
 
-const { fetch: nativeFetch, Request: NativeRequest } = globalThis
+const nativeFetch = globalThis.fetch
+
+/** Given the bare word, Deno does not decompress what a server compresses all the same. */
+const IDENTITY = 'Deno' in globalThis ? 'identity;q=1' : 'identity'
 
 /** The runtime cancels a body once its response is garbage. */
 const owners = new WeakMap<ReadableStream, Response>()
@@ -23,12 +26,17 @@ export async function workerFetch(
     return upgrade(request, headers)
   headers.push(['accept-encoding', acceptedEncodings(request.headers)])
   const content = Body.take(request)
-  const isStream = content instanceof ReadableStream || content instanceof NativeRequest
+  const isStream = content instanceof ReadableStream
   const length = isStream ? lengthOf(content) : undefined
   if (length) headers.push(['content-length', `${length}`])
-  const body = length === 0 ? null : isStream ? ofBytes(streamOf(content)) : content
-  const options = { method, headers, redirect, signal, body, duplex: 'half' }
+  const body = length === 0 ? null : isStream ? withoutCopy(ofBytes(content)) : content
+  const options = { ...init, method, headers, redirect, signal, body, duplex: 'half' }
   return received(await nativeFetch(url, options as RequestInit))
+}
+
+/** Node's `fetch` tees a stream and never reads one half, which then holds the whole upload in memory. */
+function withoutCopy(stream: ReadableStream): ReadableStream {
+  return Object.assign(stream, { tee: () => [stream, stream] })
 }
 
 function isPassedOn(name: string): boolean {
@@ -37,8 +45,8 @@ function isPassedOn(name: string): boolean {
 
 /** The runtime would ask for gzip, which the caller may not know; and only some runtimes decompress zstd. */
 function acceptedEncodings(headers: Headers): string {
-  const asked = (headers.get('accept-encoding') ?? '').split(',').map((one) => one.trim())
-  return asked.filter((one) => isKnownEncoding(one.replace(/;.*/, ''))).join(', ') || 'identity'
+  const asked = headers.get('accept-encoding')?.split(',') ?? []
+  return asked.filter((one) => !/zstd/i.test(one)).join() || IDENTITY
 }
 
 function received(response: Response): WorkerResponse {

@@ -3,15 +3,17 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
 import { WebSocket as ClientSocket } from 'ws'
+import type { Bindings } from '../record.ts'
 import { bytesOf, FixedLengthStream, IdentityTransformStream } from './body.ts'
 import { workerFetch } from './fetch.ts'
 import { WorkerHeaders } from './headers.ts'
 import { MODULE_URL } from './load.ts'
 import { WorkerRequest } from './request.ts'
 import { WorkerResponse } from './response.ts'
-import { WebSocketPair } from './web-socket.ts'
+import { binaryTypeOf, PairedSocket, WebSocketPair } from './web-socket.ts'
 
-export function installGlobals(): void {
+export function installGlobals(bindings: Bindings): void {
+  PairedSocket.binaryType = binaryTypeOf(bindings)
   const classes = { Headers: WorkerHeaders, Request: WorkerRequest, Response: WorkerResponse }
   for (const [name, Class] of Object.entries(classes)) {
     define(Class, { name })
@@ -40,6 +42,13 @@ export function installGlobals(): void {
   })
   // Libraries choose by this where they look for `env` and how they open sockets.
   define(navigator, { userAgent: 'Cloudflare-Workers' })
+  // The runtime's own take only its own `Response`.
+  const bytesIn = async (response: Response | Promise<Response>) => (await response).arrayBuffer()
+  define(WebAssembly, {
+    compileStreaming: async (response: Response) => WebAssembly.compile(await bytesIn(response)),
+    instantiateStreaming: async (response: Response, imports?: WebAssembly.Imports) =>
+      WebAssembly.instantiate(await bytesIn(response), imports),
+  })
   extendCrypto()
 }
 

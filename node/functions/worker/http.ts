@@ -54,8 +54,7 @@ function answer(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): Response | Promise<Response> {
-  const request = new WorkerRequest(new Arrival(adapted, incoming))
-  if (request.method !== 'GET') watchUpload(request, incoming, outgoing)
+  const request = new WorkerRequest(new Arrival(adapted, incoming, outgoing))
   const send = (response: unknown): Response => sendable(response, incoming, outgoing)
   try {
     const result = handler(request as unknown as Request)
@@ -83,23 +82,6 @@ function inTime(result: Promise<unknown>, { socket }: IncomingMessage): Promise<
       resolve(new WorkerResponse('the function did not answer\n', { status: 502 }))
     }, 1000)
     result.then(resolve, reject).then(() => clearInterval(timer))
-  })
-}
-
-/** After the response, the rest of an upload that nobody reads is discarded, so that the connection can take the next request. */
-function watchUpload(request: Body, incoming: IncomingMessage, outgoing: ServerResponse): void {
-  // Else node:http discards it, and a late reader takes a part for the whole.
-  incoming.read(0)
-  const discard = (): void => {
-    if (incoming.complete) return
-    const error = new TypeError("Can't read from request stream after response has been sent.")
-    if (incoming.listenerCount('data') === 0) void request.body
-    incoming.on('error', () => {}).emit('error', error)
-    incoming.removeAllListeners('data').resume()
-  }
-  outgoing.once('finish', () => {
-    if (incoming.readableFlowing === true) incoming.once('pause', () => setImmediate(discard))
-    else discard()
   })
 }
 
@@ -135,7 +117,7 @@ function sendable(
   if (!isPlainHead) {
     // Together with a string, node:http would encode the head as UTF-8 once more.
     if (typeof content === 'string') content = bytesOf(content)
-    outgoing.flushHeaders = () => outgoing.write('', 'latin1')
+    if (!('Bun' in globalThis)) outgoing.flushHeaders = () => outgoing.write('', 'latin1')
   }
   outgoing.statusMessage = statusText
   return new AdapterResponse(content as BodyInit, { status, headers: headers as never })

@@ -1,7 +1,8 @@
 /** `Request` as in workerd: it has `cf`, takes a stream without `duplex`, and lets the code set every header. */
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Body, type Content, contentOf } from './body.ts'
 import { fromWire, WorkerHeaders } from './headers.ts'
+import { uploadOf } from './upload.ts'
 
 export interface WorkerRequestInit extends Omit<RequestInit, 'body'> {
   readonly body?: unknown
@@ -12,10 +13,12 @@ export interface WorkerRequestInit extends Omit<RequestInit, 'body'> {
 export class Arrival {
   readonly adapted: Request
   readonly incoming: IncomingMessage
+  readonly outgoing: ServerResponse
 
-  constructor(adapted: Request, incoming: IncomingMessage) {
+  constructor(adapted: Request, incoming: IncomingMessage, outgoing: ServerResponse) {
     this.adapted = adapted
     this.incoming = incoming
+    this.outgoing = outgoing
   }
 }
 
@@ -60,7 +63,7 @@ export class WorkerRequest extends Body {
   }
 
   get signal(): AbortSignal {
-    this.#signal ??= this.#arrival?.adapted.signal ?? new AbortController().signal
+    this.#signal ??= signalOf(this.#arrival?.adapted.signal)
     return this.#signal
   }
 
@@ -91,13 +94,23 @@ interface Parts {
 }
 
 function arrived(arrival: Arrival): Parts {
-  const { adapted, incoming } = arrival
+  const { adapted, incoming, outgoing } = arrival
   const { method } = adapted
   const isSecure = incoming.headers['x-forwarded-proto'] === 'https'
   const url = isSecure ? new URL(adapted.url.replace(/^http:/, 'https:')).href : adapted.url
-  const content = method === 'GET' || method === 'HEAD' || method === 'TRACE' ? null : adapted
+  const content = method === 'GET' || method === 'HEAD' ? null : uploadOf(incoming, outgoing)
   // With `manual`, a request that is passed on leaves redirects to the caller.
   return { url, method, redirect: 'manual', content, arrival }
+}
+
+/** The adapter's reason is a string, and code tells an abort by the name of its error. */
+function signalOf(left: AbortSignal | undefined): AbortSignal {
+  const controller = new AbortController()
+  const abort = (): void =>
+    controller.abort(new DOMException('The client has disconnected', 'AbortError'))
+  if (left?.aborted) abort()
+  else left?.addEventListener('abort', abort)
+  return controller.signal
 }
 
 function merged(input: WorkerRequest | URL | string, init: WorkerRequestInit): Parts {

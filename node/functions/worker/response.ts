@@ -1,5 +1,4 @@
 /** `Response` as in workerd: it has `webSocket` with the status 101, `encodeBody` and `cf`. */
-import { STATUS_CODES } from 'node:http'
 import { Body, contentOf } from './body.ts'
 import { WorkerHeaders } from './headers.ts'
 import type { PairedSocket } from './web-socket.ts'
@@ -41,7 +40,7 @@ export class WorkerResponse extends Body {
     }
     super(mayHaveBody ? contentOf(body, headers) : null)
     this.status = status
-    this.statusText = init?.statusText ?? STATUS_CODES[status] ?? ''
+    this.statusText = init?.statusText ?? ''
     this.headers = headers
     this.webSocket = webSocket
     this.cf = init?.cf
@@ -63,7 +62,7 @@ export class WorkerResponse extends Body {
   }
 
   static error(): WorkerResponse {
-    return Object.assign(new WorkerResponse(), { status: 0, statusText: '', type: 'error' })
+    return Object.assign(new WorkerResponse(), { status: 0, type: 'error' })
   }
 
   static encodesItself(response: WorkerResponse): boolean {

@@ -1,4 +1,5 @@
 /** Stack traces with the files and lines of the project, in the log and in `error.stack`. */
+import { Console } from 'node:console'
 import { inspect } from 'node:util'
 import { SourceLookup } from './source-lookup.ts'
 
@@ -16,6 +17,8 @@ export function mapStacks(sourceMap: string | null): void {
     if (sourceMap !== null) lookup ??= new SourceLookup(sourceMap)
     return lookup?.find(Number(line), Number(column)) ?? `${MODULE_NAME}:${line}:${column}`
   }
+  // Bun's console ignores `error.stack`, and prints lines of the bundle.
+  if ('Bun' in globalThis) Object.assign(console, new Console(process.stdout, process.stderr))
   Error.prepareStackTrace = (error, sites) => {
     const frames = sites.map(String).filter((frame) => !frame.includes(PROGRAM))
     const lines = frames.map((frame) => `\n    at ${frame.replace(PLACE, mapped)}`)

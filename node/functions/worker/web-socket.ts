@@ -1,9 +1,11 @@
 /** `WebSocketPair`: two ends in memory. The function keeps one, and the runtime couples the other to a connection. */
 import type { WebSocket } from 'ws'
+import type { Bindings } from '../record.ts'
 import { bytesOf } from './body.ts'
 
 /** As in workerd. */
 export const MESSAGE_BYTES_MAX = 32 * 2 ** 20
+const BLOBS = { flag: 'websocket_standard_binary_type', since: '2026-03-17' }
 const REASON_BYTES_MAX = 123
 const [OPEN, CLOSING, CLOSED] = [1, 2, 3]
 const NO_CODE = 1005
@@ -16,10 +18,16 @@ interface Closing {
 }
 
 export class PairedSocket extends EventTarget {
+  /** Of new sockets. */
+  static binaryType: BinaryType = 'blob'
+  readonly CONNECTING = 0
+  readonly OPEN = OPEN
+  readonly CLOSING = CLOSING
+  readonly CLOSED = CLOSED
   readonly url = null
   readonly protocol = ''
   readonly extensions = ''
-  binaryType: 'arraybuffer' | 'blob' = 'arraybuffer'
+  binaryType = PairedSocket.binaryType
   onmessage: ((event: Event) => unknown) | null = null
   onclose: ((event: Event) => unknown) | null = null
   #peer: PairedSocket = this
@@ -111,6 +119,13 @@ export class WebSocketPair {
   [Symbol.iterator](): Iterator<PairedSocket> {
     return [this[0], this[1]].values()
   }
+}
+
+/** Without a date, as with the newest one. */
+export function binaryTypeOf({ compatibility }: Bindings): BinaryType {
+  const { date = null, flags = [] } = compatibility ?? {}
+  if (flags.includes(`no_${BLOBS.flag}`)) return 'arraybuffer'
+  return flags.includes(BLOBS.flag) || (date ?? BLOBS.since) >= BLOBS.since ? 'blob' : 'arraybuffer'
 }
 
 /** What arrives at `end` goes out on the connection, and the other way round. */

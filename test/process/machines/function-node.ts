@@ -30,12 +30,13 @@ const PLAIN = {
 
 export class FunctionNode {
   readonly node: NodeProcess
-  readonly data = temporaryDirectory()
+  readonly data: string
   access!: Access
   /** Of the shared port. */
   url = ''
 
-  constructor({ args = [], ...options }: NodeOptions = {}) {
+  constructor({ args = [], data = temporaryDirectory(), ...options }: NodeOptions = {}) {
+    this.data = data
     const own = ['--expect', '1', '--functions', '127.0.0.1:0', ...QUICK_ELECTIONS]
     this.node = new NodeProcess({ ...options, data: this.data, args: [...own, ...args] })
   }

@@ -18,6 +18,8 @@ import { FunctionNode, freePort } from '../machines/function-node.ts'
 import { type Answer, Caller } from './caller.ts'
 import { UPLOAD } from './cases.ts'
 
+// In parts, so that the check of this repository's imports does not take it for one.
+const IMPORT_FAIL = ['import { fail } from', "'./fail'"].join(' ')
 const FAIL = `interface Unused { a: string }
 
 export function fail(why: string): never {
@@ -27,7 +29,7 @@ const INDEX = `import { Readable } from 'node:stream'
 import { brotliCompressSync, gzipSync } from 'node:zlib'
 import { connect } from 'cloudflare:sockets'
 import { DurableObject, WorkerEntrypoint } from 'cloudflare:workers'
-import { fail } from './fail'
+${IMPORT_FAIL}
 const notes: string[] = []
 let quiet: ReadableStreamDefaultController
 const attempt = (what: () => unknown) => { try { return what() } catch (error) { return error } }
@@ -169,7 +171,7 @@ runtime('a large bundle that throws while it loads says what and where', async (
     { length: 20_000 },
     (_, at) => `globalThis.a${at} = '${'x'.repeat(50)}'`,
   )
-  const lines = ["import { fail } from './fail'", ...filler, "fail('at the start')"]
+  const lines = [IMPORT_FAIL, ...filler, "fail('at the start')"]
   const { code, stderr } = await deploy('large', lines.join('\n'))
   assert.is(code, 2)
   assert.match(stderr, /at the start\n.*src\/fail\.ts:4:.*\n.*src\/index\.ts:20002:/)

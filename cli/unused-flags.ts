@@ -32,7 +32,7 @@ const USES: readonly Use[] = [
   },
   {
     command: 'deploy',
-    flags: ['cron', 'watch'],
+    flags: ['cron', 'watch', 'port', 'host', 'env'],
     form: 'a deploy with a file',
     isUsed: (_, { rollback }) => !rollback,
     matters: true,

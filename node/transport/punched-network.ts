@@ -16,6 +16,9 @@ import {
 import { TRANSPORT_LIMITS } from './limits.ts'
 import type { KeyedNetwork, KeyedNetworkEvents } from './network.ts'
 
+/** Within a LAN the direct link is up by then, and nothing is punched. */
+const DIRECT_HEAD_START_MS = 100
+
 /** Returns what discovery is to tell. */
 export function addPunchedCarrier(
   transport: { addNetwork(network: KeyedNetwork): KeyedNetworkEvents },
@@ -52,7 +55,7 @@ export function addPunchedCarrier(
     })
   })
   return {
-    offer: events.offer,
+    offer: (nodeKey) => events.offer(nodeKey, DIRECT_HEAD_START_MS),
     withdraw: events.withdraw,
     accept(socket) {
       deadlines.set(

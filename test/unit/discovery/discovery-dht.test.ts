@@ -1,12 +1,18 @@
 /** The DHT source: what may never be in a private DHT, what is announced, and how it copes with being alone. */
 import { createSocket } from 'node:dgram'
+import type { Duplex } from 'node:stream'
 import * as fc from 'fast-check'
 import crypto from 'hypercore-crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Endpoint } from '../../../discovery/addresses.ts'
 import { type CombinedDiscovery, createDiscovery } from '../../../discovery/all.ts'
-import { DhtDiscovery, type DhtOptions, wsTopicOf } from '../../../discovery/dht.ts'
+import {
+  DhtDiscovery,
+  type DhtOptions,
+  type PunchEvents,
+  wsTopicOf,
+} from '../../../discovery/dht.ts'
 import { type DhtNodes, loadHyperDht, openDhtNodes } from '../../../discovery/dht-nodes.ts'
 import { announcedEndpoints } from '../../../discovery/dht-record.ts'
 import { encodeIntroduction, parseIntroduction } from '../../../discovery/dht-swarm.ts'
@@ -152,6 +158,38 @@ privately('Hyperswarm streams carry what a record has no room for', async () => 
     one.hints.find(({ url }) => url === 'wss://two.example:443/'),
   )
   assert.equal([hint.nodeKey, hint.source], [keyOf(two.self), 'dht'])
+})
+
+privately('a node that punches takes links, and still answers introductions', async () => {
+  let received = ''
+  const offered = new Set<string>()
+  const punch: PunchEvents = {
+    offer: (nodeKey) => offered.add(nodeKey),
+    withdraw: () => {},
+    accept(socket) {
+      socket.on('data', (chunk) => {
+        received += chunk
+      })
+    },
+  }
+  const old = start({}, announcement({ urls: ['wss://old.example/'] }))
+  const { host, port } = await addressOf(old)
+  const options = { bootstrap: [`${host}:${port}`], punch }
+  const one = start(options, announcement({ urls: ['wss://one.example/'] }))
+  const client = start(options, announcement({ port: 0 }))
+  const knows = ({ hints }: Started, name: string) => hints.some(({ url }) => url.includes(name))
+  await eventually('introductions', () => knows(old, 'one.example') && knows(one, 'old.example'))
+  const socket = await eventually('a stream', async () => {
+    const dial = new Promise<Duplex | null>((done) => client.dht.punch(keyOf(one.self), done))
+    return (await dial) ?? false
+  })
+  // What is written just before the end arrives, as over TCP.
+  const request = 'GET '.padEnd(100_000, '.')
+  socket.write(request)
+  socket.destroy()
+  await eventually('all bytes', () => received === request)
+  await eventually('an offer', () => offered.size > 0)
+  assert.equal([...offered], [keyOf(one.self)])
 })
 
 privately('with port 0 it only looks', async () => {

@@ -37,9 +37,11 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'leader.resigned': 'This node has stepped down as the leader, for `reason`.',
   'lease.ended': 'The node ends a `lease` early, because its process on this machine is gone.',
   'link.disconnecting': 'This node closes its link to a `peer`, for `reason`.',
-  'link.down': 'The link to a `peer` has closed, for `reason`.',
+  'link.down':
+    'The link to a `peer` has closed, for `reason`. `moved`: a better link has taken over, and nothing was lost.',
   'link.refused': 'A link was refused, for `reason`.',
-  'link.up': 'A link to a `peer` is open and authenticated.',
+  'link.up':
+    'A link to a `peer` is open and authenticated, over `carrier`; `relay` names the node that relays it.',
   'log.torn-tail-cut':
     'At start, an incomplete last write was cut from the log. This is normal after a crash.',
   'log.unreadable':

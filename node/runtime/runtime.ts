@@ -40,6 +40,7 @@ import type {
   Service,
   ServiceAnswer,
   ServiceRequest,
+  Watched,
   WatchRead,
 } from '../service.ts'
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
@@ -359,6 +360,11 @@ export class Runtime implements Service, TransportEvents {
 
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
     return this.#watches.wait(cursor, wake)
+  }
+
+  watched(): Watched | null {
+    const history = this.#history()
+    return 'code' in history ? null : { history, revision: this.#watches.revision }
   }
 
   readTurn(request: TurnRequest): Turn | ErrorBody {

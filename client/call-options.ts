@@ -1,5 +1,5 @@
 /** The options of the calls for keys and leases. */
-import type { ListRange, PutAttributes } from '../protocol/kv/transaction.ts'
+import type { BytesLike, ListRange, PutAttributes } from '../protocol/kv/transaction.ts'
 import type { Consistency } from '../protocol/protocol.ts'
 import type { CallOptions } from './connection/call.ts'
 
@@ -16,7 +16,17 @@ export interface ReadOptions extends CallOptions {
   readonly consistency?: Consistency | undefined
 }
 
-export interface ListOptions extends ReadOptions, ListRange {}
+export interface GetOptions extends ReadOptions {
+  /** Reads the keys as they were at this revision. Fails with `compacted` beyond the history, and with `unsupported` at a node of 0.1.0. */
+  readonly atRevision?: number | undefined
+}
+
+export interface ListOptions extends GetOptions, ListRange {
+  /** Only keys from this one on. Fails with `unsupported` at a node of 0.1.0, as `to` does. */
+  readonly from?: BytesLike | undefined
+  /** Only keys below this one. */
+  readonly to?: BytesLike | undefined
+}
 
 export interface TtlOptions extends CallOptions, Pick<PutAttributes, 'ttlMs'> {}
 

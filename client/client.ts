@@ -55,7 +55,6 @@ import {
   errorOfRefusal,
   KV_OPERATION_TYPES,
   type KvItem,
-  type KvList,
   type KvOperation,
   type LeaseList,
   OPERATOR_SUBPROTOCOL,
@@ -64,6 +63,8 @@ import {
   type QueuesQuery,
   queueNamed,
   type ResultRefusal,
+  rangeOfKey,
+  rangeOfList,
   SUBPROTOCOL,
   TOKEN_SUBPROTOCOL_PREFIX,
   type Turn,
@@ -75,6 +76,7 @@ import {
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import { bareToken } from '../protocol/text/token.ts'
 import type {
+  GetOptions,
   GrantOptions,
   ListOptions,
   PutOptions,
@@ -101,9 +103,10 @@ import { ProcessLeases } from './coordination/process-leases.ts'
 import { queuesUnder } from './coordination/queues.ts'
 import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
 import { ticksOf } from './coordination/ticks.ts'
-import { type Listing, listing, type TextItem, textItemOf } from './listing.ts'
+import { type Listing, listing, type Page, type TextItem, textItemOf } from './listing.ts'
 import { CONNECT, checkMethod, METHODS, type Method, type MethodRules } from './options/methods.ts'
 import { checkedTransaction, checkRange, type TransactionInput } from './options/transaction.ts'
+import { boundsOf, checkedRevision, pageAt } from './ranges.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
 export { PutManyError, RaftError, type RaftErrorCode } from '../protocol/errors.ts'
@@ -130,6 +133,7 @@ export type {
 } from '../protocol/status.ts'
 export * from './admin.ts'
 export type {
+  GetOptions,
   GrantOptions,
   ListOptions,
   PutOptions,
@@ -584,17 +588,17 @@ export class Client implements OperationMethods {
   }
 
   /** The value as text (UTF-8), or null when the key is absent. */
-  get(key: BytesLike, options: ReadOptions = {}): Promise<string | null> {
+  get(key: BytesLike, options: GetOptions = {}): Promise<string | null> {
     return this.#get('get', key, options, ({ value }) => textOf(value))
   }
 
   /** The value, or null when the key is absent. */
-  getBytes(key: BytesLike, options: ReadOptions = {}): Promise<Uint8Array | null> {
+  getBytes(key: BytesLike, options: GetOptions = {}): Promise<Uint8Array | null> {
     return this.#get('getBytes', key, options, ({ value }) => value.slice())
   }
 
   /** The key with its value and revision, or null when it is absent. */
-  getItem(key: BytesLike, options: ReadOptions = {}): Promise<KvItem | null> {
+  getItem(key: BytesLike, options: GetOptions = {}): Promise<KvItem | null> {
     return this.#get('getItem', key, options, copyOf)
   }
 
@@ -615,7 +619,7 @@ export class Client implements OperationMethods {
    *     const { items, more } = await db.list('jobs/')           // one page
    *     for await (const { key, value } of db.list('jobs/')) { } // all, or `limit` at most
    *
-   * Each page shows one moment. A write between two pages shows only in the later page.
+   * Each page shows one moment. A write between two pages shows only in the later page, unless all are read `atRevision`.
    */
   list(prefix: BytesLike = '', options: ListOptions = {}): Listing<TextItem> {
     return listing((range) => this.#page('list', prefix, range, options), options, textItemOf)
@@ -750,12 +754,15 @@ export class Client implements OperationMethods {
     method: Method,
     prefix: BytesLike,
     range: ListRange,
-    options: ReadOptions,
-  ): Promise<KvList> {
+    options: ListOptions,
+  ): Promise<Page<KvItem>> {
     checkMethod(method, options)
     this.#needKeys()
-    const query = encodeBriefly(writeKvQuery, toList(prefix, range))
-    return this.#query(query, options, ({ body }) => decodeKvList(body))
+    const [list, bounds] = [toList(prefix, range), boundsOf(options)]
+    const query = encodeBriefly(writeKvQuery, bounds === null ? list : rangeOfList(list, bounds))
+    return this.#query(query, options, ({ body }) =>
+      bounds === null ? decodeKvList(body) : pageAt(bounds.revision, body),
+    )
   }
 
   #verb<T>(
@@ -829,15 +836,20 @@ export class Client implements OperationMethods {
   #get<T>(
     method: Method,
     key: BytesLike,
-    options: ReadOptions,
+    options: GetOptions,
     read: (item: KvItem) => T,
   ): Promise<T | null> {
     try {
       checkMethod(method, options)
       this.#needKeys()
-      const query = encodeBriefly(writeKvQuery, { type: 'get', key: bytesOf(key) })
+      const revision = options?.atRevision == null ? 0 : checkedRevision(options.atRevision)
+      const get = { type: 'get', key: bytesOf(key) } as const
+      const query = encodeBriefly(
+        writeKvQuery,
+        revision === 0 ? get : rangeOfKey(get.key, revision),
+      )
       return this.#query(query, options, ({ body }) => {
-        const item = decodeKvGot(body)
+        const item = revision === 0 ? decodeKvGot(body) : (pageAt(revision, body).items[0] ?? null)
         return item === null ? null : read(item)
       })
     } catch (error) {

@@ -1,7 +1,7 @@
 /** What `list` returns: one page for a caller that awaits it, and all pages for a loop. */
 
 import { LIST_LIMIT_DEFAULT, type ListRange, textOf } from '../protocol/kv/transaction.ts'
-import type { KvItem, KvList } from '../protocol/protocol.ts'
+import type { KvItem } from '../protocol/protocol.ts'
 
 /** An item with its key and its value as text (UTF-8). */
 export interface TextItem extends Omit<KvItem, 'key' | 'value'> {
@@ -16,6 +16,8 @@ export interface Page<Item> {
   readonly items: readonly Item[]
   /** Further keys follow the last item. */
   readonly more: boolean
+  /** The revision that the page shows. Only with the options `from`, `to` or `atRevision`. */
+  readonly revision?: number
 }
 
 export type Listing<Item> = Promise<Page<Item>> & AsyncIterable<Item>
@@ -26,12 +28,12 @@ export function textItemOf(item: KvItem): TextItem {
 
 /** Asks for the first page at once, and for each further page when the loop needs it. */
 export function listing<Item>(
-  readPage: (range: ListRange) => Promise<KvList>,
+  readPage: (range: ListRange) => Promise<Page<KvItem>>,
   range: ListRange,
   convert: (item: KvItem) => Item,
 ): Listing<Item> {
   const first = readPage(range)
-  const converted = first.then(({ items, more }) => ({ items: items.map(convert), more }))
+  const converted = first.then((page) => ({ ...page, items: page.items.map(convert) }))
   async function* all(): AsyncGenerator<Item> {
     yield* (await converted).items
     let left = range.limit ?? Number.POSITIVE_INFINITY

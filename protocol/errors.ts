@@ -19,6 +19,7 @@ const NEW_FEATURES = new Map<unknown, string>([
   [`unknown query ${QUERIES.ttl.code}`, 'a key that expires'],
   [`unknown operation ${OPERATIONS.claim.code}`, 'a claim'],
   [`unknown query ${QUERIES.queues.code}`, 'a list of queues'],
+  [`unknown query ${QUERIES.range.code}`, 'a read with from, to or a revision'],
 ])
 
 /**

@@ -31,6 +31,8 @@ import type { ListArguments } from './list.ts'
 
 const STALE: Flags = { stale: 'read the state of the connected node, which may be behind' }
 
+const REVISION: Flags = { 'revision N': 'read the keys as they were at this revision' }
+
 const TTL: FlagSpec = {
   flag: 'ttl',
   takes: 'DURATION',
@@ -91,10 +93,14 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
   clientCommand<GetArguments>({
     usage: 'get <key>',
     help: 'print a value',
-    flags: STALE,
+    flags: { ...REVISION, ...STALE },
     operations: ['get'],
     role: 'read',
-    read: (invocation) => ({ key: invocation.args[0] ?? '', ...consistencyOf(invocation) }),
+    read: (invocation) => ({
+      key: invocation.args[0] ?? '',
+      atRevision: numberOf(invocation, 'revision') ?? undefined,
+      ...consistencyOf(invocation),
+    }),
     shell: {
       usage: 'GET key',
       help: 'print the value of a key',
@@ -123,17 +129,23 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     help: 'print keys and values, in the order of the keys',
     flags: {
       'limit N': 'print at most N keys (default: all)',
+      'from KEY': 'only keys from this one on',
+      'to KEY': 'only keys below this one',
+      ...REVISION,
       'keys-only': 'print no values',
       all: 'without a prefix: also the keys of locks, elections, once, schedules and functions',
       ...STALE,
     },
-    operations: ['list'],
+    operations: ['list', 'range'],
     role: 'read',
     read: (invocation) => ({
       prefix: Buffer.from(invocation.args[0] ?? ''),
       keysOnly: switchFlag(invocation, 'keys-only'),
       all: switchFlag(invocation, 'all'),
       limit: numberOf(invocation, 'limit'),
+      from: textFlag(invocation, 'from') ?? undefined,
+      to: textFlag(invocation, 'to') ?? undefined,
+      atRevision: numberOf(invocation, 'revision') ?? undefined,
       ...consistencyOf(invocation),
     }),
     shell: {

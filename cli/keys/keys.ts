@@ -53,10 +53,13 @@ export const increment: Action<WriteArguments> = async (client, { key, value: by
   return written(view, { key: bytesOf(key), value: bytesOf(String(value)), revision })
 }
 
-export type GetArguments = ReadArguments & { readonly key: BytesLike }
+export type GetArguments = ReadArguments & {
+  readonly atRevision?: number | undefined
+  readonly key: BytesLike
+}
 
-export const get: Action<GetArguments> = async (client, { key, consistency }, view) => {
-  const item = await client.getItem(key, { signal: view.signal, consistency })
+export const get: Action<GetArguments> = async (client, { key, ...options }, view) => {
+  const item = await client.getItem(key, { signal: view.signal, ...options })
   if (item === null) throw new CommandError('not-found', `there is no key ${wordFor(bytesOf(key))}`)
   if (view.json) await view.print(jsonLine(itemJson(item)))
   else if (view.isTerminal) await view.print(`${shown(item.value, 'layout')}\n`)

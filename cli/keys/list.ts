@@ -1,6 +1,6 @@
 /** `list` of the command line and the shell. */
 import pc from 'picocolors'
-import type { Consistency, KvItem } from '../../client/client.ts'
+import type { Consistency, KvItem, ListOptions } from '../../client/client.ts'
 import { EXIT } from '../../protocol/command-error.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
@@ -15,7 +15,7 @@ const NEWLINE = Uint8Array.of(10)
 /** Where the library and deployed functions keep their records. */
 const INTERNAL_PREFIXES = ['election/', 'functions/', 'lock/', 'once/', 'schedule/']
 
-export interface ListArguments {
+export interface ListArguments extends Pick<ListOptions, 'from' | 'to' | 'atRevision'> {
   readonly prefix: Uint8Array
   readonly limit: number | null
   readonly keysOnly: boolean

@@ -33,7 +33,8 @@ type Internal = 'queuePage'
 
 export const CALL = { signal: SIGNAL, timeoutMs: lenient(MS) }
 const READ = { ...CALL, consistency: oneOf('linearizable', 'stale') }
-const LIST = { ...LIST_RANGE, ...READ }
+const GET = { atRevision: NUMBER, ...READ }
+const LIST = { ...LIST_RANGE, from: ANY, to: ANY, ...GET }
 const PUT = { ...PUT_ATTRIBUTES, ...CALL }
 const HOLD = { ttlMs: MS, waitMs: lenient(MS), signal: SIGNAL }
 const LOCK = { ...HOLD, outlivesProcess: FLAG, caller: TEXT }
@@ -58,9 +59,9 @@ export const METHODS = {
   queues: { name: TEXT, ...READ },
   once: { retry: FLAG, keepMs: MS, ...HOLD },
   schedule: { timezone: TEXT, lateMs: lenient(MS), onError: FUNCTION, signal: SIGNAL },
-  get: READ,
-  getBytes: READ,
-  getItem: READ,
+  get: GET,
+  getBytes: GET,
+  getItem: GET,
   ttl: READ,
   list: LIST,
   listBytes: LIST,

@@ -69,6 +69,7 @@ export const QUERIES = {
   leases: { code: 3, stepLevel: null },
   ttl: { code: 8, stepLevel: null },
   queues: { code: 4, stepLevel: null },
+  range: { code: 5, stepLevel: null },
 } as const satisfies Record<string, Row>
 
 /** The first byte of etcd's requests (../etcd/requests.ts), as operations and as queries. No row may have it. */

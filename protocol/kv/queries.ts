@@ -49,6 +49,12 @@ export function partsOfQuery(query: KvQuery): Part[] {
         bytes,
       }))
     }
+    case 'range':
+      // Either end may be the longest key with a zero byte behind it.
+      return [query.from, query.to ?? query.from].map((end) => ({
+        kind: 'bound',
+        bytes: end.at(-1) === 0 ? end.subarray(0, -1) : end,
+      }))
     case 'leases':
       return []
   }
@@ -72,6 +78,14 @@ export function writeKvQuery(writer: ByteWriter, query: KvQuery): ByteWriter {
       if (query.after !== null) writer.bytes(query.after)
       writer.u32(query.limit)
       return query.type === 'list' ? writer.u8(query.keysOnly ? 1 : 0) : writer
+    case 'range':
+      writer.u8(QUERIES.range.code).bytes(query.from)
+      writer.u8(query.to === null ? 0 : 1)
+      if (query.to !== null) writer.bytes(query.to)
+      return writer
+        .u64(query.revision)
+        .u32(query.limit)
+        .u8(query.keysOnly ? 1 : 0)
     case 'leases':
       return writer.u8(QUERIES.leases.code).u64(query.after).u32(query.limit)
   }
@@ -87,6 +101,12 @@ export function decodeKvQuery(bytes: Uint8Array) {
   if (type === 'leases') {
     // Those with a higher id than `after`.
     return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
+  }
+  if (type === 'range') {
+    const [from, to] = [reader.bytes(), reader.flag() ? reader.bytes() : null]
+    // Revision 0 is the present.
+    const [revision, limit] = [reader.u64(), readLimit(reader)]
+    return only(reader, { type, from, to, revision, limit, keysOnly: reader.flag() } as const)
   }
   if (type === undefined) throw new MalformedError(`unknown query ${code}`)
   const prefix = reader.bytes()

@@ -237,7 +237,7 @@ function toIncrement(key: BytesLike, by = 1): KvOperation {
 export function toList(
   prefix: BytesLike,
   { limit = LIST_LIMIT_DEFAULT, after, keysOnly = false }: ListRange = {},
-): ItemQuery {
+): Extract<ItemQuery, { readonly type: 'list' }> {
   if (!Number.isInteger(limit) || limit < 1 || limit > U32_MAX) {
     throw new TypeError(`a list needs a limit of at least 1, not ${limit}`)
   }

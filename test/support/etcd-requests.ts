@@ -1,4 +1,5 @@
 /** Seeded requests of etcd, of every kind: for the comparison with a real etcd, the model, the simulator and the fuzzing. */
+import type { Store } from '../../node/gateway/requests/store.ts'
 import type { Dice } from '../../node/testing/dice.ts'
 import type {
   Compare,
@@ -6,6 +7,7 @@ import type {
   KvRequest,
   PutRequest,
   RangeRequest,
+  Revised,
   Span,
   TxnRequest,
 } from '../../protocol/etcd/messages.ts'
@@ -147,5 +149,31 @@ export class EtcdRequests {
 
   #oneIn(times: number): boolean {
     return this.#dice.below(times) === 0
+  }
+}
+
+/** Calls the store's method for the request, in a call of its own. */
+export async function askEtcd(store: Store, request: EtcdRequest): Promise<Revised> {
+  const { etcd } = store
+  const call = store.begin({ cutOff: () => {} })
+  try {
+    switch (request.type) {
+      case 'compact':
+        return await etcd.compact(call, request.revision)
+      case 'grant':
+        return await etcd.grant(call, request)
+      case 'timeToLive':
+        return await etcd.timeToLive(call, request)
+      case 'revoke':
+      case 'keepAlive':
+        return await etcd[request.type](call, request.id)
+      case 'leases':
+      case 'revisions':
+        return await etcd.leases(call)
+      default:
+        return await etcd.kv(call, request, (result) => result)
+    }
+  } finally {
+    call.end()
   }
 }

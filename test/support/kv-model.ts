@@ -2,6 +2,7 @@
  * What the key-value machine does, told a second time and as simply as possible: a Map of items, a Map of leases and a list of all events
  * ever. It shares the codec of operations with the machine, and nothing else.
  */
+import { decodeEtcdRequest } from '../../protocol/etcd/requests.ts'
 import {
   type ClaimOperation,
   type Comparison,
@@ -9,6 +10,7 @@ import {
   decodeKvOperation,
   decodeLeaseResult,
   decodeWideOperation,
+  ETCD_CODE,
   encodeClaimResult,
   encodeKvGot,
   encodeKvList,
@@ -33,6 +35,7 @@ import {
   type Turn,
   type TurnRequest,
 } from '../../protocol/protocol.ts'
+import { EtcdModel } from './etcd-model.ts'
 
 const NOTHING = new Uint8Array(0)
 /** The lease of a key with `ttlMs` is this plus its deadline. */
@@ -60,22 +63,34 @@ export class KvModel {
   timeMs = 0
   /** The feature level in force. */
   level = 1
-  #lastLease = 0
+  readonly etcd: EtcdModel
+  lastLease = 0
+  /** The history has all events from here on. */
+  firstRevision = 1
+  #historyBytesMax = 16 * 1024 * 1024
+  /** The sizes of the history's blocks, which it forgets whole. */
+  #blocks: { readonly bytes: number; readonly lastRevision: number }[] = []
 
   constructor(from?: KvModel) {
     this.items = new Map(from?.items)
     this.leases = new Map([...(from?.leases ?? [])].map(([id, lease]) => [id, { ...lease }]))
     this.events = [...(from?.events ?? [])]
+    this.etcd = new EtcdModel(this, from?.etcd)
     if (from === undefined) return
+    this.firstRevision = from.firstRevision
+    this.#historyBytesMax = from.#historyBytesMax
+    this.#blocks = [...from.#blocks]
     this.revision = from.revision
     this.timeMs = from.timeMs
     this.level = from.level
-    this.#lastLease = from.#lastLease
+    this.lastLease = from.lastLease
   }
 
   /** Returns the encoded answer. */
   apply(operation: Uint8Array): Uint8Array {
     try {
+      if (operation[0] === ETCD_CODE && this.level >= 2)
+        return this.etcd.apply(decodeEtcdRequest(operation))
       if (!hasWideCode(operation)) return this.#one(decodeKvOperation(operation))
       const wide = decodeWideOperation(operation)
       if (wide.type === 'deleteRange') return this.#deleteRange(wide, this.revision + 1)
@@ -89,9 +104,30 @@ export class KvModel {
   /** Log time is `timeMs` now. */
   advance(timeMs: number): void {
     this.timeMs = timeMs
-    for (const [id, { endsMs }] of [...this.leases]) if (endsMs <= timeMs) this.#end(id)
+    for (const [id, { endsMs }] of [...this.leases].sort(([a], [b]) => a - b))
+      if (endsMs <= timeMs) this.end(id)
     const shared = [...this.items.values()].map(({ lease }) => lease).filter((id) => id > SHARED)
-    for (const id of shared.sort((a, b) => a - b)) if (id - SHARED <= timeMs) this.#end(id)
+    for (const id of shared.sort((a, b) => a - b)) if (id - SHARED <= timeMs) this.end(id)
+  }
+
+  limitHistory(bytesMax: number): void {
+    this.#historyBytesMax = bytesMax
+    let bytes = this.#blocks.reduce((sum, block) => sum + block.bytes, 0)
+    while (bytes > bytesMax && this.#blocks.length > 1) {
+      const [oldest] = this.#blocks.splice(0, 1)
+      bytes -= oldest?.bytes ?? 0
+      this.firstRevision = (oldest?.lastRevision ?? 0) + 1
+    }
+  }
+
+  isClaim(item: KvItem | undefined): boolean {
+    return isClaim(item)
+  }
+
+  change(word: string, item: KvItem | null, revision: number): void {
+    if (item === null) return this.#delete(word, revision)
+    this.#changed({ type: 'put', item, previous: this.items.get(word) ?? null })
+    this.items.set(word, item)
   }
 
   answer(query: ItemQuery): Uint8Array {
@@ -146,7 +182,7 @@ export class KvModel {
     const { lease } = decodeLeaseResult(this.#lease({ type: 'grantLease', ttlMs }))
     const word = wordOf(queue) + lease
     if (this.items.has(word)) {
-      this.#end(lease)
+      this.end(lease)
       return encodeClaimResult({ refused: 'no-lease', lease, token: 0, isHeld: false })
     }
     const put = {
@@ -247,6 +283,13 @@ export class KvModel {
   #changed(event: KvEvent): void {
     this.revision = event.item.revision
     this.events.push(event)
+    const sizeOf = (item: KvItem | null): number =>
+      item === null ? 0 : 41 + item.key.length + item.value.length + item.mediaType.length
+    let bytes = 5 + sizeOf(event.item) + sizeOf(event.previous)
+    const hasRoom = (this.#blocks.at(-1)?.bytes ?? 0) + bytes <= 60 * 1024
+    if (hasRoom) bytes += this.#blocks.pop()?.bytes ?? 0
+    this.#blocks.push({ bytes, lastRevision: this.revision })
+    this.limitHistory(this.#historyBytesMax)
   }
 
   #deleteRange({ from, to }: KeyRange, revision: number): Uint8Array {
@@ -281,21 +324,23 @@ export class KvModel {
   #lease(operation: LeaseOperation): Uint8Array {
     if (operation.type === 'grantLease') {
       const { ttlMs } = operation
-      this.leases.set(++this.#lastLease, { ttlMs, endsMs: this.timeMs + ttlMs + 100 })
-      return encodeLeaseResult({ lease: this.#lastLease, ttlMs })
+      do this.lastLease++
+      while (this.leases.has(this.lastLease))
+      this.leases.set(this.lastLease, { ttlMs, endsMs: this.timeMs + ttlMs + 100 })
+      return encodeLeaseResult({ lease: this.lastLease, ttlMs })
     }
     const { type, lease } = operation
     const known = this.leases.get(lease)
     if (known === undefined) return encodeLeaseResult({ refused: 'no-lease', lease, ttlMs: 0 })
     if (type === 'revokeLease') {
-      this.#end(lease)
+      this.end(lease)
       return encodeLeaseResult({ lease, ttlMs: 0 })
     }
     known.endsMs = this.timeMs + known.ttlMs + 100
-    return encodeLeaseResult({ lease, ttlMs: known.ttlMs })
+    return encodeLeaseResult({ lease, ttlMs: Math.min(known.ttlMs, 0xffff_ffff) })
   }
 
-  #end(id: number): void {
+  end(id: number): void {
     this.leases.delete(id)
     const revision = this.revision + 1
     for (const { key, lease } of this.#sorted())

@@ -47,7 +47,11 @@ export async function writeKey(
 }
 
 export async function getKey(store: Store, exchange: Exchange): Promise<void> {
-  const read = await store.get(exchange.call, keyOf(store, exchange), consistencyOf(exchange))
+  const [key, consistency] = [keyOf(store, exchange), consistencyOf(exchange)]
+  const revision = numberOf(exchange.target, 'revision')
+  const read = await (revision === null
+    ? store.get(exchange.call, key, consistency)
+    : store.getAt(exchange.call, { key, revision }, consistency))
   tellLag(exchange, read)
   const got = read.value
   // Whatever the conditions say (RFC 9110, 13.2.1).
@@ -99,7 +103,12 @@ export async function listKeys(store: Store, exchange: Exchange): Promise<void> 
   requireBound(prefix, store.limits)
   requireBound(after, store.limits)
   const print = printPage(exchange, keyListPieces)
-  await store.list(exchange.call, { prefix, after, ...pageOf(exchange) }, print)
+  const request = { prefix, after, ...pageOf(exchange) }
+  const [from = null, to = null] = [query.get('from'), query.get('to')]
+  const revision = numberOf(exchange.target, 'revision') ?? 0
+  if (from === null && to === null && revision === 0)
+    await store.list(exchange.call, request, print)
+  else await store.listRange(exchange.call, { ...request, from, to, revision }, print)
 }
 
 export async function listLeases(store: Store, exchange: Exchange): Promise<void> {

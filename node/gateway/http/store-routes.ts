@@ -37,13 +37,14 @@ import { watchKeys } from './watch-stream.ts'
 import { TICKET } from './watch-tickets.ts'
 import { changeLease, deleteKeys, runTransaction } from './wide-operations.ts'
 
-/** `step`: the fields that it has as a step of a transaction. */
+/** `step`: the fields that it has as a step of a transaction. The routes of `get` and `list` serve `range` too. */
 type StoreRoutes = typeof LOCK_ROUTES & {
-  readonly [Type in OperationType | QueryType | 'watch']: StoreRoute &
+  readonly [Type in OperationType | Exclude<QueryType, 'range'> | 'watch']: StoreRoute &
     (Type extends StepType ? { readonly step: Json } : unknown)
 }
 
 const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
+const PAST = inQuery('revision', COUNT, 'read as of this past revision')
 /** A revision, or the cursor of a watch. */
 const PLACE = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
 const MATCH = inHeader('If-Match', TEXT, 'only at one of these ETags; *: only if the key exists')
@@ -74,11 +75,14 @@ export const STORE_ROUTES: StoreRoutes = {
         PREFIX,
         limitOf(limits),
         inQuery('after', TEXT, 'the last key before'),
+        inQuery('from', TEXT, 'the lowest key'),
+        inQuery('to', TEXT, 'only keys below this one'),
+        PAST,
         CONSISTENCY,
       ],
       answer: json(ITEMS),
       headers: ['Raft-Lag-Ms'],
-      errors: ['too-large'],
+      errors: ['too-large', 'compacted'],
     }),
     step: { ...bytes('prefix'), ...bytes('after'), limit: COUNT },
   },
@@ -195,11 +199,11 @@ export const STORE_ROUTES: StoreRoutes = {
     run: getKey,
     describe: () => ({
       summary: 'the value, as it was put, with its Content-Type',
-      parameters: [CONSISTENCY, MATCH, NONE_MATCH],
+      parameters: [PAST, CONSISTENCY, MATCH, NONE_MATCH],
       answer: BYTES,
       headers: ['ETag', 'Raft-Lag-Ms'],
       unchanged: 'the key is at the revision of If-None-Match',
-      errors: ['not-found', 'compare-failed', 'too-large'],
+      errors: ['not-found', 'compare-failed', 'too-large', 'compacted'],
     }),
     step: bytes('key'),
   },

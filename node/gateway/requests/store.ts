@@ -15,6 +15,7 @@ import {
   decodeLeaseResult,
   decodeQueuePage,
   decodeRangeDeleteResult,
+  decodeRangePage,
   decodeTransactionResult,
   encodeKvOperation,
   encodeKvQuery,
@@ -29,9 +30,13 @@ import {
   LEASE_TTL_MS_MAX,
   type LeaseList,
   type LeaseResult,
+  type ListBounds,
   type QueuePage,
   type RangeDeleteResult,
   type ResultRefusal,
+  rangeOfKey,
+  rangeOfList,
+  revisionMistake,
   type Transaction,
   type TransactionResult,
   type WideOperation,
@@ -168,6 +173,17 @@ export class Store {
     return { ...given, value: decodeKvGot(given.value) }
   }
 
+  /** As `get`, at a past revision. */
+  async getAt(
+    call: Call,
+    { key, revision }: { readonly key: Uint8Array; readonly revision: number },
+    consistency: Consistency,
+  ): Promise<Read<KvItem | null>> {
+    const read = await this.#prepareRead(call, rangeOfKey(key, revision), consistency)
+    const given = await call.whenRoom('read', read, ({ value }) => value.length)
+    return { ...given, revision, value: listAt(revision, given.value).items[0] ?? null }
+  }
+
   /** The value is the time that a key has left: Infinity when it does not expire, null when it is absent. */
   async ttl(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<number | null>> {
     const read = await this.#prepareRead(call, { type: 'ttl', key }, consistency)
@@ -184,6 +200,24 @@ export class Store {
     const limit = this.#limitOf(request)
     const query: KvQuery = { type: 'list', prefix, after, limit, keysOnly: false }
     return this.#readPage(call, { query, consistency, decode: decodeKvList }, print)
+  }
+
+  /** As `list`, between two bounds or at a past revision. */
+  async listRange(
+    call: Call,
+    request: PageRequest &
+      ListBounds & { readonly prefix: Uint8Array; readonly after: Uint8Array | null },
+    print: PrintPage<KvList>,
+  ): Promise<void> {
+    const { prefix, after, consistency, revision } = request
+    const query = rangeOfList(
+      { prefix, after, limit: this.#limitOf(request), keysOnly: false },
+      request,
+    )
+    const decode = (body: Uint8Array): KvList => listAt(revision, body)
+    return this.#readPage(call, { query, consistency, decode }, (read) =>
+      print({ ...read, revision: revision || read.revision }),
+    )
   }
 
   /** Those with a higher id than `after`. */
@@ -289,6 +323,13 @@ export class Store {
     }
     await call.inSlices(slices())
   }
+}
+
+function listAt(revision: number, answer: Uint8Array): KvList {
+  const page = decodeRangePage(answer)
+  const mistake = revisionMistake(page, revision)
+  if (mistake !== null) throw refuse(...mistake)
+  return page
 }
 
 function accepted<Result extends Refusable>(result: Result): Result {

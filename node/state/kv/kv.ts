@@ -23,6 +23,7 @@ import {
   encodeKvTtl,
   encodeLeaseList,
   encodeQueuePage,
+  encodeRangePage,
   hasWideCode,
   levelOfKvOperation,
   MALFORMED_RESULT,
@@ -39,7 +40,7 @@ import { applyEtcd, queryEtcd } from './etcd/requests.ts'
 import type { Change } from './history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
-import { answer } from './queries.ts'
+import { answer, rangePageOf } from './queries.ts'
 import { queuesOf, turnOf } from './queues.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
@@ -191,6 +192,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       const { item } = this.#keyspace.items.find(decoded.key)
       return encodeKvTtl(item && this.#keyspace.leases.remainingMs(item.lease, logTimeMs))
     }
+    if (decoded.type === 'range') return encodeRangePage(rangePageOf(this.#keyspace, decoded))
     if (decoded.type === 'queues') return encodeQueuePage(queuesOf(this.#keyspace, decoded))
     if (decoded.type !== 'leases') return answer(this.#keyspace, decoded)
     return encodeLeaseList(this.#keyspace.leases.list(decoded.after, decoded.limit, logTimeMs))

@@ -7,9 +7,13 @@ import {
   type ItemQuery,
   type KvItem,
   type KvList,
+  type RangePage,
+  type RangeQuery,
+  revisionMistake,
 } from '../../../protocol/protocol.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { PackedItem } from './packed-items.ts'
+import { View } from './view.ts'
 
 /** A list answer holds no more bytes than this, unless its first item alone is larger. */
 export const LIST_BYTES_MAX = 1024 * 1024
@@ -48,6 +52,24 @@ export function listOf(
     items.push(keysOnly ? keyOnly(item) : item)
   }
   return { items, more: false }
+}
+
+export function rangePageOf(keyspace: Keyspace, query: RangeQuery): RangePage {
+  const { revision, limit, keysOnly } = query
+  const revisions = { oldestRevision: keyspace.oldestReadable, latestRevision: keyspace.revision }
+  const items: KvItem[] = []
+  if (revisionMistake(revisions, revision) !== null) return { items, more: false, ...revisions }
+  let bytes = 0
+  for (const item of View.at(keyspace, revision || keyspace.revision, query, () => {}).entries(
+    query,
+  )) {
+    bytes += ITEM_HEADER_BYTES + item.key.length + (keysOnly ? 0 : item.value.length)
+    if (items.length >= limit || (items.length > 0 && bytes > LIST_BYTES_MAX)) {
+      return { items, more: true, ...revisions }
+    }
+    items.push(keysOnly ? keyOnly(item) : item)
+  }
+  return { items, more: false, ...revisions }
 }
 
 /** As encodeKvGot, which would write each field again. The caller lets go of a small answer soon. */

@@ -38,6 +38,7 @@ test('a cluster with 0.1.0 refuses them by code, and the adapters work all the s
     for (const { code, maybeApplied } of refusals)
       assert.equal([code, maybeApplied], ['unsupported', false])
     if (at === 0) assert.is(await db.ttl('a').catch(({ code }) => code), 'unsupported')
+    if (at === 0) assert.is(await db.list('', { to: 'b' }).catch(({ code }) => code), 'unsupported')
     await unstorageDriver(db).setItem('day', 'v', { ttl: 86_400 })
     assert.ok((await db.getItem('unstorage/day'))?.lease)
     for (const useKeyPrefix of [true, false]) {

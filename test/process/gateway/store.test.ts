@@ -64,6 +64,51 @@ store('the routes of keys', async () => {
   await node.call('DELETE /v1/kv', 200, { query: { prefix: 'a' } })
 })
 
+store('ranges and past reads, through the library, the routes and the commands', async () => {
+  for (const name of ['r/a', 'r/b', 'r/c']) await client.put(name, 'old')
+  const { revision } = await client.put('r/d', 'old')
+  await client.put('r/b', 'new')
+  await client.delete('r/c')
+  const latest = (await client.put('r/bb', 'new')).revision
+  const pairs = (items: readonly { key: string; value: string }[]) =>
+    items.map(({ key, value }) => `${key}=${value}`)
+
+  assert.is(await client.get('r/c', { atRevision: revision }), 'old')
+  assert.is(await client.get('r/d', { atRevision: revision - 1 }), null)
+  const page = await client.list('r/', { from: 'r/b', to: 'r/d' })
+  assert.equal([pairs(page.items), page.revision], [['r/b=new', 'r/bb=new'], latest])
+  const past = await client.list('r/', { atRevision: revision, after: 'r/a', limit: 2 })
+  assert.equal(
+    [pairs(past.items), past.more, past.revision],
+    [['r/b=old', 'r/c=old'], true, revision],
+  )
+  const future = await client.get('r/a', { atRevision: latest + 1 }).catch((error) => error)
+  assert.is(future.code, 'bad-request')
+  assert.instance(await client.list('', { atRevision: 0 }).catch((error) => error), TypeError)
+
+  const query = { revision: `${revision}` }
+  assert.is(await node.call('GET /v1/kv/{key}', 200, { path: { key: 'r/c' }, query }), 'old')
+  const listed = Object(
+    await node.call('GET /v1/kv', 200, { query: { ...query, from: 'r/b', to: 'r/d' } }),
+  )
+  assert.equal([pairs(listed.items), listed.revision], [['r/b=old', 'r/c=old'], revision])
+
+  const at = ['--revision', `${revision}`]
+  assert.is((await command(['get', 'r/b', ...at])).value, 'old')
+  const printed = await command(['list', '--from', 'r/c', '--to', 'r0', ...at])
+  assert.equal(pairs(printed.items), ['r/c=old', 'r/d=old'])
+
+  const compaction = { method: 'POST', body: JSON.stringify({ revision: latest }) }
+  assert.is(
+    (await fetch(`${node.url.replace(/^ws/, 'http')}/v3/kv/compaction`, compaction)).status,
+    200,
+  )
+  const gone = await client.list('r/', { atRevision: revision }).catch((error) => error)
+  assert.is(gone.code, 'compacted')
+  await node.call('GET /v1/kv', 410, { query })
+  await node.call('GET /v1/kv/{key}', 410, { path: { key: 'r/c' }, query })
+})
+
 store('the routes of transactions and leases', async () => {
   const txn = (status: number, body: Record<string, unknown>, isWrong = false) =>
     node.call('POST /v1/txn', status, { body, isWrong })

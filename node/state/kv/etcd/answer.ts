@@ -21,8 +21,8 @@ export const ALLOWANCES = {
   query: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
   /** Every member makes the answer and keeps it for repeats, and it must fit into a frame to the follower that asked. */
   write: { bytes: 8 * 1024 * 1024, items: 4_000_000 },
-  /** An operation that turns out to only read, such as a failed compare-and-swap. Beyond this it is asked again as a query. */
-  loggedRead: { bytes: 4096, items: 256 },
+  /** An operation that turns out to only read single keys, such as a failed compare-and-swap. Beyond this it is asked again as a query. */
+  loggedRead: { bytes: 4096, items: Number.POSITIVE_INFINITY },
 } as const satisfies Record<string, Allowance>
 
 const NOTHING = new Uint8Array(0)
@@ -51,7 +51,6 @@ export class Answer {
   /** From now on a request that passes the allowance of a logged read is `misrouted`. */
   onlyReads(): void {
     this.#allowance = ALLOWANCES.loggedRead
-    this.#items = 0
   }
 
   readonly spend = (items: number): void => {
@@ -78,6 +77,11 @@ export class Answer {
   expect(count: number): void {
     if (count * KEY_VALUE_HEADER_BYTES <= this.#allowance.bytes) return
     throw this.#exceeded('answer-too-large')
+  }
+
+  finish(): Uint8Array {
+    if (this.writer.length > this.#allowance.bytes) throw this.#exceeded('answer-too-large')
+    return this.writer.finish()
   }
 
   #exceeded(failure: EtcdFailure): Failed {

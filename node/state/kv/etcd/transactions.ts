@@ -64,12 +64,15 @@ class Run {
     const decided = this.#decide(request, steps)
     const writes = steps.some(({ type }) => type !== 'range')
     if (writes && !this.#isLogged) throw new Failed('misrouted')
-    if (!writes && this.#isLogged) this.#answer.onlyReads()
+    if (!writes && this.#isLogged) {
+      if (!steps.every(isPlainGet)) throw new Failed('misrouted')
+      this.#answer.onlyReads()
+    }
     // In this order etcd finds its errors.
     for (const step of steps) if (step.type === 'put') this.#checkPut(step)
     for (const step of steps) if (step.type === 'range') this.#checkRevision(step)
     this.#run(decided)
-    const result = this.#answer.writer.finish()
+    const result = this.#answer.finish()
     // The revision of the outermost transaction is known only now.
     if (decided.type === 'txn') result.set(headOfTxn(this.#revision))
     this.#commit()
@@ -168,6 +171,10 @@ class Run {
       else while (deleteRange(keyspace, change, revision).more);
     }
   }
+}
+
+function isPlainGet(step: Step): boolean {
+  return step.type === 'range' && step.rangeEnd.length === 0 && step.revision <= 0
 }
 
 function headOfTxn(revision: number): Uint8Array {

@@ -1,0 +1,63 @@
+/** The query `range`: one page of the keys between two bounds, now or at a past revision. Pure. */
+import { ByteReader, ByteWriter, compareBytes } from '../bytes.ts'
+import { keyAfter, rangeOf } from './keys.ts'
+import { decodeKvList, encodeKvList, type KvList, type KvQuery } from './queries.ts'
+
+export type RangeQuery = Extract<KvQuery, { readonly type: 'range' }>
+
+/** It has no items when the revision that was asked for lies outside these two. */
+export interface RangePage extends KvList {
+  readonly oldestRevision: number
+  readonly latestRevision: number
+}
+
+/** What narrows a list. `revision` 0: the present. */
+export interface ListBounds {
+  readonly from: Uint8Array | null
+  readonly to: Uint8Array | null
+  readonly revision: number
+}
+
+export function rangeOfList(
+  list: Omit<Extract<KvQuery, { readonly type: 'list' }>, 'type'>,
+  bounds: ListBounds,
+): RangeQuery {
+  const { prefix, after, limit, keysOnly } = list
+  const starts = [prefix, after && keyAfter(after), bounds.from].filter((one) => one !== null)
+  const ends = [rangeOf(prefix).to, bounds.to].filter((one) => one !== null)
+  const from = starts.sort(compareBytes).at(-1) ?? prefix
+  const to = ends.sort(compareBytes)[0] ?? null
+  return { type: 'range', from, to, revision: bounds.revision, limit, keysOnly }
+}
+
+export function rangeOfKey(key: Uint8Array, revision: number): RangeQuery {
+  return { type: 'range', from: key, to: keyAfter(key), revision, limit: 1, keysOnly: false }
+}
+
+/** Why the page does not show `revision`; null: it does. */
+export function revisionMistake(
+  { oldestRevision, latestRevision }: Omit<RangePage, keyof KvList>,
+  revision: number,
+): readonly [code: 'bad-request' | 'compacted', message: string] | null {
+  if (revision > latestRevision) {
+    return ['bad-request', `revision ${revision} is in the future; the latest is ${latestRevision}`]
+  }
+  if (revision === 0 || revision >= oldestRevision) return null
+  return [
+    'compacted',
+    `revision ${revision} is forgotten; the oldest one left is ${oldestRevision}`,
+  ]
+}
+
+export function encodeRangePage(page: RangePage): Uint8Array {
+  const list = encodeKvList(page)
+  const writer = new ByteWriter(8 + 8 + list.length)
+  return writer.u64(page.oldestRevision).u64(page.latestRevision).raw(list).finish()
+}
+
+export function decodeRangePage(bytes: Uint8Array): RangePage {
+  const reader = new ByteReader(bytes)
+  const [oldestRevision, latestRevision] = [reader.u64(), reader.u64()]
+  const { items, more } = decodeKvList(reader.rest())
+  return { items, more, oldestRevision, latestRevision }
+}

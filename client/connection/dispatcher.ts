@@ -38,7 +38,7 @@ import { requireSendable, sizeOfRequest } from './request-size.ts'
  */
 const ATTEMPT_MS = 4_000
 /** An attempt gets more time for the unanswered bytes, at this rate. On a slow line each repeat would be replicated again. */
-const ATTEMPT_BYTES_PER_MS = 64
+const ATTEMPT_BYTES_PER_MS = 16
 /** Between a passing refusal and the next attempt; doubles up to the second one, with jitter. */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500

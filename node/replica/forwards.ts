@@ -21,8 +21,11 @@ export interface Forward {
 const IDS_PER_LIFE = 2 ** 20
 /** The wait doubles at most this often. */
 const DOUBLINGS_MAX = 5
-/** The wait is longer by its own length for this many bytes of unanswered writes: they may all be in front of it on a slow line. */
-const BYTES_PER_PATIENCE = 64 * 1024
+/**
+ * The wait is longer by its own length for this many bytes of unanswered writes. They may all be in front of it, and pass a slow line
+ * twice: to the leader, and to a majority.
+ */
+const BYTES_PER_PATIENCE = 16 * 1024
 
 export class Forwards {
   readonly #patienceTicks: number

@@ -127,6 +127,7 @@ export class PeerLink implements Link {
   readonly #queue: SendQueue
   readonly #parts = new PartJoiner()
   #pingNonce = 0
+  #lastSampleMs = 0
   /** When each unanswered ping left: on a slow link several are under way. */
   readonly #pingsSent = new Map<number, number>()
   #probes: ((alive: boolean) => void)[] = []
@@ -462,10 +463,12 @@ export class PeerLink implements Link {
     const nowMs = this.#options.clock.nowMs()
     this.answeredMs = nowMs
     const sample = nowMs - sentMs
-    // A fast answer shows the true round trip. A slow one may show only that one end was busy for a moment, or that
+    // A fast answer shows the true round trip. A single slow one may show only that one end was busy for a moment, or that
     // the ping stood behind this link's own data.
     if (this.rttMs === null || sample < this.rttMs) this.rttMs = sample
-    else if (this.#queue.isLight) this.rttMs += (sample - this.rttMs) / 8
+    else if (this.#queue.isLight)
+      this.rttMs += Math.max(0, Math.min(sample, this.#lastSampleMs) - this.rttMs) / 8
+    this.#lastSampleMs = sample
     for (const finish of [...this.#probes]) finish(true)
   }
 

@@ -390,11 +390,16 @@ export class PeerTransport implements Transport {
       // After a stall of this very process the pongs may lie unread in the sockets.
       if (stalled) link.receivedMs = nowMs
       link.noteReceived(nowMs)
-      if (nowMs - link.receivedMs > linkTimeoutMs) this.#table.close(link, 'ping-timeout')
+      // A lost packet is repeated after a few round trips, and holds up all that follow it.
+      const repeatMs = Math.min(linkTimeoutMs, 4 * (link.rttMs ?? 0))
+      if (nowMs - link.receivedMs > linkTimeoutMs + repeatMs)
+        this.#table.close(link, 'ping-timeout')
       else if (
         nowMs - link.receivedMs >= pingMs ||
         nowMs - link.sentMs >= pingMs ||
-        nowMs - link.answeredMs > RTT_SAMPLE_MS
+        nowMs - link.answeredMs > RTT_SAMPLE_MS ||
+        // The first sample may be from a process that was still starting.
+        nowMs - link.upMs < 3 * pingMs
       )
         link.ping()
     }

@@ -7,6 +7,7 @@ import type { Channel } from '../../protocol/secure/channel.ts'
 import type { Clock } from './clock.ts'
 import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
 import { firstPart, splitPart } from './frame-parts.ts'
+import { HeartbeatEcho } from './heartbeat-echo.ts'
 import { ORDERED_LANES, type OrderedLane } from './link-exit.ts'
 import { SendWindow } from './send-window.ts'
 
@@ -31,6 +32,7 @@ export class SendQueue {
   readonly #channel: Channel
   readonly #options: SendQueueOptions
   readonly #window = new SendWindow()
+  readonly #echo = new HeartbeatEcho()
   readonly #urgent: WireFrame[] = []
   /** Relayed links: they carry heartbeats too, and have windows of their own. */
   readonly #circuits: WireFrame[] = []
@@ -145,7 +147,15 @@ export class SendQueue {
     const { clock, clusterId } = this.#options
     while (!this.#blocked && this.#hasDue) {
       this.sentMs = clock.nowMs()
-      const batch = encodeBatch(clusterId(), this.#takeBatch(), this.#channel)
+      const waitingBytes = this.#waitingBytes
+      const frames = this.#takeBatch()
+      const echo = this.#echo.after(
+        waitingBytes - this.#waitingBytes,
+        this.#window.pieceBytes,
+        this.sentMs,
+      )
+      if (echo !== null) frames.push(echo)
+      const batch = encodeBatch(clusterId(), frames, this.#channel)
       this.#blocked = !this.#channel.write(batch)
     }
   }
@@ -159,7 +169,10 @@ export class SendQueue {
     let urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
     // Half of a batch remains for this node's own Appends.
     urgentBytes += this.#take(this.#circuits, taken, batchBytesMax / 2 - urgentBytes)
-    for (const frame of taken) if (frame.type === 'ping') window.pinged(frame.nonce, this.sentMs)
+    for (const frame of taken) {
+      if (frame.type === 'ping') window.pinged(frame.nonce, this.sentMs)
+      else this.#echo.note(frame, this.sentMs)
+    }
     if (window.isFull || this.#urgent.length > 0) return taken
     const pieceBytes = Math.min(window.pieceBytes, batchBytesMax)
     let bytes = 0
@@ -177,11 +190,11 @@ export class SendQueue {
     return taken
   }
 
-  /** Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for the window's ping. */
+  /** Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for the window's ping and an echo. */
   #take(lane: WireFrame[], taken: WireFrame[], bytesMax: number): number {
     let bytes = 0
     let count = 0
-    for (; count < lane.length && taken.length < FRAMES_MAX - 1; count++) {
+    for (; count < lane.length && taken.length < FRAMES_MAX - 2; count++) {
       const frame = lane[count] as WireFrame
       const size = frameBytes(frame)
       if (taken.length > 0 && bytes + size > bytesMax) break

@@ -9,7 +9,10 @@ import {
 import type { SnapshotOffer } from '../../../../node/raft/snapshots.ts'
 import type { ConfigurationRecord, PeerId } from '../../../../node/raft/types.ts'
 import type { Captured } from '../../../../node/replica/replica.ts'
-import { SnapshotFetching } from '../../../../node/snapshots/snapshot-fetching.ts'
+import {
+  type FetchingParts,
+  SnapshotFetching,
+} from '../../../../node/snapshots/snapshot-fetching.ts'
 import { SnapshotSending } from '../../../../node/snapshots/snapshot-sending.ts'
 import { SnapshotTaking } from '../../../../node/snapshots/snapshot-taking.ts'
 import type { StateRestorer } from '../../../../node/state/applied-state.ts'
@@ -112,7 +115,7 @@ class Target {
   readonly failures: string[] = []
   readonly fetching: SnapshotFetching
 
-  constructor(files?: MemorySnapshots['files']) {
+  constructor(files?: MemorySnapshots['files'], parts: Partial<FetchingParts> = {}) {
     const known = files === undefined ? {} : { files }
     this.storage = new MemorySnapshots({ ...known, soon: this.later.soon })
     const pieces: string[] = []
@@ -133,6 +136,7 @@ class Target {
       began: () => {},
       loaded: () => this.loaded.push(pieces.splice(0).join('')),
       failed: (error: StorageError) => this.failures.push(error.code),
+      ...parts,
     })
   }
 
@@ -266,6 +270,34 @@ fetching('lost chunks are asked for again, repeated and odd ones are ignored', (
   assert.is(target.fetching.progress?.bytes, 0)
   exchange(target, source)
   assert.equal(target.loaded, [TEXTS.join('')])
+})
+
+fetching('on a slow line no pull is repeated while chunks come', () => {
+  const [source, target] = [new Source(), new Target()]
+  target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
+  for (let served = 0; served < target.frames.length; served++) {
+    const { frame: pull } = target.frames[served] as { frame: PeerFrame & { type: 'snapshotPull' } }
+    source.sending.onPull('t', pull)
+    source.later.run()
+    target.fetching.tick()
+    for (const { frame } of source.frames.splice(0)) {
+      if (frame.type === 'snapshotChunk') target.fetching.onChunk('s', frame)
+    }
+    target.later.run()
+  }
+  assert.equal(target.loaded, [TEXTS.join('')])
+  assert.equal(target.offsets, [...new Set(target.offsets)])
+})
+
+fetching('it pulls more as more comes, but not from a node of feature level 1', () => {
+  const pullsAfterTwoRounds = (isNew: boolean): number => {
+    const source = new Source()
+    const target = new Target(undefined, { pullsMax: 32, servesMany: () => isNew })
+    target.fetching.onOffer(offerOf('s', source.take(9, [...TEXTS, ...TEXTS, ...TEXTS])))
+    exchange(target, source, 2)
+    return target.frames.length
+  }
+  assert.equal([true, false].map(pullsAfterTwoRounds), [2 * PULLS, PULLS])
 })
 
 fetching('damaged bytes are noticed, and it begins anew after a rest', () => {

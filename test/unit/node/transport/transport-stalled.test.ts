@@ -105,8 +105,9 @@ stalled('a heartbeat overtakes the data of streams', async () => {
   const message = { type: 'heartbeat', term: 1, commit: 0, readRound: 0 } as const
   assert.is(a.transport.send(b.identity, [{ type: 'raft', message }]), true)
   for (const socket of b.sockets) socket.resume()
-  await eventually('all frames', () => b.frames.length === 401)
-  assert.is.not(b.frames.at(-1)?.frame.type, 'raft')
+  const types = (): string[] => b.frames.map(({ frame }) => frame.type)
+  await eventually('all frames', () => types().filter((type) => type === 'stream').length === 400)
+  assert.is(types().indexOf('raft'), 0)
 })
 
 stalled('a process that was frozen is replaced by its successor', async () => {

@@ -1,0 +1,35 @@
+/**
+ * Repeats a link's last heartbeat, or answer to one, between its data. A window's worth of data is written in one instant and takes up to
+ * a second to arrive, more when the link also carries circuits. Without a heartbeat in between, the peer would hear nothing for that long.
+ * To Raft this is a network that duplicates a message. It must never repeat an old one: its sender may not lead any more.
+ */
+import type { WireFrame } from './codec.ts'
+
+/** A follower answers every third heartbeat. */
+const AGE_MS_MAX = 400
+const SPACING_BYTES_MIN = 16 * 1024
+
+export class HeartbeatEcho {
+  #last: WireFrame | null = null
+  #lastMs = 0
+  #bytesSince = 0
+
+  /** Call it for each urgent frame that leaves. */
+  note(frame: WireFrame, nowMs: number): void {
+    if (frame.type !== 'raft') return
+    const { type } = frame.message
+    if (type === 'appendResponse' || type === 'installSnapshot') return
+    // Any other message belongs to an election.
+    this.#last = type === 'heartbeat' || type === 'heartbeatResponse' ? frame : null
+    this.#lastMs = nowMs
+    this.#bytesSince = 0
+  }
+
+  /** The frame to send behind these bytes, at most once in `spacingBytes`. */
+  after(bytes: number, spacingBytes: number, nowMs: number): WireFrame | null {
+    this.#bytesSince += bytes
+    if (this.#bytesSince < Math.max(spacingBytes, SPACING_BYTES_MIN)) return null
+    this.#bytesSince = 0
+    return nowMs - this.#lastMs <= AGE_MS_MAX ? this.#last : null
+  }
+}

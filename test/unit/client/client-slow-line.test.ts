@@ -1,0 +1,71 @@
+// long
+/** A value that takes longer on the line than a node may be silent: the client keeps its connection, and sends it once. */
+import { once } from 'node:events'
+import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { topicWebSocket } from '../../../client/connection/topic-web-socket.ts'
+import { type ConnectOptions, connect } from '../../../client/node.ts'
+import type { AcceptClient } from '../../../node/transport/peer-link.ts'
+import { createTransport } from '../../../node/transport/web-socket-transport.ts'
+import { closeLabs, type Lab, openLab } from '../../support/gateway-lab.ts'
+import { CAPABILITY, TestPeer } from '../../support/network/transport-lab.ts'
+
+const DELAY_MS = 100
+const BYTES_PER_MS = 180
+const PACKET_BYTES = 8192
+const VALUE = 'v'.repeat(900_000)
+
+test.after(closeLabs)
+
+/** Accepts everything at once, as a socket's buffer does. */
+function carry(from: Socket, to: Socket): void {
+  let freeMs = 0
+  let last: Promise<unknown> = Promise.resolve()
+  from.on('error', () => {}).on('close', () => to.destroy())
+  from.on('data', (chunk: Buffer) => {
+    for (let at = 0; at < chunk.length; at += PACKET_BYTES) {
+      const packet = chunk.subarray(at, at + PACKET_BYTES)
+      freeMs = Math.max(freeMs, performance.now()) + packet.length / BYTES_PER_MS
+      const due = new Promise((resolve) =>
+        setTimeout(resolve, freeMs + DELAY_MS - performance.now()),
+      )
+      last = Promise.all([last, due]).then(() => to.write(packet))
+    }
+  })
+}
+
+/** Returns how many connections a put and a get took. */
+async function connectionsOf(port: number, options: ConnectOptions): Promise<number> {
+  let connections = 0
+  const line = createServer((near) => {
+    const far = connectSocket(port, '127.0.0.1')
+    connections++
+    carry(near, far)
+    carry(far, near)
+  }).listen(0, '127.0.0.1')
+  await once(line, 'listening')
+  const url = `ws://127.0.0.1:${(line.address() as AddressInfo).port}`
+  const db = await connect(url, { ...options, followLeader: false, timeoutMs: 25_000 })
+  try {
+    await db.put('large', VALUE)
+    assert.ok((await db.get('large')) === VALUE)
+    return connections
+  } finally {
+    db.close()
+    line.close()
+  }
+}
+
+test('with a token and with the topic', async () => {
+  const lab: Lab = await openLab({
+    onPeerUpgrade: (...upgrade) => peer.transport.handleUpgrade(...upgrade),
+  })
+  const acceptClient: AcceptClient = (channel, hello) => lab.gateway.accept(channel, hello, 0)
+  const peer = new TestPeer(`ws://127.0.0.1:${lab.port}`, { acceptClient }, createTransport).start()
+  const WebSocket = topicWebSocket({ capability: CAPABILITY, role: 'write' })
+  const counts = Promise.all([{}, { WebSocket }].map((options) => connectionsOf(lab.port, options)))
+  assert.equal(await counts.finally(() => peer.close()), [1, 1])
+})
+
+test.run()

@@ -1,0 +1,81 @@
+/** Large frames in parts: what the queue of a link writes, and what the other end makes of it. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { decodeBatch, frameBytes, type WireFrame } from '../../../../node/transport/codec.ts'
+import { firstPart, type Part, PartJoiner } from '../../../../node/transport/frame-parts.ts'
+import { SendQueue, WAITING_FRAME_BYTES } from '../../../../node/transport/send-queue.ts'
+import type { Channel } from '../../../../protocol/secure/channel.ts'
+
+const body = Uint8Array.from({ length: 300_001 }, (_, at) => at % 251)
+const LARGE: WireFrame = { type: 'founding', body }
+const CHUNK: WireFrame = { type: 'snapshotChunk', checksum: 'a'.repeat(64), offset: 0, bytes: body }
+const URGENT: WireFrame = { type: 'report', body: Uint8Array.of(1) }
+const SMALL: WireFrame = { type: 'removed' }
+
+/** Pushes the frames one by one, and only then answers the pings. */
+function carried(
+  frames: readonly WireFrame[],
+  maySplit: boolean,
+): { types: string[]; read: WireFrame[] } {
+  const written: WireFrame[] = []
+  const write = (bytes: Uint8Array): boolean => written.push(...decodeBatch(bytes).frames) > 0
+  const clock = { nowMs: () => 0, later: () => () => {} }
+  const queue = new SendQueue({ write, pendingBytes: 0 } as Channel, {
+    clock,
+    clusterId: () => null,
+    batchBytesMax: 1 << 20,
+  })
+  queue.maySplit = maySplit
+  for (const frame of frames) queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
+  const joiner = new PartJoiner()
+  const read: WireFrame[] = []
+  // The loop also visits what a pong releases.
+  for (const frame of written) {
+    if (frame.type === 'ping') queue.pongCame(frame.nonce)
+    else read.push(...(frame.type === 'part' ? (joiner.add(frame)?.frames ?? []) : [frame]))
+  }
+  assert.is(queue.bytes, 0)
+  return { types: written.map(({ type }) => type), read }
+}
+
+test('urgent frames pass between the parts, and each lane keeps its order', () => {
+  assert.equal(carried([CHUNK, LARGE, SMALL, URGENT], true).read, [URGENT, LARGE, SMALL, CHUNK])
+})
+
+test('a heartbeat is repeated between data, but not once its sender has resigned', () => {
+  const heartbeat: WireFrame = {
+    type: 'raft',
+    message: { type: 'heartbeat', term: 2, commit: 1, readRound: 0 },
+  }
+  const resigned: WireFrame = { type: 'raft', message: { type: 'resigned', term: 2 } }
+  const { read } = carried([heartbeat, LARGE], true)
+  assert.ok(read.length > 5)
+  assert.equal(
+    read.filter(({ type }) => type === 'raft'),
+    new Array(read.length - 1).fill(heartbeat),
+  )
+  assert.equal(carried([heartbeat, resigned, LARGE], true).read, [heartbeat, resigned, LARGE])
+})
+
+test('a peer of feature level 1 gets no parts', () => {
+  const { types, read } = carried([LARGE, LARGE, URGENT], false)
+  assert.not.ok(types.includes('part'))
+  assert.equal(read, [LARGE, URGENT, LARGE])
+})
+
+test('parts that do not fit are malformed', () => {
+  const part: Part = { type: 'part', isChunk: false, sizeBytes: 30, body: new Uint8Array(20) }
+  const cases: readonly (readonly [Part[], RegExp])[] = [
+    [[{ ...part, sizeBytes: 2 ** 32 - 1 }], /too large/],
+    [[part, part], /does not fit/],
+    [[part, { ...part, sizeBytes: 40 }], /does not fit/],
+    [[{ ...part, sizeBytes: 0, body: new Uint8Array() }], /too short/],
+    [[firstPart(null, part, false)], /holds parts/],
+  ]
+  for (const [parts, problem] of cases) {
+    const joiner = new PartJoiner()
+    assert.throws(() => parts.map((one) => joiner.add(one)), problem)
+  }
+})
+
+test.run()

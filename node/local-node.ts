@@ -7,8 +7,9 @@ import { randomBytes } from 'node:crypto'
 import { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { CallOptions, Client } from '../client/client.ts'
-import { reachableUrls } from '../discovery/addresses.ts'
+import { reachableHosts, reachableUrls } from '../discovery/addresses.ts'
 import { discover, type NetworkDiscovery } from '../discovery/all.ts'
+import { UNKNOWN_NAT } from '../discovery/nat.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
 import { lazyDelegate } from './local/delegate.ts'
@@ -410,6 +411,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         runNodeVerb({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
+      surroundings: {
+        view: () => this.#discovery?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
+        listener: () => ({
+          port: this.#port,
+          localAddress: reachableHosts(options.listen.host)[0] ?? null,
+        }),
+      },
       meter: this.#meter,
       report: (readings) =>
         reportMetrics(this.#meter, { ...readings, clients: this.#gateway.clientCount }),

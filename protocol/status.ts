@@ -1,4 +1,5 @@
 /** What a node tells its clients: its status, its leader, and what a change did. Types only. */
+import type { Carrier } from './carriers.ts'
 
 export interface NodeStatus {
   /** Of raft-p2p on this node. */
@@ -51,22 +52,61 @@ export interface NodeStatus {
   readonly stateHashes: readonly StateHash[]
   /** Voters that a write needs, and voters that are alive as the leader sees it. Without a leader: those that this node reaches. */
   readonly quorum: { readonly needed: number; readonly alive: number }
-  /** Before the cluster forms: the nodes that are present, those that are needed, and those that it waits for. */
+  /** Before the cluster forms: the nodes that are present, those that are needed, those that it waits for, and pairs of present ones without a link. */
   readonly founding: {
     readonly have: number
     readonly need: number
     readonly missing: readonly string[]
+    readonly unlinked?: readonly (readonly string[])[]
   } | null
   /** The members of the committed configuration. */
   readonly members: readonly MemberStatus[]
   /** The nodes that wait for admission and have a link to this one. Older nodes do not tell. */
-  readonly applicants?: readonly Pick<MemberStatus, 'nodeId' | 'name' | 'url'>[]
+  readonly applicants?: readonly Pick<
+    MemberStatus,
+    'nodeId' | 'name' | 'url' | 'carrier' | 'relay'
+  >[]
   /** The alarms that stand on this node. */
   readonly alarms: readonly Alarm[]
   /** Of this node and of each member that it has a link to. Absent on a simulated node. */
   readonly reports?: readonly MemberReport[]
+  /** The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated and older nodes. */
+  readonly network?: NetworkStatus
+  /** The election timeout that this node uses. Absent on blank and older nodes. */
+  readonly electionMs?: number | undefined
   /** Since this node started. */
   readonly uptimeMs: number
+}
+
+/** As the DHT shows it. */
+export interface NetworkStatus {
+  /** `open`: no NAT. `keeps-ports`: one outside port for all destinations. `random-ports`: another for each. `unknown` without a DHT on other machines. */
+  readonly nat: 'open' | 'keeps-ports' | 'random-ports' | 'unknown'
+  /** The IPv4 address at which other networks see this node. */
+  readonly outsideAddress: string | null
+  /** This machine's address in its own network. */
+  readonly localAddress: string | null
+  /** The TCP port of this node: the one to forward. */
+  readonly port: number
+  /** Nodes of the topic without a link to this one that run, or that it waits for and that are behind another router. */
+  readonly unreached: readonly UnreachedStatus[]
+}
+
+export interface UnreachedStatus {
+  /** Its public key, 64 hex digits. */
+  readonly nodeId: string
+  /** Null unless it is a member. */
+  readonly name: string | null
+  /** As it says of itself. */
+  readonly nat: NetworkStatus['nat']
+  /** That of its router; null without one. */
+  readonly outsideAddress: string | null
+  /** How long the link has been missing. */
+  readonly forMs: number
+  /** It has answered through the DHT for some seconds. False: it may have stopped, or it cannot answer, as on Bun and Deno. */
+  readonly isRunning: boolean
+  /** The alarm `unreachable` names it. */
+  readonly isOverdue: boolean
 }
 
 /** What a member said of itself, about a second ago. */
@@ -165,8 +205,12 @@ export interface MemberStatus {
   readonly matchIndex: number | null
   /** How many entries it is behind the leader's log; null without a leader's report. */
   readonly lag: number | null
-  /** From this node to the member. */
+  /** From this node to the member. `direct`: there is a link, over any carrier. */
   readonly link: 'direct' | 'down' | 'self'
+  /** What that link runs over; null without a link. Absent on older nodes. */
+  readonly carrier?: Carrier | null
+  /** The name of the node that relays that link, if one does. Absent on older nodes. */
+  readonly relay?: string | null
   /** The round-trip time of that link; null when there is no measurement. */
   readonly rttMs: number | null
 }

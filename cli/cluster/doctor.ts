@@ -21,6 +21,7 @@ import {
   checkRuntime,
   checkUdp,
 } from './machine-checks.ts'
+import { networkChecks } from './network-checks.ts'
 import { checkProxies } from './proxy-check.ts'
 import { type Look, paintOf, stepLines, wrapped } from './status-screen.ts'
 
@@ -34,6 +35,8 @@ const MARKS = {
 /** The findings that have a check of their own. All others belong to `cluster`. */
 const CHECK_OF: ReadonlyMap<string, string> = new Map([
   ['clock-wrong', 'clocks'],
+  ['unreachable', 'links'],
+  ['timeouts-short', 'timeouts'],
   ...['second-cluster', 'two-clusters', 'other-cluster'].map((kind) => [kind, 'topic'] as const),
   ...['not-founded', 'expect-differs', 'founders-differ', 'founder-key'].map(
     (kind) => [kind, 'founders'] as const,
@@ -67,7 +70,13 @@ export const doctor: Run = async (invocation) => {
   const byCluster = new Map(statuses.map((one) => [`${one.topic} ${one.clusterId}`, one]))
   for (const status of byCluster.values()) checks.push(...clusterChecks(status))
   if (statuses.length === 0) {
-    checks.push(check('cluster', 'skipped', 'clocks, topic and founders need a node that answers'))
+    checks.push(
+      check(
+        'cluster',
+        'skipped',
+        'NAT, links, timeouts, clocks, topic and founders need a node that answers',
+      ),
+    )
   }
   const ok = checks.every(({ result }) => result !== 'failed')
   const lines = checks.flatMap((one) => linesOf(one, viewOf(invocation)))
@@ -148,6 +157,7 @@ export function clusterChecks(status: NodeStatus): Check[] {
   const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])
   const spreadMs = Math.max(0, ...offsetsMs) - Math.min(0, ...offsetsMs)
   const passing = [
+    ...networkChecks(status),
     offsetsMs.length < 2
       ? check('clocks', 'skipped', 'no other member has told its time yet')
       : check('clocks', 'ok', `${offsetsMs.length} members differ by ${durationText(spreadMs)}`),

@@ -9,6 +9,7 @@ import {
   type Step,
   sizeText,
 } from '../../protocol/diagnosis/diagnosis.ts'
+import { linkText } from '../../protocol/diagnosis/reach.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
 import { harmless } from '../output/words.ts'
@@ -31,12 +32,12 @@ const TONES = {
 /** The findings stand last, next to the prompt. */
 export function statusScreen(status: NodeStatus, look: Look): string {
   const head = ['LINK', 'LAG', 'RTT', 'FSYNC', 'URL']
-  const table = memberTable(status, look, head, ({ link, lag, rttMs, url }, report) => [
-    link,
-    lag,
-    timeCell(rttMs),
+  const table = memberTable(status, look, head, (member, report) => [
+    linkText(member),
+    member.lag,
+    timeCell(member.rttMs),
     timeCell(report?.fsync?.meanMs),
-    url,
+    member.url,
   ])
   const findings = diagnose(status).findings.map((one) => findingLines(one, look))
   return screenOf([[verdict(status, look)], facts(status, look), table, ...findings])

@@ -3,6 +3,7 @@
 import type { NodeStatus } from '../../client/client.ts'
 import { CommandError, EXIT } from '../../protocol/command-error.ts'
 import { admitCommand, awaitsAdmission, diagnose } from '../../protocol/diagnosis/diagnosis.ts'
+import { linkText } from '../../protocol/diagnosis/reach.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
@@ -71,15 +72,24 @@ function membersText({ members, applicants = [] }: NodeStatus, view: View): stri
       String(member.memberId),
       member.name,
       member.isLeader ? 'leader' : member.role === 'learner' ? 'stand-by' : member.role,
-      member.link,
+      linkText(member),
       member.lag === null ? '-' : String(member.lag),
       member.rttMs === null ? '-' : `${member.rttMs.toFixed(1)} ms`,
       member.url ?? '-',
       member.nodeId.slice(0, 12),
     ].map((cell) => harmless(cell)),
   )
-  for (const { name, url, nodeId } of applicants) {
-    const cells = ['-', name, 'waits', 'direct', '-', '-', url ?? '-', nodeId.slice(0, 12)]
+  for (const { name, url, nodeId, ...carried } of applicants) {
+    const cells = [
+      '-',
+      name,
+      'waits',
+      linkText({ link: 'direct', ...carried }),
+      '-',
+      '-',
+      url ?? '-',
+      nodeId.slice(0, 12),
+    ]
     rows.push(cells.map((cell) => harmless(cell)))
   }
   const head = ['ID', 'NAME', 'ROLE', 'LINK', 'LAG', 'RTT', 'URL', 'KEY']

@@ -15,6 +15,7 @@ import {
   type NoticeLevel,
   pledgeConditions,
   presentFounders,
+  unlinkedFounders,
 } from './notices.ts'
 import {
   diskOf,
@@ -83,6 +84,8 @@ export interface FoundingStatus {
   readonly have: number
   readonly need: number
   readonly missing: readonly string[]
+  /** Pairs of names; absent when no missing link holds the founding up. */
+  readonly unlinked?: readonly (readonly string[])[]
 }
 
 export class Founding {
@@ -147,7 +150,13 @@ export class Founding {
     if (!mayFound) return { have: 0, need: 1, missing: ['a member of the cluster'] }
     const here = presentFounders(this.#mode, this.#knowledge).map((shown) => shown.nodeKey)
     const missing = (founders ?? []).filter((key) => !here.includes(key))
+    const settled = this.#stableMs >= STABLE_MS
+    const pairs = unlinkedFounders({ mode: this.#mode, knowledge: this.#knowledge, settled })
+    const unlinked = pairs.map((pair) =>
+      pair.map(({ name, nodeKey }) => name || nodeKey.slice(0, 8)),
+    )
     return {
+      ...(unlinked.length > 0 && { unlinked }),
       have: Math.min(here.length, size),
       need: size,
       missing: missing.map((key) => key.slice(0, 8)),

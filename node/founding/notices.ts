@@ -77,19 +77,29 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
   if (visibleClusters(view).length > 0) return conditions
   const here = presentFounders(mode, knowledge)
   if (mode.size > 1) conditions.push(waiting(here, mode.size))
-  const candidates = knowledge.candidatesAmong(knowledge.agreeing())
-  if (
-    facts.settled &&
-    candidates.length >= mode.size &&
-    firstClique(candidates, mode.size) === null
-  ) {
-    const shown = (key: string) => label(here.find((node) => node.nodeKey === key) as NamedNode)
-    const pairs = unlinkedPairs(candidates, PAIRS_SHOWN_MAX)
-    const unlinked = pairs.map(([a, b]) => `${shown(a)} and ${shown(b)}`).join('; ')
-    const text = `Enough nodes are here, but these cannot connect to each other: ${unlinked}. Check firewalls and --advertise.`
+  const pairs = unlinkedFounders(facts).map((pair) => list(pair.map(label)))
+  if (pairs.length > 0) {
+    const text =
+      `Enough nodes are here, but these cannot connect to each other: ${pairs.join('; ')}. Check firewalls and --advertise. ` +
+      "Behind NAT, forward a node's TCP port on one of their routers, or add one reachable node that relays."
     conditions.push(condition('warn', 'cannot-connect', text))
   }
   return conditions
+}
+
+/** The pairs whose missing link keeps enough present nodes from founding. */
+export function unlinkedFounders({
+  mode,
+  knowledge,
+  settled,
+}: Pick<BlankFacts, 'mode' | 'knowledge' | 'settled'>): readonly NamedNode[][] {
+  const candidates = knowledge.candidatesAmong(knowledge.agreeing())
+  if (!settled || candidates.length < mode.size || firstClique(candidates, mode.size) !== null)
+    return []
+  const here = presentFounders(mode, knowledge)
+  return unlinkedPairs(candidates, PAIRS_SHOWN_MAX).map((pair) =>
+    here.filter(({ nodeKey }) => pair.includes(nodeKey)),
+  )
 }
 
 /** Nodes of one topic that were started with different options. */

@@ -12,6 +12,7 @@ import type { LogStorage } from '../storage/storage.ts'
 import type { MemberStreams } from '../transport/member-streams.ts'
 import type { Transport } from '../transport/transport.ts'
 import type { Gauges } from './member-reports.ts'
+import type { Surroundings } from './reach-watch.ts'
 import type { StatusParts } from './status.ts'
 
 export interface RuntimeParts {
@@ -64,6 +65,8 @@ export interface RuntimeParts {
   readonly freeBytes?: () => number | null
   /** Absent: this node neither sends nor keeps reports. */
   readonly gauges?: Gauges
+  /** Absent: this node says nothing about NAT. */
+  readonly surroundings?: Surroundings
 }
 
 /** Each as in limits.ts. */

@@ -79,7 +79,7 @@ export class PeerBook {
     return slowest
   }
 
-  identityOfKey(nodeKey: string): PeerIdentity | null {
+  identityOfKey(nodeKey: string): Link['hello'] | null {
     for (const [link] of this.#links.values()) {
       if (link?.hello.nodeKey === nodeKey) return link.hello
     }

@@ -29,6 +29,8 @@ const WHAT_TO_DO =
   'Start them, and check the network between the machines. Only if they are lost for good: stop what still runs and use ' +
   '`raft-p2p recover` on one survivor. It makes a new cluster from the data of that one, and writes that only the others had are lost.'
 
+const IF_STOPPED = 'If a missing node has stopped, restart it.'
+
 const AGAIN = 'Enough voters can be reached again, and an election is under way.'
 
 /** The log events of an election; without a quorum one fails every second. */
@@ -74,8 +76,8 @@ export class QuorumWatch {
     this.#lastSeen.set(peer, this.#options.wallClock())
   }
 
-  /** Once a tick. Null: this node takes part in no cluster yet. */
-  tick(replica: Replica | null): void {
+  /** Once a tick. Null: this node takes part in no cluster yet. `reach` knows whether routers may keep the missing voters away. */
+  tick(replica: Replica | null, reach: { readonly cause: string | null } | null = null): void {
     if (replica === null || replica.raft.tracker.voters.length === 0) return
     const { leader, tracker, self } = replica.raft
     const reaches = (peer: PeerId): boolean => peer === self || this.#peers.linkTo(peer) !== null
@@ -87,8 +89,16 @@ export class QuorumWatch {
     }
     const patience = this.#wasReached ? PATIENCE : PATIENCE_AT_START
     const isLost = !isReached && this.#ticksWithoutQuorum >= this.#ticksOf(patience)
-    replica.quorumLost = isLost ? this.#shortage(replica, reaches) : null
-    if (isLost) this.#raise('no-quorum', this.#describe(replica, reaches), this.#withoutQuorumSince)
+    const cause = isLost ? (reach?.cause ?? null) : null
+    // The fate of the request follows it, after a semicolon.
+    const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
+    replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : null
+    if (isLost)
+      this.#raise(
+        'no-quorum',
+        `${this.#describe(replica, reaches)} ${cause === null ? WHAT_TO_DO : `${cause} ${IF_STOPPED}`}`,
+        this.#withoutQuorumSince,
+      )
     else if (isReached && this.#ticksLeaderless >= this.#ticksOf(PATIENCE_WITHOUT_LEADER)) {
       this.#raise('no-leader', noLeader(this.#options.electionMs), this.#options.wallClock())
     } else if (isReached) this.#alarms.restate('no-quorum', AGAIN)
@@ -156,7 +166,7 @@ export class QuorumWatch {
       .map((peer) => `${replica.memberOf(peer)?.name ?? peer.slice(0, 8)} (${this.#seen(peer)})`)
     const shortage = this.#shortage(replica, reaches)
     const sentence = `${shortage.charAt(0).toUpperCase()}${shortage.slice(1)}: nothing can be written.`
-    return `${sentence} Missing: ${missing.join(', ')}. ${WHAT_TO_DO}`
+    return `${sentence} Missing: ${missing.join(', ')}.`
   }
 
   #seen(peer: PeerId): string {

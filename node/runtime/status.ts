@@ -1,10 +1,12 @@
 /** Builds the object of `GET /v1/status` (docs/reference/http.md). Reads only. */
 
+import { unlinkedText } from '../../protocol/diagnosis/reach.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { type Member, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from '../service.ts'
+import type { Link } from '../transport/transport.ts'
 import type { PeerBook } from './peer-book.ts'
 
 /** What a node shows before its consensus core has started. */
@@ -57,9 +59,12 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
   const self = members.find((member) => peerIdOf(member) === raft.self)
   const isVoter = raft.tracker.selfIsVoter
   // A node that is no member itself cannot tell members from applicants.
-  const applicants = (self === undefined ? [] : replica.applicants).map(
-    ({ nodeKey, name, urls }) => ({ nodeId: nodeKey, name, url: urls[0] ?? null }),
-  )
+  const applicants = (self === undefined ? [] : replica.applicants).map((one) => ({
+    nodeId: one.nodeKey,
+    name: one.name,
+    url: one.urls[0] ?? null,
+    ...carrierOf(parts, parts.peers.linkTo(peerIdOf(one))),
+  }))
   return {
     memberId: self?.memberId ?? null,
     role: isVoter ? raft.role : 'learner',
@@ -89,6 +94,8 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
 /** A node whose consensus core has not started. */
 interface Blank extends Pick<StatusParts, 'clusterId'> {
   readonly isLoading: boolean
+  /** Why other nodes do not come, if that is known. */
+  readonly cause?: string | null
   readonly founding: NonNullable<StatusParts['founding']>
 }
 
@@ -97,8 +104,9 @@ export function whyNotReady(replica: Replica | Blank): string | null {
   if ('isLoading' in replica) {
     if (replica.isLoading) return 'loads its snapshot'
     if (replica.clusterId !== null) return 'waits for admission'
-    const { have, need } = replica.founding
-    return `waits for founders: ${have} of ${need} are here`
+    const { have, need, unlinked } = replica.founding
+    const cause = unlinked === undefined ? (replica.cause ?? null) : unlinkedText(unlinked)
+    return `waits for founders: ${have} of ${need} are here${cause === null ? '' : `. ${cause}`}`
   }
   if (replica.committed === null) return 'waits for admission'
   if (replica.raft.leader === null) return 'knows no leader'
@@ -155,6 +163,16 @@ function memberStatus(
     matchIndex: seen?.matchIndex ?? null,
     lag: view === null || seen === undefined ? null : Math.max(0, view.lastIndex - seen.matchIndex),
     link: isSelf ? 'self' : link === null ? 'down' : 'direct',
+    ...carrierOf(parts, link),
     rttMs: link?.rttMs ?? null,
   }
+}
+
+function carrierOf(
+  { peers }: StatusParts,
+  link: Link | null,
+): Pick<MemberStatus, 'carrier' | 'relay'> {
+  const key = link?.relayKey ?? null
+  const relay = key === null ? null : (peers.identityOfKey(key)?.name ?? key.slice(0, 8))
+  return { carrier: link?.carrier ?? null, relay }
 }

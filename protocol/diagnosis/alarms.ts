@@ -3,11 +3,12 @@ import type { Alarm, NodeStatus } from '../status.ts'
 import { type Finding, finding, listed, memberOf, REJOIN, type Step, step } from './finding.ts'
 import { leaderElsewhere } from './links.ts'
 import { DISK_ALARMS } from './machines.ts'
+import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
 
 /** Several members raise these for one cause. */
 const OF_CLUSTER: readonly string[] = [
   ...['clone', 'second-cluster', 'version', 'not-invited', 'quota', 'restored-copy'],
-  ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader'],
+  ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader', 'unreachable'],
   ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
 ]
 /** The findings about links say more. */
@@ -65,6 +66,7 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         severity: 'critical',
         steps: [step('Mend the other findings first. Then check each voter', 'raft-p2p doctor')],
       },
+    unreachable,
     clone: copied,
     'second-cluster': (_, { name, detail }) => ({
       severity: 'critical',
@@ -147,6 +149,17 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
   }
 }
 
+/** The alarm of another member has its remedy in its text. */
+function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
+  const { name, network } = status
+  const others = overdueOf(status)
+  if (alarm.name !== name || network === undefined || others.length === 0) return {}
+  return {
+    problem: unreachedProblem({ name, network }, others),
+    steps: reachSteps({ name, network }),
+  }
+}
+
 /** Null unless the cluster goes on without this node. */
 function cutOff(status: NodeStatus): Partial<Finding> | null {
   const leader = memberOf(status, leaderElsewhere(status))
@@ -159,7 +172,8 @@ function cutOff(status: NodeStatus): Partial<Finding> | null {
   }
 }
 
-function quorumLost({ name, members, alarms }: NodeStatus): Partial<Finding> {
+function quorumLost(status: NodeStatus): Partial<Finding> {
+  const { name, members, alarms } = status
   const missing = members.filter(({ role, link }) => role === 'voter' && link === 'down')
   if (missing.length === 0) return { severity: 'critical' }
   const names = listed(missing.map((member) => member.name))
@@ -168,6 +182,10 @@ function quorumLost({ name, members, alarms }: NodeStatus): Partial<Finding> {
   // The others run and refuse this node. `recover` would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
     return { severity: 'critical', problem, steps: [ask] }
+  }
+  if (missing.some((member) => unreachedOf(status, member)?.isRunning)) {
+    const link = step('Restore the links (see below). Then writes work again, and none is lost')
+    return { severity: 'critical', problem, steps: [link, ask] }
   }
   const recover = step(
     'Only if the missing machines are destroyed: stop all nodes, and make a new cluster from ' +

@@ -17,6 +17,8 @@ import {
 } from './finding.ts'
 import { linkFindings, missingLink } from './links.ts'
 import { machineFindings, storesNothing } from './machines.ts'
+import { overdueOf, unlinkedText } from './reach.ts'
+import { timeoutFindings } from './timeouts.ts'
 
 export type { Finding, Severity, Step } from './finding.ts'
 export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
@@ -34,7 +36,7 @@ export interface Diagnosis {
 const ORDER: readonly Severity[] = ['critical', 'warning', 'notice']
 
 export function diagnose(status: NodeStatus): Diagnosis {
-  const findings = [alarmFindings, linkFindings, machineFindings, startFindings]
+  const findings = [alarmFindings, linkFindings, machineFindings, timeoutFindings, startFindings]
     .flatMap((find) => find(status))
     .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity))
   return { health: healthOf(status, findings), nextFailure: nextFailure(status), findings }
@@ -84,7 +86,7 @@ function nextFailure(status: NodeStatus): string {
 /** A cluster that is not complete yet. */
 function startFindings(status: NodeStatus): Finding[] {
   const { founding, members, name, nodeId } = status
-  if (founding !== null) return [notFounded(founding)]
+  if (founding !== null) return [notFounded(status, founding)]
   if (awaitsAdmission(status)) {
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
     const steps = [step(text, admitCommand(nodeId))]
@@ -96,13 +98,32 @@ function startFindings(status: NodeStatus): Finding[] {
   return [finding('single-voter', { severity: 'notice', problem, steps: ADD_VOTER })]
 }
 
-function notFounded({ have, need, missing }: NonNullable<NodeStatus['founding']>): Finding {
+function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['founding']>): Finding {
+  const { have, need, missing, unlinked } = founding
   const names = missing.length === 0 ? '' : ` Missing: ${listed(missing)}.`
+  const problem = `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`
+  if (unlinked !== undefined) {
+    return finding('not-founded', { problem: `${problem} ${unlinkedText(unlinked)}` })
+  }
+  const announced = status.network?.unreached.length ?? 0
+  if (have + announced >= need) {
+    const state = overdueOf(status).length > 0 ? 'cannot be reached' : 'being dialled'
+    const more = `${announced} more ${announced === 1 ? 'is' : 'are'} announced, and ${state}.`
+    return finding('not-founded', {
+      severity: 'notice',
+      problem: announced === 0 ? problem : `${problem} ${more}`,
+    })
+  }
   return finding('not-founded', {
     severity: 'notice',
-    problem: `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`,
+    problem,
     steps: [
-      step('Start the missing nodes with the same topic', JOIN),
+      step(
+        announced === 0
+          ? 'Start the missing nodes with the same topic'
+          : `Start ${need - have - announced} more with the same topic`,
+        JOIN,
+      ),
       step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`),
       ...(missing.length === 0 || have === 0
         ? []

@@ -10,6 +10,7 @@ import {
   type Step,
   step,
 } from './finding.ts'
+import { reachSteps, unreachedOf } from './reach.ts'
 
 /** Members notice a loss at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
@@ -18,13 +19,19 @@ export function linkFindings(status: NodeStatus): Finding[] {
   const gone = status.members.filter((member) => isGone(status, member))
   const findings: Finding[] = []
   const byDial = new Map<DialFailure | null, MemberStatus[]>()
+  const elsewhere: MemberStatus[] = []
   for (const member of gone) {
+    const unreached = unreachedOf(status, member)
+    // The alarm `unreachable` says more.
+    if (unreached?.isRunning) continue
     const heir = heirOf(status, member)
     const dial = missingLink(status, { from: status, to: member })?.dial ?? null
     if (heir !== undefined) findings.push(diskLost(member, heir))
+    else if (unreached !== undefined) elsewhere.push(member)
     else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
   }
   for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))
+  if (elsewhere.length > 0) findings.push(behindRouters(status, elsewhere))
   const alive = status.members.filter((member) => !gone.includes(member))
   for (const [at, one] of alive.entries()) {
     const others = alive.slice(0, at).filter((other) => areCut(status, one, other))
@@ -124,6 +131,25 @@ function outOfReach(
   return finding('member-down', { members, problem, steps })
 }
 
+/** A failed dial says nothing about a machine behind another router. */
+function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
+  const { name, network } = status
+  const down = outOfReach(status, gone, null)
+  const names = listed(down.members)
+  return {
+    ...down,
+    problem: `${down.problem} Either the node or its line is down, or no carrier passes the NAT between it and ${name}.`,
+    steps: [
+      step(
+        `On ${names}, see whether the node runs. If not, it says how to start it`,
+        'raft-p2p doctor',
+      ),
+      ...(network === undefined ? [] : reachSteps({ name, network })),
+      ...replacement(status, gone),
+    ],
+  }
+}
+
 /** None without a leader: then the members cannot be changed. */
 function replacement(status: NodeStatus, [first]: readonly MemberStatus[]): Step[] {
   const { leaderId, members } = status
@@ -148,6 +174,12 @@ function linkBroken(
         listed(ends.map(({ name, url }) => url ?? name)),
     ),
   ]
+  // With a DHT on other machines, the members may be in different networks.
+  if (status.network?.outsideAddress != null) {
+    const text =
+      "If NAT routers are between them, forward a node's TCP port on one of the two, or add one reachable node that relays"
+    steps.unshift(step(text))
+  }
   const hub = status.members.find(
     (from) =>
       from.role === 'voter' && ends.every((to) => missingLink(status, { from, to }) === null),

@@ -39,6 +39,8 @@ export const ALARMS: Readonly<Record<string, string>> = {
     'This new node sees more than one cluster on its topic, and waits for an invitation.',
   'unknown-members':
     'This node has no leader, and hears from peers of its cluster that cannot prove their membership.',
+  unreachable:
+    'No direct, punched or relayed link to a node of the topic works. The detail names both nodes and the port to forward.',
   version: 'A peer was refused because its version or feature level does not fit.',
   'voter-lost': 'A voter came back without its data. A learner that has caught up must replace it.',
   'voter-unreachable':

@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
 import { diagnose } from '../../protocol/diagnosis/diagnosis.ts'
+import { linkText } from '../../protocol/diagnosis/reach.ts'
 import { Card, Command, Confirmation, numberText, Problem, Table } from './elements.tsx'
 import { problemOf, type Store } from './hooks.ts'
 import { membersByName } from './statuses.ts'
@@ -40,8 +41,8 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
     // Findings name members by it, and member 2 need not be the node called n2.
     Id: ({ memberId }) => memberId,
     Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
-    [`Link from ${status.name}`]: ({ link }) => (
-      <span class={link === 'down' ? 'tag bad' : ''}>{link}</span>
+    [`Link from ${status.name}`]: (member) => (
+      <span class={member.link === 'down' ? 'tag bad' : ''}>{linkText(member)}</span>
     ),
     'Round trip': ({ rttMs }) => numberText(rttMs, 'ms'),
     'Entries behind': ({ lag }) => numberText(lag),

@@ -3,9 +3,11 @@
  * rest from the tables of the gateway. The routes of the store describe themselves (store-routes.ts); the others are described here.
  */
 
+import { CARRIERS } from '../../../protocol/carriers.ts'
 import { STEP_TYPES } from '../../../protocol/kv/operation-table.ts'
 import { ERROR_CODES, type ErrorCode, RELATIONS } from '../../../protocol/protocol.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import type { NetworkStatus } from '../../../protocol/status.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
@@ -48,6 +50,8 @@ export interface RouteRow {
 const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
 const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
 const DURATIONS = object({ count: COUNT, meanMs: { type: 'number' }, p99Ms: { type: 'number' } })
+const NAT = oneOfWords('open', 'keeps-ports', 'random-ports', 'unknown')
+const CARRIED = { carrier: orNull(oneOfWords(...CARRIERS)), relay: orNull(TEXT) }
 const STATE_HASH = object({ index: WHOLE, hash: TEXT })
 
 const SCHEMAS: Readonly<Record<string, Json>> = {
@@ -74,8 +78,26 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     matchIndex: orNull(WHOLE),
     lag: orNull(WHOLE),
     link: oneOfWords('direct', 'down', 'self'),
+    ...CARRIED,
     rttMs: orNull({ type: 'number' }),
   } satisfies Record<keyof MemberStatus, Json>),
+  Network: object({
+    nat: NAT,
+    outsideAddress: orNull(TEXT),
+    localAddress: orNull(TEXT),
+    port: WHOLE,
+    unreached: list(
+      object({
+        nodeId: TEXT,
+        name: orNull(TEXT),
+        nat: NAT,
+        outsideAddress: orNull(TEXT),
+        forMs: WHOLE,
+        isRunning: FLAG,
+        isOverdue: FLAG,
+      }),
+    ),
+  } satisfies Record<keyof NetworkStatus, Json>),
   Report: object({
     memberId: COUNT,
     clockOffsetMs: orNull(ANY_WHOLE),
@@ -130,14 +152,19 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       stateHash: orNull(STATE_HASH),
       stateHashes: list(STATE_HASH),
       quorum: object({ needed: WHOLE, alive: WHOLE }),
-      founding: orNull(object({ have: WHOLE, need: WHOLE, missing: list(TEXT) })),
+      founding: orNull(
+        object({ have: WHOLE, need: WHOLE, missing: list(TEXT) }, { unlinked: list(list(TEXT)) }),
+      ),
       members: list(ref('Member')),
-      applicants: list(object({ nodeId: TEXT, name: TEXT, url: orNull(TEXT) })),
+      applicants: list(object({ nodeId: TEXT, name: TEXT, url: orNull(TEXT), ...CARRIED })),
       alarms: ALARMS,
       reports: list(ref('Report')),
       uptimeMs: { type: 'number' },
-    } satisfies Record<Exclude<keyof NodeStatus, 'keys' | 'logTimeMs'>, Json>,
-    { keys: WHOLE, logTimeMs: WHOLE },
+    } satisfies Record<
+      Exclude<keyof NodeStatus, 'keys' | 'logTimeMs' | 'network' | 'electionMs'>,
+      Json
+    >,
+    { keys: WHOLE, logTimeMs: WHOLE, network: ref('Network'), electionMs: WHOLE },
   ),
   Change: object({
     configIndex: WHOLE,

@@ -12,6 +12,7 @@ import type {
   MemberReport,
   MemberStatus,
   NodeStatus,
+  UnreachedStatus,
 } from '../../../protocol/status.ts'
 import { LocalService } from '../../support/local-service.ts'
 
@@ -51,6 +52,20 @@ const N3_GONE = { n1: lacks(3), n2: lacks(3, 'refused'), n3: DOWN }
 const ALONE = { n1: DOWN, n3: DOWN, leaderId: null }
 const OUTSIDE = { memberId: null, leaderId: null, members: [], reports: [] }
 const UNFOUNDED = { ...OUTSIDE, clusterId: null, founding: { have: 2, need: 3, missing: ['n3'] } }
+
+/** n2 is behind a router with random ports, and so are the nodes at these places. */
+function behindNat(others: Readonly<Record<number, Partial<UnreachedStatus>>>): Situation {
+  const unreached = Object.entries(others).map(
+    ([at, given]): UnreachedStatus => ({
+      ...{ nodeId: at.repeat(64), name: null, nat: 'random-ports', outsideAddress: `10.0.0.${at}` },
+      ...{ forMs: 9000, isRunning: false, isOverdue: false, ...given },
+    }),
+  )
+  const own = { outsideAddress: '10.0.0.1', localAddress: '192.168.1.2', port: 7700 }
+  return { network: { nat: 'random-ports', ...own, unreached } }
+}
+const RUNS = { isRunning: true, isOverdue: true }
+const FOUNDING_ALONE = { ...UNFOUNDED, founding: { have: 1, need: 3, missing: [] } }
 
 /** Situation; health, votes alive and findings; a command that must be named. */
 // biome-ignore format: a table
@@ -105,6 +120,17 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a notice is no fault': [{ n2: raises('even-voters') }, 'healthy 3 even-voters()', 'invite'],
   'without reports': [{ n2: raises('disk-full'), reports: [] }, 'degraded 3 disk-full(n2)'],
   'a missing founder': [UNFOUNDED, 'waiting - not-founded()', 'founding abandon'],
+  'a member runs behind a router': [
+    { ...N3_GONE, n2: { ...lacks(3), ...raises('unreachable') }, ...behindNat({ 2: RUNS }) },
+    'degraded 2 unreachable()', 'join <topic>'],
+  'a member behind a router may have stopped':
+    [{ ...N3_GONE, ...behindNat({ 2: {} }) }, 'degraded 2 member-down(n3)', 'doctor'],
+  'four round trips fit': [{ electionMs: 1000, n3: { rttMs: 250 }, n4: { rttMs: 900 } }, 'healthy 3'],
+  'a long round trip': [
+    { electionMs: 1000, n3: { rttMs: 251 } },
+    'healthy 3 timeouts-short()', 'config set election=3s heartbeat=300ms'],
+  'a very long one': [{ electionMs: 200, n1: { rttMs: 150 } }, 'degraded 3 timeouts-short()'],
+  'an older node does not tell its timeout': [{ n3: { rttMs: 900 } }, 'healthy 3'],
   'not admitted': [OUTSIDE, 'waiting - awaits-admission(n2)'],
 }
 
@@ -140,9 +166,38 @@ diagnosis('never advises recover where the cluster seems to go on', () => {
     { ...ALONE, n2: raises('no-quorum', 'clone') },
     { ...ALONE, n2: raises('no-quorum', 'second-cluster') },
     { ...ALONE, n2: raises('no-quorum'), n4: { leaderId: 1 } },
+    { ...ALONE, n2: raises('no-quorum', 'unreachable'), ...behindNat({ 2: RUNS }) },
   ]) {
     assert.not.match(commandsOf(situation).join(), 'recover')
   }
+})
+
+diagnosis('advises starting only the founders that nobody has heard of', () => {
+  const advice = (situation: Situation): string[] =>
+    diagnose(statusOf(situation))
+      .findings.flatMap(({ steps }) => steps.map(({ text }) => text))
+      .filter((text) => text.startsWith('Start'))
+  assert.equal(advice(FOUNDING_ALONE), ['Start the missing nodes with the same topic'])
+  assert.equal(advice({ ...FOUNDING_ALONE, ...behindNat({ 0: RUNS }) }), [
+    'Start 1 more with the same topic',
+  ])
+  assert.equal(advice({ ...FOUNDING_ALONE, ...behindNat({ 0: {}, 2: {} }) }), [])
+  const hub = {
+    ...UNFOUNDED,
+    founding: { have: 3, need: 3, missing: [], unlinked: [['n1', 'n3']] },
+  }
+  assert.equal(advice(hub), [])
+  assert.match(diagnose(statusOf(hub)).findings[0]?.problem ?? '', 'each other: n1 and n3.')
+})
+
+diagnosis('a link shows its carrier, and that of an older node is direct', () => {
+  const situation: Situation = {
+    n1: { carrier: 'punched' },
+    n3: { carrier: 'relayed', relay: 'n1' },
+    n4: {},
+  }
+  const links = clusterChecks(statusOf(situation)).find(({ name }) => name === 'links')
+  assert.is(links?.detail, 'from n2: n1 punched, n3 relayed via n1, n4 direct')
 })
 
 diagnosis('a copy does not blame its original', () => {
@@ -176,6 +231,7 @@ diagnosis('a screen has colours, and one fault fits on 80 columns and 24 lines',
 diagnosis('doctor puts each finding in the place of its check', () => {
   const results = (situation: Situation): string =>
     clusterChecks(statusOf(situation))
+      .slice(3)
       .map(({ name, result }) => `${name} ${result}`)
       .join(', ')
   assert.is(results({}), 'clocks ok, topic ok, founders ok, cluster ok')
@@ -184,7 +240,21 @@ diagnosis('doctor puts each finding in the place of its check', () => {
     'clocks failed, topic failed, founders ok, cluster failed',
   )
   assert.is(results(UNFOUNDED), 'clocks skipped, topic ok, founders warning, cluster skipped')
-  assert.match(clusterChecks(statusOf(UNFOUNDED))[2]?.detail ?? '', 'Missing: n3')
+  assert.match(clusterChecks(statusOf(UNFOUNDED))[5]?.detail ?? '', 'Missing: n3')
+  const network = (situation: Situation): string[] =>
+    clusterChecks(statusOf(situation))
+      .slice(0, 3)
+      .map(({ name, result }) => `${name} ${result}`)
+  assert.equal(network({ ...behindNat({}), electionMs: 1000 }), [
+    'nat ok',
+    'links ok',
+    'timeouts ok',
+  ])
+  assert.equal(network({ n2: raises('unreachable'), electionMs: 3 }), [
+    'nat skipped',
+    'links failed',
+    'timeouts warning',
+  ])
   const runtimes = ['node 20.20.0', 'node 20.9.0', 'node 18.30.0', 'bun 1.4.5']
   assert.equal(
     runtimes.map((one) => checkRuntime(one, 'linux').result),

@@ -1,0 +1,37 @@
+/** What `doctor` says of a node's NAT, links and round trips when it finds no fault in them. */
+import type { NodeStatus } from '../../client/client.ts'
+import { durationText } from '../../protocol/diagnosis/diagnosis.ts'
+import { linkText, natText } from '../../protocol/diagnosis/reach.ts'
+import { farthestVoter } from '../../protocol/diagnosis/timeouts.ts'
+import { type Check, check } from './machine-checks.ts'
+
+export function networkChecks(status: NodeStatus): Check[] {
+  const { name, network, members, electionMs } = status
+  const tooOld = `${name} runs an older version, which does not tell`
+  const links = members.flatMap((member) =>
+    member.link === 'self' ? [] : `${member.name} ${linkText(member)}`,
+  )
+  const isLinked = links.length > 0 && members.every(({ link }) => link !== 'down')
+  const far = farthestVoter(status)
+  return [
+    network === undefined
+      ? check('nat', 'skipped', tooOld)
+      : check('nat', network.nat === 'unknown' ? 'skipped' : 'ok', natText({ name, network })),
+    check(
+      'links',
+      isLinked ? 'ok' : 'skipped',
+      links.length === 0 ? `${name} knows no other member` : `from ${name}: ${links.join(', ')}`,
+    ),
+    far === null || electionMs === undefined
+      ? check(
+          'timeouts',
+          'skipped',
+          far === null ? 'no round trip to another voter is measured' : tooOld,
+        )
+      : check(
+          'timeouts',
+          'ok',
+          `the election timeout of ${electionMs} ms suits the longest round trip, ${durationText(far.rttMs)} to ${far.name}`,
+        ),
+  ]
+}

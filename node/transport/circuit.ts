@@ -10,11 +10,12 @@ import {
   CIRCUIT_WINDOW_BYTES,
   type CircuitMessage,
   DATA_COST_BYTES,
+  FIRST_WINDOW_BYTES,
   signal,
 } from './relay-frames.ts'
 
-/** Credit is given in steps of this size: heartbeats alone cause hardly any. */
-const CREDIT_STEP_BYTES = 64 * 1024
+/** Credit is given in steps of this size: heartbeats alone cause hardly any. A step and the largest frame fit the first window. */
+const CREDIT_STEP_BYTES = 32 * 1024
 
 export interface CircuitParts {
   readonly clock: Clock
@@ -30,7 +31,7 @@ export class Circuit extends EventEmitter implements ByteStream {
   writableLength = 0
   readonly #parts: CircuitParts
   #unsent: Uint8Array[] = []
-  #creditBytes = CIRCUIT_WINDOW_BYTES
+  #creditBytes = FIRST_WINDOW_BYTES
   #unread: Buffer[] = []
   /** Received and not yet credited: all of it, and what was read of that. */
   #receivedBytes = 0

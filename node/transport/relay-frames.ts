@@ -4,7 +4,8 @@ import { checked, type Field, type FrameOf, flag, hex, oneOf, rest, u32 } from '
 /** The feature level from which a peer reads these frames, and `leave`. */
 export const CARRIERS_LEVEL = 2
 export const NEIGHBOURS_MAX = 128
-/** What one end of a circuit may send before the other end has read it. */
+/** What one end of a circuit may send before the other end has read it: at first, and at most after the relay has widened it. */
+export const FIRST_WINDOW_BYTES = 128 * 1024
 export const CIRCUIT_WINDOW_BYTES = 2 * 1024 * 1024
 export const CIRCUIT_BODY_BYTES_MAX = 64 * 1024
 /** Counted for each `data` frame besides its body, so that the window also bounds the memory of many small frames. */

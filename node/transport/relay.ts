@@ -10,6 +10,7 @@ import {
   type CircuitFrame,
   type CircuitMessage,
   DATA_COST_BYTES,
+  FIRST_WINDOW_BYTES,
   type Neighbours,
   refusalOf,
   signal,
@@ -29,8 +30,10 @@ export interface RelayOptions
 const PACE_MS = 20
 /** The rate that was not used is saved for this long. */
 const BURST_MS = 100
-/** Each circuit begins with a free window. A node that leaves this much uncredited in closed circuits waits for its next one. */
-const DEBT_BYTES_MAX = 4 * CIRCUIT_WINDOW_BYTES
+/** A window holds the rate of this time. After a longer free start a link would write pieces that delay its heartbeats. */
+const WINDOW_MS = 500
+/** Each circuit begins with a free window. A node that leaves this many uncredited in closed circuits waits for its next one. */
+const DEBT_WINDOWS_MAX = 4
 
 /** One end of a circuit, as the relay sees it. */
 interface End {
@@ -50,6 +53,7 @@ interface Passage {
 
 export class Relay {
   readonly #options: RelayOptions
+  readonly #windowBytes: number
   readonly #passages = new Map<string, Passage>()
   /** Ends with credit that waits. */
   readonly #due = new Map<End, Passage>()
@@ -63,6 +67,8 @@ export class Relay {
 
   constructor(options: RelayOptions) {
     this.#options = options
+    const bytes = Math.floor((options.relayBytesPerSecond * WINDOW_MS) / 1000)
+    this.#windowBytes = Math.max(FIRST_WINDOW_BYTES, Math.min(bytes, CIRCUIT_WINDOW_BYTES))
   }
 
   get load(): RelayLoad {
@@ -76,8 +82,9 @@ export class Relay {
   receive(from: string, frame: CircuitFrame): void {
     const { peerKey, circuitId, isOpener, event, body } = frame
     const id = isOpener ? idOf(from, peerKey, circuitId) : idOf(peerKey, from, circuitId)
-    const passage = this.#passages.get(id) ?? this.#open(from, frame)
-    if (passage === null) {
+    const passage = this.#passages.get(id)
+    if (passage === undefined) {
+      if (this.#open(from, frame)) return
       const refusal = refusalOf(frame)
       if (refusal !== null) this.#options.neighbours.send(from, refusal)
       return
@@ -86,10 +93,11 @@ export class Relay {
     const [sender, receiver] = isOpener ? [opener, target] : [target, opener]
     if (event === 'credit') return this.#credit(passage, receiver, frame.creditBytes)
     if (event === 'close' || event === 'break') return this.#end(passage, event, [receiver])
-    sender.sentBytes += body.length + (event === 'data' ? DATA_COST_BYTES : 0)
+    if (event === 'open') return this.#end(passage, 'break', [sender, receiver])
+    sender.sentBytes += body.length + DATA_COST_BYTES
     // A copy: a view would keep the whole batch in memory while it waits.
     const message = { event, creditBytes: 0, body: body.slice() }
-    if (sender.sentBytes > CIRCUIT_WINDOW_BYTES || !this.#tell(passage, receiver, message)) {
+    if (sender.sentBytes > this.#windowBytes || !this.#tell(passage, receiver, message)) {
       return this.#end(passage, 'break', [sender, receiver])
     }
     this.#forwardedBytes += body.length
@@ -110,13 +118,13 @@ export class Relay {
     this.#cancelTimer?.()
   }
 
-  #open(from: string, { event, isOpener, peerKey, circuitId }: CircuitFrame): Passage | null {
+  #open(from: string, { event, isOpener, peerKey, circuitId }: CircuitFrame): boolean {
     const { neighbours } = this.#options
-    if (event !== 'open' || !isOpener || peerKey === from || !neighbours.has(peerKey)) return null
+    if (event !== 'open' || !isOpener || peerKey === from || !neighbours.has(peerKey)) return false
     const isOfMembers = neighbours.isMember(from) && neighbours.isMember(peerKey)
     if (!this.#hasRoom(from, isOfMembers)) {
       this.#refusedCircuits++
-      return null
+      return false
     }
     const passage = {
       circuitId,
@@ -125,7 +133,13 @@ export class Relay {
       isOfMembers,
     }
     this.#passages.set(idOf(from, peerKey, circuitId), passage)
-    return passage
+    const { opener, target } = passage
+    const more = signal('credit', this.#windowBytes - FIRST_WINDOW_BYTES)
+    const isOpen =
+      this.#tell(passage, target, signal('open')) &&
+      [opener, target].every((end) => this.#tell(passage, end, more))
+    if (!isOpen) this.#end(passage, 'break', [opener, target])
+    return true
   }
 
   #hasRoom(opener: string, isOfMembers: boolean): boolean {
@@ -135,7 +149,7 @@ export class Relay {
     const debtMs = (this.#paidMs.get(opener) ?? 0) - clock.nowMs()
     return (
       relayBytesPerSecond > 0 &&
-      debtMs <= this.#msFor(DEBT_BYTES_MAX) &&
+      debtMs <= this.#msFor(DEBT_WINDOWS_MAX * this.#windowBytes) &&
       all.length < circuitsMax &&
       all.filter((one) => one.opener.nodeKey === opener).length < circuitsPerNodeMax &&
       (isOfMembers || all.filter((one) => !one.isOfMembers).length < strangerCircuitsMax)

@@ -10,6 +10,7 @@ import { believeTopic } from '../../../support/network/plain-channel.ts'
 import {
   eventually,
   founding,
+  heartbeat,
   newPair,
   type PeerOptions,
   SocketLab,
@@ -172,18 +173,27 @@ carriers('the end of the peer is known at once, through every relay', async () =
   assert.equal(downs(a, b), ['closed-by-peer'])
 })
 
-carriers('a relay keeps to its rate, and the link lives meanwhile', () => {
-  const network = new MemoryNetwork()
-  const [a, b, r] = peersOf(network, {}, {}, { limits: { relayBytesPerSecond: MIB / 2 } })
-  dial(r, a, b)
-  network.advance(SECOND)
-  const frame = { type: 'founding', body: new Uint8Array(MIB / 8) } as const
-  assert.ok(a.transport.send(b.identity, Array(64).fill(frame)))
-  network.advance(8 * SECOND)
-  const forwarded = r.transport.relaying?.forwardedBytes ?? 0
-  assert.ok(forwarded > 4 * MIB && forwarded < 6.2 * MIB, `${forwarded}: 8 s and a window`)
-  network.advance(8 * SECOND)
-  assert.equal([b.frames.length, a.losses, b.losses], [64, 0, 0])
+carriers('a relay keeps to its rate, and heartbeats pass a transfer that it slows', () => {
+  for (const rate of [MIB / 8, MIB]) {
+    const network = new MemoryNetwork()
+    const [a, b, r] = peersOf(network, CLUSTER, CLUSTER, { limits: { relayBytesPerSecond: rate } })
+    dial(r, a, b)
+    network.advance(SECOND)
+    const frame = { type: 'founding', body: new Uint8Array(MIB) } as const
+    assert.ok(a.transport.send(b.identity, Array(16).fill(frame)))
+    let lateMs = 0
+    b.onFrame = (_link, one) => {
+      if (one.type === 'raft') lateMs = Math.max(lateMs, network.clock.nowMs() - one.message.term)
+    }
+    for (let beats = 0; beats < 100; beats++) {
+      a.transport.send(b.identity, [heartbeat(Math.floor(network.clock.nowMs()))])
+      network.advance(100)
+    }
+    const seconds = (r.transport.relaying?.forwardedBytes ?? 0) / rate
+    assert.ok(lateMs < 700, `a heartbeat took ${lateMs} ms at ${rate} bytes a second`)
+    assert.ok(seconds > 9 && seconds < 11.5, `10 s and a window, not ${seconds}`)
+    assert.ok(b.frames.length > 90)
+  }
 })
 
 carriers('a node that reaches itself at the address of a peer reports nothing', () => {

@@ -5,7 +5,7 @@
 
 import type { Entry, Index } from '../../node/raft/types.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
-import { decodeCommand, encodeOutcome, type KvEvent } from '../../protocol/protocol.ts'
+import { decodeCommand, ETCD_CODE, encodeOutcome, type KvEvent } from '../../protocol/protocol.ts'
 import { KvModel, wordOf } from '../support/kv-model.ts'
 import { wrong } from './failure.ts'
 
@@ -72,6 +72,7 @@ export class Model {
   readonly #keys = new Map<string, ModelKey>()
   /** The time entries that moved log time by half a life at least: sessions and names know no others. */
   readonly #times: { readonly index: Index; readonly ms: number }[] = []
+  readonly #etcdAnswers = new Map<string, readonly Uint8Array[]>()
   readonly #lives: ModelLives
   readonly kv = new KvModel()
   /** Events that stand in the versions. */
@@ -99,6 +100,11 @@ export class Model {
     return answered.some((one) => {
       return equalBytes(one.command, command) && equalBytes(one.outcome, outcome)
     })
+  }
+
+  /** The answers of all runs of an operation of etcd. */
+  etcdAnswersTo(operation: Uint8Array): readonly Uint8Array[] {
+    return this.#etcdAnswers.get(wordOf(operation)) ?? []
   }
 
   /** Where an operation took effect; undefined: nowhere yet. The id is `session/sequence`, or the name of a keyed one. */
@@ -182,10 +188,11 @@ export class Model {
 
   #limit({ payload }: Entry): void {
     const { settings, featureLevel = 1 } = JSON.parse(wordOf(payload)) as {
-      settings: { maxStateBytes?: number }
+      settings: { maxStateBytes?: number; historyBytes?: number }
       featureLevel?: number
     }
     this.kv.level = featureLevel
+    if (settings.historyBytes !== undefined) this.kv.limitHistory(settings.historyBytes)
     const share = Math.floor((settings.maxStateBytes ?? SHARE_BYTES_MAX * 8) / 8)
     this.#shareBytes = Math.min(share, SHARE_BYTES_MAX)
     this.#forgetReplies()
@@ -240,6 +247,8 @@ export class Model {
   /** Returns the encoded answer. */
   #run(operation: Uint8Array, index: Index): Uint8Array {
     const answer = this.kv.apply(operation)
+    if (operation[0] === ETCD_CODE)
+      this.#etcdAnswers.set(wordOf(operation), [...this.etcdAnswersTo(operation), answer])
     this.#noteVersions(index)
     return answer
   }

@@ -13,6 +13,7 @@ import type { PeerFrame } from '../../node/transport/transport.ts'
 import { checkProgress } from './apps/app-progress.ts'
 import { checkSchedules } from './apps/app-schedules.ts'
 import { Apps } from './apps/apps.ts'
+import { EtcdCallers } from './apps/etcd-callers.ts'
 import { VirtualGlobals } from './apps/virtual-globals.ts'
 import { BusyCluster, type BusyWorld } from './busy-cluster.ts'
 import { Clients } from './clients.ts'
@@ -69,6 +70,7 @@ export class SimWorld {
   readonly #clients: Clients
   readonly #globals: VirtualGlobals
   readonly #apps: Apps
+  readonly #etcdCallers: EtcdCallers
   readonly #stranger: Stranger
   readonly #faults: Faults
   readonly #corruption: Corruption
@@ -156,6 +158,16 @@ export class SimWorld {
       count: (what, by) => this.#count(what, by),
       tell: (text) => this.#say(text),
     })
+    this.#etcdCallers = new EtcdCallers({
+      timeline: this.timeline,
+      dice: new Dice(options.seed ^ 0xe7cd),
+      globals: this.#globals,
+      model: this.#oracle.model,
+      processes: () => this.#serving(),
+      note: (operation) => this.#history.push(operation),
+      failed: (error) => this.#failed(error),
+      count: (what) => this.#count(what),
+    })
     this.#stranger = new Stranger({
       timeline: this.timeline,
       dice: new Dice(options.seed ^ 0xbad0),
@@ -242,6 +254,7 @@ export class SimWorld {
     this.#estrange(dice)
     this.#clients.start()
     this.#apps.start()
+    if (options.apps !== null) this.#etcdCallers.start()
     this.#stranger.start()
     this.#operator.start()
     timeline.after(options.calmUs, () => this.#faults.start())
@@ -324,6 +337,7 @@ export class SimWorld {
     this.#healing.start()
     this.#clients.finish()
     this.#apps.finish()
+    this.#etcdCallers.finish()
     await this.#healing.run()
     const healed: Parameters<typeof checkProgress>[1] = {
       ...{ timeline, machines, network: this.#network, globals: this.#globals },

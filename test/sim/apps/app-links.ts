@@ -247,7 +247,7 @@ class Gateway {
   }
 }
 
-function surroundingsOf(process: SimProcess, enter: () => void): Surroundings {
+export function surroundingsOf(process: SimProcess, enter: () => void): Surroundings {
   const { timeline } = process.machine.world
   const run = (callback: () => void): void => {
     process.run(() => {
@@ -272,7 +272,7 @@ function surroundingsOf(process: SimProcess, enter: () => void): Surroundings {
 }
 
 /** What a gateway is told reaches it as itself. */
-function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
+export function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
   if (runtime === null) throw new Error('bug: the node has not booted')
   const entered = <Given extends unknown[]>(told: (...given: Given) => void) => {
     return (...given: Given): void => {
@@ -285,6 +285,7 @@ function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
     requestAll: (run, answer) => runtime.requestAll(run, entered(answer)),
     readChanges: (cursor) => runtime.readChanges(cursor),
     awaitChange: (cursor, wake) => runtime.awaitChange(cursor, entered(wake)),
+    watched: () => runtime.watched(),
     readTurn: (request) => runtime.readTurn(request),
     awaitTurn: (request, wake) => runtime.awaitTurn(request, entered(wake)),
     status: () => runtime.status(),

@@ -6,6 +6,7 @@ import type { Preset } from '../options.ts'
 import { APP_BUGS } from './planted-apps.ts'
 import { BUSY_BUGS } from './planted-busy.ts'
 import { DEFINED_BUGS } from './planted-defined.ts'
+import { ETCD_BUGS } from './planted-etcd.ts'
 import { KEY_BUGS } from './planted-keys.ts'
 import { MEMBER_BUGS } from './planted-members.ts'
 
@@ -266,6 +267,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   ...MEMBER_BUGS,
   ...KEY_BUGS,
+  ...ETCD_BUGS,
   ...APP_BUGS,
   ...BUSY_BUGS,
   ...DEFINED_BUGS,

@@ -1,0 +1,215 @@
+/**
+ * Callers of etcd's API, at the production EtcdStore of each node. Every answer must be the model's at its revision, and no older than what
+ * anybody was told before. Puts, reads and swaps of two further keys go to the judge of histories.
+ */
+import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
+import { Refusal } from '../../../node/gateway/requests/refusal.ts'
+import { Store } from '../../../node/gateway/requests/store.ts'
+import type { Dice } from '../../../node/testing/dice.ts'
+import type { SimProcess } from '../../../node/testing/sim-machine.ts'
+import type { Timeline } from '../../../node/testing/timeline.ts'
+import { equalBytes } from '../../../protocol/bytes.ts'
+import type { KvRequest, KvResponse } from '../../../protocol/etcd/messages.ts'
+import { type EtcdRequest, encodeEtcdRequest } from '../../../protocol/etcd/requests.ts'
+import { beginEtcdResult, encodeEtcdFailure } from '../../../protocol/etcd/results.ts'
+import { writeResponse } from '../../support/etcd-model.ts'
+import {
+  askEtcd,
+  EtcdRequests,
+  latin1,
+  NOTHING,
+  put,
+  range,
+  span,
+  txn,
+} from '../../support/etcd-requests.ts'
+import { wordOf } from '../../support/kv-model.ts'
+import { wrong } from '../failure.ts'
+import type { Operation } from '../history.ts'
+import type { Model } from '../model.ts'
+import { serviceOf, surroundingsOf } from './app-links.ts'
+import { EtcdWatcher } from './etcd-watches.ts'
+import type { VirtualGlobals } from './virtual-globals.ts'
+
+export interface EtcdWorld {
+  readonly timeline: Timeline
+  readonly dice: Dice
+  readonly globals: VirtualGlobals
+  readonly model: Model
+  readonly processes: () => readonly SimProcess[]
+  readonly note: (operation: Operation) => void
+  readonly failed: (error: unknown) => void
+  readonly count: (what: string) => void
+}
+
+interface Front {
+  readonly store: Store
+  readonly enter: () => void
+  readonly watchers: Set<EtcdWatcher>
+}
+
+/** No other client has keys between these, or such leases. */
+const MATERIAL = {
+  keys: ['{a', '{a/1', '{a/2', '{b', '{c'],
+  ends: ['{a0', '|'],
+  leases: [0n, -1n, 2n ** 62n, 10n ** 12n],
+  ttls: [2, 3, 8],
+}
+const REGISTERS = ['}0', '}1']
+const WATCHERS_MAX = 3
+/** In the history. */
+const CLIENT = 1_000_000
+
+export class EtcdCallers {
+  readonly #world: EtcdWorld
+  readonly #requests: EtcdRequests
+  readonly #fronts = new WeakMap<SimProcess, Front>()
+  /** The highest revision in any answer. */
+  #toldRevision = 0
+  #calls = 0
+  #isOver = false
+
+  constructor(world: EtcdWorld) {
+    this.#world = world
+    const revision = (): number => world.model.kv.revision
+    this.#requests = new EtcdRequests(world.dice, { ...MATERIAL, revision })
+  }
+
+  /** In half of the worlds. */
+  start(): void {
+    if (this.#world.dice.below(2) === 0) this.#actLater()
+  }
+
+  finish(): void {
+    this.#isOver = true
+  }
+
+  #actLater(): void {
+    const { timeline, dice, processes, failed } = this.#world
+    timeline.after(dice.magnitude(100, 2_000_000), () => {
+      if (this.#isOver) return
+      this.#actLater()
+      const process = dice.pick([...processes(), null])
+      if (process?.runtime == null) return
+      const act = (): void => {
+        if (!this.#isOver) this.#act(this.#frontOf(process)).catch(failed)
+      }
+      process.later(1, act)
+    })
+  }
+
+  #frontOf(process: SimProcess): Front {
+    const known = this.#fronts.get(process)
+    known?.enter()
+    if (known !== undefined) return known
+    const enter = (): void => this.#world.globals.enter(surroundings)
+    const surroundings = surroundingsOf(process, enter)
+    enter()
+    const store = new Store(serviceOf(process, enter), GATEWAY_LIMITS)
+    const front = { store, enter, watchers: new Set<EtcdWatcher>() }
+    this.#fronts.set(process, front)
+    return front
+  }
+
+  async #act({ store, watchers }: Front): Promise<void> {
+    const { dice, model, count } = this.#world
+    for (const watcher of watchers) watcher.checkProgress()
+    const roll = dice.below(8)
+    if (roll < 3) return this.#register(store)
+    if (roll > 3 || watchers.size >= WATCHERS_MAX) {
+      return void (await this.#ask(store, this.#requests.next()))
+    }
+    const request = {
+      ...this.#requests.span(),
+      startRevision: dice.below(2) === 0 ? 0 : this.#requests.revision(),
+      ...{ prevKv: dice.below(2) === 0, noPut: dice.below(8) === 0, noDelete: dice.below(8) === 0 },
+    }
+    const watcher = new EtcdWatcher(model.kv, request, watchers)
+    const isOver = (): boolean => this.#isOver || dice.below(30) === 0
+    count(`etcd: watch ${await watcher.run(store, this.#toldRevision, isOver)}`)
+  }
+
+  async #register(store: Store): Promise<void> {
+    const { dice, timeline, model, note } = this.#world
+    const key = dice.pick(REGISTERS)
+    const value = `etcd ${++this.#calls}`
+    const expected = wordOf(model.kv.items.get(key)?.value ?? NOTHING)
+    const same = { ...span(key), result: 0, target: 3, value: latin1(expected), number: 0n }
+    const requests = {
+      get: range(span(key)),
+      put: put(key, value),
+      cas: txn([put(key, value)], [same], [range(span(key, '}9'))]),
+    }
+    const op = dice.pick(['get', 'put', 'cas'] as const)
+    // Noted at once: a caller ends with its node.
+    const operation = {
+      ...{ client: CLIENT + this.#calls, op, key, callUs: timeline.nowUs, returnUs: null },
+      ...{ value: op === 'get' ? null : value, expected: op === 'cas' ? expected : null },
+      ...{ status: 'unknown', output: null },
+    } as const satisfies Operation
+    const noted: Operation = { ...operation }
+    note(noted)
+    const answer = await this.#ask(store, requests[op])
+    if (answer === null) return
+    const [got] = answer.type === 'range' ? answer.kvs : []
+    const status = answer.type === 'txn' && !answer.succeeded ? 'fail' : 'ok'
+    Object.assign(noted, {
+      status,
+      returnUs: timeline.nowUs,
+      output: got ? wordOf(got.value) : null,
+    })
+  }
+
+  /** Null: it failed, or it is about no keys. */
+  async #ask(store: Store, request: EtcdRequest): Promise<KvResponse | null> {
+    const { count } = this.#world
+    const floor = this.#toldRevision
+    const isKv = ['range', 'put', 'deleteRange', 'txn'].includes(request.type)
+    try {
+      const answer = await askEtcd(store, request)
+      count(`etcd: ${request.type}`)
+      const mayBeStale = JSON.stringify(request, (_, one) => (typeof one === 'bigint' ? 0 : one))
+      if (answer.revision < floor && !mayBeStale.includes('"serializable":true')) {
+        wrong('etcd', `a ${request.type} after revision ${floor} is answered at ${answer.revision}`)
+      }
+      this.#toldRevision = Math.max(this.#toldRevision, answer.revision)
+      if (!isKv) return null
+      this.#check(request as KvRequest, answer as KvResponse)
+      return answer as KvResponse
+    } catch (error) {
+      if (!(error instanceof Refusal) || error.body.code === 'internal') throw error
+      count(`etcd: ${error.details.etcd ?? error.body.code}`)
+      if (isKv) this.#checkRefusal(request as KvRequest, error)
+      return null
+    }
+  }
+
+  /** It is what a run in the log answered, or it read the state of its revision. */
+  #check(request: KvRequest, answer: KvResponse): void {
+    const { model } = this.#world
+    const encoded = writeResponse(beginEtcdResult(), answer).finish()
+    if (this.#hasAnswered(request, encoded)) return
+    const read = model.kv.etcd.answerAt(answer.revision, request)
+    const isRead =
+      typeof read !== 'string' &&
+      answer.revision <= model.kv.revision &&
+      equalBytes(writeResponse(beginEtcdResult(), read).finish(), encoded)
+    if (!isRead)
+      wrong('etcd', `a ${request.type} has a wrong answer at revision ${answer.revision}`)
+  }
+
+  #checkRefusal(request: KvRequest, { details }: Refusal): void {
+    const { etcd: reason } = details
+    if (reason !== 'compacted' && reason !== 'lease-not-found' && reason !== 'key-not-found') return
+    if (this.#hasAnswered(request, encodeEtcdFailure(reason))) return
+    const isPossible =
+      reason === 'compacted' &&
+      (request.type !== 'range' || request.revision < this.#world.model.kv.etcd.oldestReadable)
+    if (!isPossible) wrong('etcd', `a ${request.type} is refused with ${reason}`)
+  }
+
+  #hasAnswered(request: KvRequest, answer: Uint8Array): boolean {
+    const answers = this.#world.model.etcdAnswersTo(encodeEtcdRequest(request))
+    return answers.some((one) => equalBytes(one, answer))
+  }
+}

@@ -1,0 +1,56 @@
+/** Planted bugs of etcd's semantics: the callers of apps/etcd-callers.ts find them. */
+import type { PlantedBug } from './planted-bugs.ts'
+
+const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
+  {
+    name: 'etcd: a read does not see the put before it in its transaction',
+    file: 'node/state/kv/etcd/transactions.ts',
+    find: '    this.#view.set(item.key, item)\n',
+    replace: '',
+  },
+  {
+    name: 'etcd: a past read shows the state before the last change, not the first',
+    file: 'node/state/kv/view.ts',
+    find: 'if (view.#overlay?.has(key) !== true) view.set',
+    replace: 'view.set',
+    check: 'etcd',
+  },
+  {
+    name: 'etcd: a read-only request is answered without a quorum',
+    file: 'node/gateway/requests/etcd-store.ts',
+    find: "return isStale ? 'stale' : 'linearizable'",
+    replace: "return 'stale'",
+  },
+  {
+    name: 'etcd: a snapshot loses which lease has a chosen id',
+    file: 'node/state/kv/etcd/lease-ids.ts',
+    find: '      if (leases.has(lease)) this.#leases.set(String(alias.chosen), lease)\n',
+    replace: '',
+  },
+  {
+    name: 'etcd: a chosen id is forgotten while the history names its lease',
+    file: 'node/state/kv/etcd/lease-ids.ts',
+    find: 'if (alias.lastRevision < firstRevision) this.#set(lease, null)',
+    replace: 'this.#set(lease, null)',
+  },
+  {
+    name: 'etcd: a watch reports progress before it has read its events',
+    file: 'node/gateway/requests/etcd-watch.ts',
+    find: 'const quiet = this.#isWaiting ?',
+    replace: 'const quiet = this.revision > 0 ?',
+    check: 'etcd-watch',
+  },
+  {
+    name: 'etcd: a watch tells the whole prefix of its range',
+    file: 'node/gateway/requests/etcd-watch.ts',
+    find: ' && isInRange(event.item.key, this.#range)',
+    replace: '',
+    check: 'etcd-watch',
+  },
+]
+
+export const ETCD_BUGS: readonly PlantedBug[] = BUGS.map((bug) => ({
+  ...bug,
+  breaks: 'docs/internals/etcd-state.md',
+  preset: 'apps',
+}))

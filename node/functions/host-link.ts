@@ -20,12 +20,16 @@ export interface Handlers {
 }
 
 const FINISH_POLL_MS = 50
+/** As in workerd, `waitUntil` has 30 s after the response. Counted in pings, which a pause of the machine does not use up. */
+const QUIET_PINGS_MAX = 30
 
 let trust: Trust
 let handlers: Handlers
 let http: HttpServer | null = null
 /** Promises of `waitUntil` that have not settled. */
 let awaited = 0
+/** Since the last request or `waitUntil`. */
+let quietPings = 0
 let isRetired = false
 
 /** Resolves with the host's first message. From now on the process ends with its host. */
@@ -70,9 +74,10 @@ export function failToStart(reason: string): void {
   tell({ type: 'failed', reason })
 }
 
-/** For `waitUntil`: the process is not stopped before `work` has settled. */
+/** For `waitUntil`: the process is not stopped before `work` has settled, or has had its time. */
 export function stayFor(work: Promise<unknown>): void {
   awaited++
+  quietPings = 0
   const settled = (): number => awaited--
   work.then(settled, settled)
 }
@@ -81,7 +86,12 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
   if (message.type === 'event') void run(message)
   else if (message.type === 'ping') {
     const memoryMb = process.memoryUsage.rss() / 2 ** 20
-    tell({ type: 'pong', memoryMb, isUsed: http?.takeUse() || isBusy() })
+    const hadRequest = http !== null && (http.takeUse() || http.isBusy)
+    quietPings = hadRequest ? 0 : quietPings + 1
+    if (awaited > 0 && quietPings === QUIET_PINGS_MAX) {
+      console.warn('waitUntil: not done 30 s after the last response; the process may be stopped')
+    }
+    tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy() })
   } else if (message.type === 'connection') {
     if (socket !== undefined) http?.adopt(socket)
   } else if (message.type === 'retire') {
@@ -93,7 +103,7 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
 }
 
 function isBusy(): boolean {
-  return awaited > 0 || http?.isBusy === true
+  return (awaited > 0 && quietPings < QUIET_PINGS_MAX) || http?.isBusy === true
 }
 
 async function run(message: ToFunction & { type: 'event' }): Promise<void> {

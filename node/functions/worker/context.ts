@@ -2,9 +2,6 @@
 import { stayFor } from '../host-link.ts'
 import type { Exports } from './load.ts'
 
-/** As in workerd. Here the work is not cancelled; it only keeps the process no longer. */
-const WAIT_SECONDS_MAX = 30
-
 export class ExecutionContext {
   readonly props = {}
   readonly #keep: (work: unknown) => void
@@ -22,22 +19,7 @@ export class ExecutionContext {
 }
 
 export function waitUntil(work: unknown): void {
-  stayFor(
-    new Promise<void>((resolve) => {
-      let seconds = 0
-      // It counts ticks, so that a pause of the machine does not use up the time.
-      const timer = setInterval(() => {
-        if (++seconds < WAIT_SECONDS_MAX) return
-        console.warn(
-          `waitUntil: not done after ${WAIT_SECONDS_MAX} s; the process may now be stopped`,
-        )
-        resolve(clearInterval(timer))
-      }, 1000)
-      void Promise.resolve(work)
-        .catch((error) => console.error('waitUntil:', error))
-        .then(() => resolve(clearInterval(timer)))
-    }),
-  )
+  stayFor(Promise.resolve(work).catch((error) => console.error('waitUntil:', error)))
 }
 
 /** Runs an event to its end, which includes its `waitUntil`. Rejects with the first failure. */

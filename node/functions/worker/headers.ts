@@ -18,11 +18,11 @@ export class WorkerHeaders extends NativeHeaders {
   }
 
   override append(name: string, value: string): void {
-    super.append(name, encode(`${value}`))
+    super.append(name, toWire(`${value}`))
   }
 
   override set(name: string, value: string): void {
-    super.set(name, encode(`${value}`))
+    super.set(name, toWire(`${value}`))
   }
 
   override get(name: string): string | null {
@@ -87,7 +87,7 @@ export function isAscii(text: string): boolean {
   return !NOT_ASCII.test(text)
 }
 
-function encode(text: string): string {
+export function toWire(text: string): string {
   return isAscii(text) ? text : Buffer.from(text).toString('latin1')
 }
 

@@ -9,7 +9,7 @@ import type { Handlers } from '../host-link.ts'
 import { AdapterResponse } from './adapter.ts'
 import { Body, bytesOf, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
 import { encoded, isKnownEncoding } from './encoding.ts'
-import { FRAMING, isAscii, wirePairs } from './headers.ts'
+import { FRAMING, isAscii, toWire, wirePairs } from './headers.ts'
 import { Arrival, WorkerRequest } from './request.ts'
 import { WorkerResponse } from './response.ts'
 import { abandon, couple, MESSAGE_BYTES_MAX, type PairedSocket } from './web-socket.ts'
@@ -94,7 +94,7 @@ function sendable(
     throw new TypeError('fetch returned no Response')
   }
   const headers: Record<string, string | string[]> = Object.create(null)
-  let isPlainHead = true
+  let isPlainHead = isAscii(response.statusText)
   for (const [name, value] of wirePairs(response.headers)) {
     if (FRAMING.has(name)) continue
     headers[name] = name === 'set-cookie' ? [...(headers[name] ?? []), value] : value
@@ -119,7 +119,7 @@ function sendable(
     if (typeof content === 'string') content = bytesOf(content)
     if (!('Bun' in globalThis)) outgoing.flushHeaders = () => outgoing.write('', 'latin1')
   }
-  outgoing.statusMessage = statusText
+  outgoing.statusMessage = toWire(statusText)
   return new AdapterResponse(content as BodyInit, { status, headers: headers as never })
 }
 

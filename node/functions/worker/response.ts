@@ -35,7 +35,7 @@ export class WorkerResponse extends Body {
     if (!mayHaveBody && (body ?? '') !== '') {
       throw new TypeError(`A Response with the status ${status} cannot have a body.`)
     }
-    if (init?.statusText && /[^\t -~\x80-\xff]/.test(init.statusText)) {
+    if (init?.statusText && /[^\t -~\x80-\uffff]/.test(init.statusText)) {
       throw new TypeError('Invalid statusText')
     }
     super(mayHaveBody ? contentOf(body, headers) : null)

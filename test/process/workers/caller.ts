@@ -26,22 +26,23 @@ export interface Answer {
 
 /** They differ from call to call, or describe only the connection. */
 const IGNORED = ['date', 'connection', 'keep-alive']
-export const HOST = 'app.test'
 
 export class Caller {
   readonly #port: number
+  readonly #host: string
   /** Tells this caller's notes from those of others. */
   readonly #id = randomUUID()
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 2 })
 
-  constructor(port: number) {
+  constructor(port: number, host = 'app.test') {
     if (!(port > 0)) throw new Error('the function has no port')
     this.#port = port
+    this.#host = host
   }
 
   start(route: string, call: Call = {}): ClientRequest {
     const { body, method = body === undefined ? 'GET' : 'POST' } = call
-    const headers = { host: HOST, 'x-route': route, ...call.headers }
+    const headers = { host: this.#host, 'x-route': route, ...call.headers }
     const where = { host: '127.0.0.1', port: this.#port, path: this.#path(call), method }
     const sent = request({ ...where, headers, agent: this.#agent, maxHeaderSize: 100_000 })
     sent.on('error', () => {})
@@ -71,7 +72,7 @@ export class Caller {
   raw(route: string, line: string): Promise<string> {
     const socket = connect(this.#port, '127.0.0.1')
     const head = line.replace('PATH', this.#path({}))
-    socket.write(`${head}\r\nHost: ${HOST}\r\nX-Route: ${route}\r\nConnection: close\r\n\r\n`)
+    socket.write(`${head}\r\nHost: ${this.#host}\r\nX-Route: ${route}\r\nConnection: close\r\n\r\n`)
     return text(socket)
   }
 
@@ -90,7 +91,9 @@ export class Caller {
 
   async socket(route: string, call: Call = {}, protocols: string[] = []) {
     const url = `ws://127.0.0.1:${this.#port}${this.#path(call)}`
-    const socket = new WebSocket(url, protocols, { headers: { host: HOST, 'x-route': route } })
+    const socket = new WebSocket(url, protocols, {
+      headers: { host: this.#host, 'x-route': route },
+    })
     const messages = on(socket, 'message')
     const [[response]] = await Promise.all([once(socket, 'upgrade'), once(socket, 'open')])
     const next = async (): Promise<string | number[]> => {

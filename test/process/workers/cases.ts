@@ -1,6 +1,5 @@
 /** Calls to the modules in test/fixtures/workers. Each gives a value, which must be the same on workerd and on the product. */
 import { once } from 'node:events'
-import { buffer } from 'node:stream/consumers'
 import { type Call, type Caller, headOf } from './caller.ts'
 
 export type Case = (caller: Caller) => Promise<unknown>
@@ -102,8 +101,7 @@ export const WIRE: Cases = {
 
   'a stream': ask('stream'),
   'a stream of fixed length': ask('fixed'),
-  'a stream that fails is cut off': (caller) =>
-    caller.open('broken').then((response) => buffer(response).then(String, ({ code }) => code)),
+  'a stream that fails is cut off': (caller) => caller.ask('broken').catch(({ code }) => code),
   'the headers of a stream come at once': async (caller) => headOf(await caller.open('quiet')),
   'HEAD of an endless stream': async (caller) =>
     (await caller.ask('quiet', { method: 'HEAD' })).status,

@@ -88,6 +88,12 @@ export default class extends WorkerEntrypoint {
     this.ctx.waitUntil(scheduler.wait(10).then(put).then(() => fail('after the tick')))
   }
 }`
+const STUCK = `export default {
+  fetch(request, env, ctx) {
+    ctx.waitUntil(new Promise(() => {}))
+    return new Response('now')
+  },
+}`
 
 const runtime = suite('the runtime of functions')
 let host: FunctionNode
@@ -137,6 +143,8 @@ runtime('a project in TypeScript is deployed', async () => {
     '*/3 * * * * *',
   )
   assert.is(code, 0, stderr)
+  await host.deploy('stuck', STUCK)
+  assert.is(await (await fetch(`${host.url}/fn/stuck/`)).text(), 'now')
   slow = { quiet: await caller().open('quiet'), never: caller().ask('never') }
 })
 
@@ -262,6 +270,10 @@ runtime('a response must begin within 30 s, but its stream may be quiet for long
   assert.equal([status, body], ['502 Bad Gateway', 'the function did not answer\n'])
   await caller().ask('wake')
   assert.is(`${await once(slow.quiet, 'data')}`, 'awake')
+})
+
+runtime('waitUntil keeps a process for 30 s after its last response', async () => {
+  await logged(/stuck: waitUntil: not done 30 s after the last response/)
 })
 
 runtime.run()

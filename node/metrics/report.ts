@@ -2,7 +2,9 @@
  * The answer to `GET /metrics` (docs/operating/metrics.md). A metric that etcd has too keeps its name, with
  * `raft_p2p_` in place of `etcd_`. No key, value, topic or token may appear here.
  */
+import { CARRIERS, type Carrier } from '../../protocol/carriers.ts'
 import type { MemberStatus, NodeStatus } from '../service.ts'
+import type { RelayLoad } from '../transport/transport.ts'
 import { Exposition } from './exposition.ts'
 import type { Meter } from './meter.ts'
 
@@ -12,7 +14,9 @@ export interface Readings {
   readonly isReady: boolean
   readonly pendingWrites: number
   readonly watchers: number
-  readonly links: number
+  /** The carrier of each link. */
+  readonly links: readonly Carrier[]
+  readonly relaying: RelayLoad | undefined
   /** Null: the state machine has none, or the node has no cluster. */
   readonly revision: number | null
   readonly counts: { readonly keys: number; readonly leases: number } | null
@@ -82,11 +86,43 @@ function addStorage(out: Exposition, meter: Meter, readings: NodeReadings): void
   out.gauge('state_leases', 'Leases that have not ended.', counts?.leases ?? null)
 }
 
-function addNetwork(out: Exposition, meter: Meter, { status, links }: NodeReadings): void {
+function addNetwork(
+  out: Exposition,
+  meter: Meter,
+  { status, links, relaying }: NodeReadings,
+): void {
   const peers = status.members.filter(({ link }) => link !== 'self')
   const byPeer = (read: (peer: MemberStatus) => number | boolean | null) =>
     peers.map((peer) => [{ member_id: peer.memberId, peer: peer.name }, read(peer)] as const)
-  out.gauge('network_links', 'Links to other nodes.', [[{ carrier: 'direct' }, links]])
+  out.gauge(
+    'network_links',
+    'Links to other nodes.',
+    CARRIERS.map((carrier) => [{ carrier }, links.filter((one) => one === carrier).length]),
+  )
+  out.gauge(
+    'network_peer_link_info',
+    'Always 1. The labels describe the link to the member.',
+    peers.flatMap(({ memberId, name, carrier, relay }) =>
+      carrier == null
+        ? []
+        : [[{ member_id: memberId, peer: name, carrier, relay: relay ?? '' }, 1] as const],
+    ),
+  )
+  out.gauge(
+    'network_relay_circuits',
+    'Links of other nodes that this one relays.',
+    relaying?.circuits ?? 0,
+  )
+  out.counter(
+    'network_relay_bytes_total',
+    'Bytes that it has relayed.',
+    relaying?.forwardedBytes ?? 0,
+  )
+  out.counter(
+    'network_relay_refused_total',
+    'Circuits refused at a limit.',
+    relaying?.refusedCircuits ?? 0,
+  )
   out.counter('network_disconnected_peers_total', 'Links that ended.', meter.countOf('link.down'))
   out.gauge(
     'network_active_peers',

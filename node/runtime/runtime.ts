@@ -65,6 +65,7 @@ import { Outbox } from './outbox.ts'
 import type { RuntimeLimits, RuntimeParts } from './parts.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
 import { QuorumWatch } from './quorum-watch.ts'
+import { ReachWatch } from './reach-watch.ts'
 import { appliedOptions, replicaOptions } from './replica-options.ts'
 import { buildStatus, type StatusParts, whyNotReady } from './status.ts'
 
@@ -83,9 +84,11 @@ export class Runtime implements Service, TransportEvents {
   readonly #leaderNews: LeaderNews
   readonly #quorum: QuorumWatch
   readonly #reports: MemberReports | null
+  readonly #reach: ReachWatch | null
   readonly #startedMs: number
   readonly #limits: RuntimeLimits
   #replica: Replica | null = null
+  #electionMs: number | undefined
   #logStorage: LogStorage | null = null
   #loader: LogLoader | null = null
   #contact: LeaderContact | null = null
@@ -116,6 +119,9 @@ export class Runtime implements Service, TransportEvents {
     this.#leaderAlarms = new Alarms({ announce: () => {}, now: parts.wallClock })
     this.#quorum = new QuorumWatch(parts, { alarms: this.#alarms, peers: this.#peers })
     this.#reports = this.#makeReports()
+    const { surroundings, nowMs } = parts
+    const watched = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
+    this.#reach = surroundings === undefined ? null : new ReachWatch({ ...watched, surroundings })
     this.#founding = new FoundingDriver({
       identity,
       transport: parts.transport,
@@ -133,6 +139,8 @@ export class Runtime implements Service, TransportEvents {
       wake: () => this.#wake(),
       founded: (storage, first) => {
         this.#becomeMember(storage, first)
+        // The first election begins before the first tick.
+        this.#replica?.raft.roundTrip(this.#peers.rttMsMax)
         this.#replica?.raft.founded()
       },
       joined: (storage, first) => this.#becomeMember(storage, first),
@@ -221,7 +229,8 @@ export class Runtime implements Service, TransportEvents {
     this.#loader?.tick()
     this.#admission.tick()
     this.#alarms.tick(this.#parts, this.#replica)
-    this.#quorum.tick(this.#replica)
+    this.#reach?.tick(this.#replica?.committed?.configuration.members ?? [])
+    this.#quorum.tick(this.#replica, this.#reach)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
     this.#turns.tick(elapsedMs)
@@ -302,6 +311,7 @@ export class Runtime implements Service, TransportEvents {
     const { nodeKey, ...fields } = info
     this.#parts.log('warn', 'link.refused', { ...fields, peer: nodeKey?.slice(0, 8) ?? null })
     this.#alarms.refusals.refused(info, this.#parts.nowMs())
+    this.#reach?.refused(info)
   }
 
   oversized({ frame, bytes }: Parameters<TransportEvents['oversized']>[0]): void {
@@ -409,7 +419,8 @@ export class Runtime implements Service, TransportEvents {
       isReady: this.readiness().ready,
       pendingWrites: this.#requests.pendingWrites,
       watchers: this.#watches.count,
-      links: this.#parts.transport.links.length,
+      links: this.#parts.transport.links.map(({ carrier }) => carrier),
+      relaying: this.#parts.transport.relaying,
       revision: this.#replica?.keyHistory?.revision ?? null,
       counts: this.#replica?.counts ?? null,
     }
@@ -419,7 +430,13 @@ export class Runtime implements Service, TransportEvents {
   readiness(): { ready: boolean; reason: string } {
     if (this.#closed) return { ready: false, reason: 'this node is stopping' }
     const blank = { isLoading: this.#snapshots !== null, clusterId: this.clusterId }
-    const reason = whyNotReady(this.#replica ?? { ...blank, founding: this.#founding.status })
+    const reason = whyNotReady(
+      this.#replica ?? {
+        ...blank,
+        founding: this.#founding.status,
+        cause: this.#reach?.cause ?? null,
+      },
+    )
     return { ready: reason === null, reason: reason ?? 'ok' }
   }
 
@@ -628,6 +645,7 @@ export class Runtime implements Service, TransportEvents {
       const { electionMs, heartbeatMs, seed, autopilot } = this.#parts
       const settings = { self: this.#self, machine, electionMs, heartbeatMs, seed, autopilot }
       const options = replicaOptions(settings, this.#limits, start, restored)
+      this.#electionMs = options.raft.electionTicks * options.raft.tickMs
       this.#replica = new Replica({ ...options, nowMs: this.#parts.nowMs })
       const parts = { replica: this.#replica, service: this, peers: this.#peers }
       this.#contact = new LeaderContact(parts, options.raft)
@@ -682,6 +700,8 @@ export class Runtime implements Service, TransportEvents {
       peers: this.#peers,
       replica: this.#replica,
       snapshot: this.#snapshots?.progress ?? null,
+      electionMs: this.#electionMs,
+      ...(this.#reach && { network: this.#reach.status }),
       ...this.#parts.shown,
     }
   }

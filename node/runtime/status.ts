@@ -95,7 +95,7 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
 interface Blank extends Pick<StatusParts, 'clusterId'> {
   readonly isLoading: boolean
   /** Why other nodes do not come, if that is known. */
-  readonly cause?: string | null
+  readonly cause: string | null
   readonly founding: NonNullable<StatusParts['founding']>
 }
 
@@ -105,7 +105,7 @@ export function whyNotReady(replica: Replica | Blank): string | null {
     if (replica.isLoading) return 'loads its snapshot'
     if (replica.clusterId !== null) return 'waits for admission'
     const { have, need, unlinked } = replica.founding
-    const cause = unlinked === undefined ? (replica.cause ?? null) : unlinkedText(unlinked)
+    const cause = unlinked === undefined ? replica.cause : unlinkedText(unlinked)
     return `waits for founders: ${have} of ${need} are here${cause === null ? '' : `. ${cause}`}`
   }
   if (replica.committed === null) return 'waits for admission'

@@ -7,7 +7,9 @@ import { get } from 'node:http'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { chunkKeys, idOfBlob } from '../node/functions/blobs.ts'
 import { NO_BINDINGS } from '../node/functions/record.ts'
+import { packSource } from '../node/functions/source.ts'
 import { cleanUp, eventually, Running } from '../test/process/harness.ts'
 import { FunctionNode, freePort } from '../test/process/machines/function-node.ts'
 import { startWorkerd } from '../test/support/workerd.ts'
@@ -17,6 +19,8 @@ import { cpuMs, memoryMb } from './machine.ts'
 process.env.RAFT_P2P_DHT = 'private'
 const [seconds = 1.5, rounds = 3] = process.argv.slice(2).map(Number)
 const CONNECTIONS = 32
+/** Until then the compiler takes much of the time. */
+const WARM_UP_REQUESTS = 10_000
 const IDLE_FUNCTIONS = 20
 const BODY = 'hello, world'
 
@@ -40,11 +44,10 @@ interface Contender {
 }
 
 /** Each connection sends its next request when it has the answer. */
-async function turn({
-  port,
-  path,
-  pids,
-}: Contender): Promise<{ perSecond: number; cpuUs: number }> {
+async function turn(
+  { port, path, pids }: Contender,
+  unmeasured: number,
+): Promise<{ perSecond: number; cpuUs: number }> {
   const request = Buffer.from(`GET ${path} HTTP/1.1\r\nHost: app.localhost\r\n\r\n`)
   let answers = 0
   const sockets = Array.from({ length: CONNECTIONS }, () => {
@@ -60,7 +63,7 @@ async function turn({
       socket.write(request)
     })
   })
-  await eventually('the first answers', () => answers > CONNECTIONS)
+  await eventually('the first answers', () => answers > unmeasured, 300_000)
   const used = (): number => pids().reduce((sum, pid) => sum + cpuMs(pid), 0)
   const before = { answers, cpuMs: used(), atMs: performance.now() }
   await sleep(seconds * 1000)
@@ -76,7 +79,8 @@ async function compare(title: string, contenders: readonly Contender[]): Promise
   const all: Awaited<ReturnType<typeof turn>>[][] = []
   for (let round = 0; round <= rounds; round++) {
     const turns = []
-    for (const contender of contenders) turns.push(await turn(contender))
+    for (const contender of contenders)
+      turns.push(await turn(contender, round === 0 ? WARM_UP_REQUESTS : CONNECTIONS))
     if (round > 0) all.push(turns)
   }
   console.log(`${title}: requests/s, ratio to workerd, CPU time of a request`)
@@ -99,12 +103,13 @@ async function answerMs(url: string): Promise<number> {
   return performance.now() - fromMs
 }
 
-const bindings = { ...NO_BINDINGS, kv: { KV: 'bench' } }
-
 async function throughput(): Promise<void> {
   const host = await new FunctionNode({ args: ['--functions-idle', '0'] }).ready()
   const port = await freePort()
-  await host.deploy('app', APP, { port, bindings })
+  const packed = packSource({ code: APP, sourceMap: null })
+  const bundle = idOfBlob(packed)
+  await host.access.client.put(chunkKeys('app', bundle)[0] as string, packed)
+  await host.deploy('app', '', { port, bundle, bindings: { ...NO_BINDINGS, kv: { KV: 'bench' } } })
   await answerMs(`http://127.0.0.1:${port}/put`)
   const bare = new Running({ command: [process.execPath, '-e', BARE] })
   const barePort = await eventually('node:http', () => Number(bare.stdout) || false)

@@ -42,6 +42,8 @@ export class Forwarder {
       headers,
     })
     hop.maxHeadersCount = 0
+    // Or Deno sends the request once more when the connection closes, whatever its method.
+    hop.reusedSocket = false
     hop.on('error', (error) => {
       if (!outgoing.headersSent) refuse(outgoing, 502, problemOf(error))
     })
@@ -55,7 +57,8 @@ export class Forwarder {
       if (!outgoing.writableFinished || !hop.writableFinished) hop.destroy()
     })
     if (!hasBody) return void hop.end()
-    sendHead(hop)
+    // Sends the head, as in `sendHead`.
+    hop.write('', 'latin1')
     incoming.pipe(hop)
   }
 
@@ -112,9 +115,10 @@ function headersOf({ rawHeaders, headers }: IncomingMessage, omitted: readonly s
   return kept
 }
 
-/** On Node 20 `flushHeaders` garbles bytes beyond ASCII. */
-function sendHead(message: { write(text: string, encoding: 'latin1'): unknown }): void {
-  message.write('', 'latin1')
+/** On Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun nothing else sends the whole head. */
+function sendHead(outgoing: ServerResponse): void {
+  if ('Bun' in globalThis) outgoing.flushHeaders()
+  else outgoing.write('', 'latin1')
 }
 
 function problemOf({ code }: NodeJS.ErrnoException): string {

@@ -53,8 +53,8 @@ export class FunctionProcess {
   readonly #events = new Map<number, (error: string | null) => void>()
   /** Forwarded requests and events under way. */
   #open = 0
-  /** Connections that wait in the IPC queue. */
-  readonly #unsent = new Set<Socket>()
+  /** Connections that the process has not taken yet. */
+  readonly #offered = new Map<number, Socket>()
   #isRetired = false
   /** Why the host has killed it. */
   #problem: string | null = null
@@ -85,7 +85,7 @@ export class FunctionProcess {
     const timer = setInterval(() => this.#tick(), PING_MS)
     void this.ended.then(() => {
       clearInterval(timer)
-      for (const socket of this.#unsent) socket.destroy()
+      for (const socket of this.#offered.values()) socket.destroy()
     })
     this.#tell({ ...start, type: 'start', peerKey: this.#peerKey })
   }
@@ -103,11 +103,11 @@ export class FunctionProcess {
 
   /** The process serves this paused connection itself, until it retires. */
   take(socket: Socket): void {
-    this.#unsent.add(socket)
-    this.#child.send({ type: 'connection' } satisfies ToFunction, socket, (error) => {
-      this.#unsent.delete(socket)
-      if (error) socket.destroy()
-    })
+    const id = ++this.#lastId
+    this.#offered.set(id, socket)
+    // Left to itself, Node never closes a socket that a process was killed before taking.
+    const message = { type: 'connection', id } satisfies ToFunction
+    this.#child.send(message, socket, { keepOpen: true }, () => {})
   }
 
   /** Resolves with what the function threw, or null. */
@@ -184,6 +184,10 @@ export class FunctionProcess {
         break
       case 'done':
         this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
+        break
+      case 'taken':
+        this.#offered.get(message.id)?.destroy()
+        this.#offered.delete(message.id)
         break
       case 'connection':
         if (socket !== undefined) this.#parts.adopt(socket)

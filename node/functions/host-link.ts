@@ -93,6 +93,7 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     }
     tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy() })
   } else if (message.type === 'connection') {
+    tell({ type: 'taken', id: message.id })
     if (socket !== undefined) http?.adopt(socket)
   } else if (message.type === 'retire') {
     isRetired = true

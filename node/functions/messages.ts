@@ -38,7 +38,7 @@ export type ToFunction =
   | { readonly type: 'ping' }
   | ({ readonly type: 'event'; readonly id: number } & FunctionEvent)
   /** With a socket: a connection to the function's own port, between two requests. */
-  | { readonly type: 'connection' }
+  | { readonly type: 'connection'; readonly id: number }
   /** No further connection comes. The process gives back each one as soon as it is idle. */
   | { readonly type: 'retire' }
   /** After `retire`: what the host forwarded or started has ended, and nothing further comes. */
@@ -50,6 +50,7 @@ export type FromFunction =
   | { readonly type: 'failed'; readonly reason: string }
   /** `isUsed`: it has had work since the last ping. */
   | { readonly type: 'pong'; readonly memoryMb: number; readonly isUsed: boolean }
+  | { readonly type: 'taken'; readonly id: number }
   /** With a socket, after `retire`. */
   | { readonly type: 'connection' }
   /** After `finish`: no request, stream, WebSocket or `waitUntil` is left. */

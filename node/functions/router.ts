@@ -67,8 +67,10 @@ export class Router {
     this.#http.server.closeAllConnections()
   }
 
+  /** After `close` it ends the connection, so that its caller turns to another machine. */
   adopt(socket: Socket): void {
-    this.#http.adopt(socket)
+    if (this.#http.server.listening) this.#http.adopt(socket)
+    else socket.destroy()
   }
 
   /** Follows the functions' records. Of two that claim one address, the first by name has it, so that all machines agree. */

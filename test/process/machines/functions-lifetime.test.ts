@@ -19,12 +19,15 @@ const agent = new Agent({ keepAlive: true })
 
 /** What waits in it ends when the key `go` is there. */
 const version = (name: string): string => `const born = crypto.randomUUID()
-const go = async ({ kv }) => { while (!(await kv.get('go'))) await new Promise((r) => setTimeout(r, 200)) }
+const go = async ({ kv }) => { while (!(await kv.get('go').catch(() => {}))) await new Promise((r) => setTimeout(r, 200)) }
 const note = ({ kv }, what) => kv.append('notes', '${name} ' + what + ';')
 export default {
   async fetch(request, env, ctx) {
     switch (request.url.split('/').pop()) {
       case 'born': return new Response(born + ' ' + process.pid)
+      case 'block':
+        setTimeout(() => { console.log('blocked'); for (;;) {} }, 50)
+        return new Response('' + process.pid)
       case 'later':
         ctx.waitUntil(go(env).then(() => note(env, 'later')))
         return new Response('soon')
@@ -192,6 +195,20 @@ lifetime('requests on either port, changes and each schedule wake it', async () 
     assert.is((Number(tick) % 60_000) % 8000, second * 1000)
   }
   await client.delete('functions/timed')
+})
+
+lifetime('callers of a process that dies while it is blocked do not hang', async () => {
+  const [own] = urls()
+  const pid = Number(await ask(urls('block')[0], false))
+  await host.node.running.waitForEvent('functions', ({ text }) => text === 'app: blocked')
+  const waiting = [1, 2, 3].map(() => get(own, { agent: false }, (answer) => answer.resume()))
+  for (const one of waiting) one.on('error', () => {})
+  await Promise.all(waiting.map((one) => once(one, 'finish')))
+  // By its answer the host has accepted the connections before it.
+  await ask(host.url, false)
+  process.kill(pid, 'SIGKILL')
+  await eventually('their end', () => waiting.every(({ destroyed }) => destroyed))
+  await eventually('a new process', async () => (await ask(own, false).catch(String)) === 'good')
 })
 
 if (process.platform === 'linux') {

@@ -3,11 +3,20 @@
 /** What callers see on a function's own port and on the shared port: both must behave alike. `FUNCTIONS_ON=deno` or `bun` chooses the node's runtime. */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
-import { cleanUp, eventually, type RuntimeName } from '../harness.ts'
+import {
+  AUTHORITY,
+  CERTIFICATE,
+  CERTIFICATE_KEY,
+  LOCAL_CERTIFICATE,
+} from '../../support/network/certificate.ts'
+import { cleanUp, eventually, type RuntimeName, temporaryDirectory } from '../harness.ts'
 import { FunctionNode, freePort } from './function-node.ts'
 
 const APP = `let left = 0
@@ -27,6 +36,7 @@ export default {
       case 'quiet':
         request.signal.addEventListener('abort', () => left++)
         return new Response(new ReadableStream(), { headers: { name: headers.get('name') ?? '' } })
+      case 'fetch': return fetch(headers.get('url')).catch(() => new Response('not trusted'))
       case 'left': return new Response('left ' + left)
       case 'stream': return new Response(new ReadableStream({ start(c) { c.enqueue(text('one ')); setTimeout(() => { c.enqueue(text('two')); c.close() }, 20) } }))
       case 'broken': return new Response(new ReadableStream({ start(c) { c.enqueue(text('half')); setTimeout(() => c.error(new Error('on purpose')), 20) } }))
@@ -93,7 +103,10 @@ function onBoth(name: string, test: (port: number) => Promise<void>): void {
 ports.before(async () => {
   const runtime = (process.env.FUNCTIONS_ON ?? 'node') as RuntimeName
   const args = ['--functions-trust-proxy', '127.0.0.2,10.0.0.0/8', '--functions-unconfined']
-  host = await new FunctionNode({ runtime, args }).ready()
+  const cwd = temporaryDirectory()
+  writeFileSync(join(cwd, 'ca.pem'), AUTHORITY)
+  const env = { NODE_EXTRA_CA_CERTS: 'ca.pem', DENO_CERT: undefined }
+  host = await new FunctionNode({ runtime, args, cwd, env }).ready()
   where.shared = Number(new URL(host.url).port)
   where.own = await freePort()
   const { urls } = await host.deploy('app', APP, { port: where.own, hosts: ['app.example'] })
@@ -128,7 +141,8 @@ onBoth('keep-alive, lengths, HEAD and pipelining', async (port) => {
   assert.match(first, /content-length: 5\r\n/i)
   assert.not.match(first, /connection: close|chunked/i)
   caller.send('HEAD /head').send('POST /stream').send('GET /b')
-  assert.match(await caller.until('at /b'), /^HTTP.+?\r\n\r\nHTTP.+one .+two.+HTTP.+at \/b$/s)
+  const all = await caller.until('at /b')
+  assert.match(all, /^HTTP.+?\r\n\r\nHTTP.+one .*two.+HTTP.+at \/b$/s, all)
 })
 
 onBoth('HTTP/1.0 without a Host gets no chunks', async (port) => {
@@ -235,6 +249,20 @@ onBoth('only a trusted proxy can name the caller and the scheme', async (port) =
   if (PROXY === null) return
   assert.is(await seen('/caller', PROXY), 'https://app.example/caller 198.51.100.7 ')
   assert.is(await seen('/caller', '127.0.0.3'), 'http://app.example/caller 127.0.0.3 ')
+})
+
+ports("a function trusts the node's extra certificate authority, and no other", async () => {
+  const unknown = { cert: CERTIFICATE, key: CERTIFICATE_KEY }
+  for (const [keys, wanted] of [
+    [LOCAL_CERTIFICATE, 'over TLS'],
+    [unknown, 'not trusted'],
+  ] as const) {
+    const server = createTlsServer(keys, (_, response) => response.end('over TLS'))
+    await once(server.listen(0, '127.0.0.1').unref(), 'listening')
+    const url = `url: https://127.0.0.1:${(server.address() as AddressInfo).port}/`
+    await call(where.own).send('GET /fetch', url).until(wanted)
+    server.close().closeAllConnections()
+  }
 })
 
 ports('an address that is taken is reported, and served once it is free', async () => {

@@ -16,6 +16,7 @@ import { Apps } from './apps/apps.ts'
 import { EtcdCallers } from './apps/etcd-callers.ts'
 import { VirtualGlobals } from './apps/virtual-globals.ts'
 import { BusyCluster, type BusyWorld } from './busy-cluster.ts'
+import { CarrierCluster } from './carriers/carrier-cluster.ts'
 import { Clients } from './clients.ts'
 import { halvesOf } from './configurations.ts'
 import { hasPassenger } from './defined-passenger.ts'
@@ -267,6 +268,7 @@ export class SimWorld {
     this.#checkHistory()
     if (options.hasBusyCluster) await new BusyCluster(this.#worldFor(0xb5c1)).run()
     else if (options.hasExpiryCluster) await new ExpiryCluster(this.#worldFor(0xe491)).run()
+    else if (options.hasCarrierCluster) await new CarrierCluster(this.#worldFor(0xca22)).run()
   }
 
   /** For a further cluster, with dice of its own. */

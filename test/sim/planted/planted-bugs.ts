@@ -5,6 +5,7 @@
 import type { Preset } from '../options.ts'
 import { APP_BUGS } from './planted-apps.ts'
 import { BUSY_BUGS } from './planted-busy.ts'
+import { CARRIER_BUGS } from './planted-carriers.ts'
 import { DEFINED_BUGS } from './planted-defined.ts'
 import { ETCD_BUGS } from './planted-etcd.ts'
 import { KEY_BUGS } from './planted-keys.ts'
@@ -270,6 +271,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...ETCD_BUGS,
   ...APP_BUGS,
   ...BUSY_BUGS,
+  ...CARRIER_BUGS,
   ...DEFINED_BUGS,
   // --- sessions and requests --------------------------------------------------------------------------------------
   {

@@ -41,6 +41,8 @@ export interface StartOptions {
   readonly profiles: string | null
   /** Another checkout of this project, which is built, or null. */
   readonly base: string | null
+  /** The gRPC load goes to all members in turn, not only to the leader. */
+  readonly spread?: boolean
   /** The program; by default `etcd` on the PATH. */
   readonly etcd?: string | undefined
 }
@@ -110,7 +112,7 @@ function loadedBy(
 async function startRaft(
   name: 'raft-p2p' | 'base' | 'grpc',
   root: string,
-  { nodes, profiles }: StartOptions,
+  { nodes, profiles, spread }: StartOptions,
 ): Promise<Contender> {
   const args = ['--expect', String(nodes), '--max-voters', String(nodes), '--no-lan']
   const profiler = `--import=${pathToFileURL(join(ROOT, 'bench/profiler.mjs')).href}`
@@ -123,10 +125,10 @@ async function startRaft(
   const addresses = urls.map((url) => url.replace(/^http/, 'ws')).join(',')
   const revision = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root })
   const pids = cluster.map((node) => node.pid)
-  // As etcd's load does, that of gRPC goes to the leader.
+  const ports = urls.map((url) => new URL(url).port)
   const load =
     name === 'grpc'
-      ? ['etcd', new URL(urls[leader] as string).port]
+      ? ['etcd', String(spread ? ports : ports[leader])]
       : ['raft-p2p', addresses, library]
   return loadedBy(new LoadGenerator(load, env), {
     name,
@@ -141,7 +143,11 @@ async function startRaft(
   })
 }
 
-async function startEtcd({ nodes, etcd = 'etcd' }: StartOptions): Promise<Contender | string> {
+async function startEtcd({
+  nodes,
+  etcd = 'etcd',
+  spread,
+}: StartOptions): Promise<Contender | string> {
   let version: string
   try {
     version = /Version: (\S+)/.exec(execFileSync(etcd, ['--version']).toString())?.[1] ?? '?'
@@ -185,13 +191,16 @@ async function startEtcd({ nodes, etcd = 'etcd' }: StartOptions): Promise<Conten
     }
     return undefined
   })
-  return loadedBy(new LoadGenerator(['etcd', String(leader)]), {
-    name: 'etcd',
-    version,
-    urls: [`http://127.0.0.1:${leader}`],
-    servers: running.map(({ pid }) => pid),
-    resignations: () => [],
-  })
+  return loadedBy(
+    new LoadGenerator(['etcd', String(spread ? members.map(({ port }) => port) : leader)]),
+    {
+      name: 'etcd',
+      version,
+      urls: [`http://127.0.0.1:${leader}`],
+      servers: running.map(({ pid }) => pid),
+      resignations: () => [],
+    },
+  )
 }
 
 async function startBaseline({ nodes }: StartOptions): Promise<Contender | string> {

@@ -52,7 +52,10 @@ const connections: Connection[] = []
 const names: string[] = []
 
 async function open(): Promise<Connection> {
-  if (contender === 'etcd') return EtcdConnection.open(Number(address))
+  if (contender === 'etcd') {
+    const ports = address.split(',')
+    return EtcdConnection.open(Number(ports[connections.length % ports.length]))
+  }
   if (contender === 'baseline') return BaselineConnection.open(Number(address))
   const { connect } = (await import(clientLibrary)) as typeof import('../client/node.ts')
   const client: Client = await connect(address.split(','))

@@ -24,6 +24,7 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
                         get (linearizable), stale, mix (90% gets, 10% puts), txn, watch (fan-out) and lock (hand-overs)
   --with LIST           raft-p2p, base, etcd, baseline (default: all that are here), and grpc: raft-p2p through its etcd API
   --etcd FILE           the etcd program (default: etcd on the PATH)
+  --spread              etcd and grpc get their load on all members, as from a client with all endpoints, not only on the leader
   --base DIR            another checkout of this project, which is built, takes its turns as "base": did a change help?
   --nodes N             3, 5 or 7 (default: 3)
   --seconds N           that count, in each round (default: 2)
@@ -54,6 +55,7 @@ const { values, tokens } = parseArgs({
     cases: { type: 'string' },
     with: { type: 'string' },
     etcd: { type: 'string' },
+    spread: { type: 'boolean', default: false },
     nodes: { type: 'string', default: '3' },
     seconds: { type: 'string' },
     rounds: { type: 'string', default: '3' },
@@ -114,7 +116,13 @@ async function showProfiles(name: string, folder: string): Promise<void> {
 async function startAll(names: readonly ContenderName[], notes: string[]): Promise<Contender[]> {
   const contenders: Contender[] = []
   for (const name of names) {
-    const started = await start(name, { nodes: Number(values.nodes), profiles, base, etcd })
+    const started = await start(name, {
+      nodes: Number(values.nodes),
+      profiles,
+      base,
+      etcd,
+      spread: values.spread,
+    })
     if (typeof started === 'string') notes.push(started)
     else contenders.push(started)
   }

@@ -14,6 +14,7 @@ import type { Server as NetServer, Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls'
 
+const IS_BUN = 'Bun' in globalThis
 /** How the preface of HTTP/2 begins. No request of HTTP/1.1 has this method. */
 const PREFACE = Buffer.from('PRI ')
 const TIMED_OUT = Object.assign(new Error('request timeout'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' })
@@ -43,7 +44,6 @@ export interface Port {
 }
 
 export function createPort(settings: Settings, tls: PortTls | null, events: PortEvents): Port {
-  const isBun = 'Bun' in globalThis
   const secure = tls && {
     ...secureContextOf(tls),
     ALPNProtocols: ['http/1.1', 'h2'],
@@ -53,7 +53,7 @@ export function createPort(settings: Settings, tls: PortTls | null, events: Port
   }
   const sortWith = (serveHttp1: (socket: Socket) => void) => (socket: Socket) =>
     sort(socket, settings.headersTimeout, { ...events, serveHttp1 })
-  if (isBun && secure !== null) {
+  if (IS_BUN && secure !== null) {
     // Bun's HTTPS server has no ALPN, without which gRPC clients hang up.
     const http = createHttpServer(settings).on('clientError', events.unparsed)
     const listener = createTlsServer(
@@ -67,11 +67,11 @@ export function createPort(settings: Settings, tls: PortTls | null, events: Port
       ? createHttpServer(settings)
       : (createHttpsServer({ ...settings, ...secure }) as Server)
   http.on('clientError', (error, socket) => {
-    const bytes = isBun ? tunnelOnBun(error, socket as Socket) : null
+    const bytes = IS_BUN ? tunnelOnBun(error, socket as Socket) : null
     if (bytes === null) events.unparsed(error, socket)
     else events.http2(socket as Socket, bytes)
   })
-  if (!isBun) {
+  if (!IS_BUN) {
     const event = secure === null ? 'connection' : 'secureConnection'
     const [serveHttp1] = http.listeners(event) as [(socket: Socket) => void]
     http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
@@ -102,7 +102,7 @@ function sort(
     if (isHttp2 && first.length < PREFACE.length) return
     clearTimeout(timer)
     socket.off('data', onData).off('end', onEnd).pause().unshift(first)
-    if (isHttp2) return to.http2(socket, socket)
+    if (isHttp2) return to.http2(socket, IS_BUN ? streamOver(socket) : socket)
     to.serveHttp1(socket)
     socket.resume()
   }
@@ -131,15 +131,19 @@ function tunnelOnBun(
   if (handle?.upgradeToTunnel === undefined || typeof enableStreaming !== 'function') return null
   handle.upgradeToTunnel()
   enableStreaming.call(socket, true)
+  const bytes = streamOver(socket)
+  bytes.push(error.rawPacket)
+  return bytes
+}
+
+/** Given a socket, Bun's HTTP/2 reads it natively, and misses the bytes that were put back. */
+function streamOver(socket: Socket): Duplex {
   const bytes = new Duplex({
     read: () => void socket.resume(),
     write: (chunk, _encoding, done) => void socket.write(chunk, done),
     final: (done) => void socket.end(done),
   })
-  bytes
-    .on('error', () => {})
-    .on('close', () => socket.destroy())
-    .push(error.rawPacket)
+  bytes.on('error', () => {}).on('close', () => socket.destroy())
   socket.on('data', (chunk) => bytes.push(chunk) || socket.pause()).on('error', () => {})
   socket.on('end', () => socket.destroy()).on('close', () => bytes.destroy())
   return bytes
@@ -160,9 +164,13 @@ function timedHttp1(http: Server, settings: Settings): (socket: Socket) => void 
     state.last = request
     limit(socket, settings.requestTimeout, () => request.complete || late(socket))
     response.on('finish', () => {
+      if (state.last !== request) return
       // A second later than the server has announced, as Node does.
-      if (state.last === request)
-        limit(socket, settings.keepAliveTimeout + 1000, () => socket.destroy())
+      limit(socket, settings.keepAliveTimeout + 1000, () => socket.destroy())
+      // The parser has had these bytes already. If they made no request, its head is incomplete.
+      socket.once('data', () => {
+        if (state.last === request) limit(socket, settings.headersTimeout, () => late(socket))
+      })
     })
   }
   http.on('request', onRequest).on('checkContinue', onRequest)

@@ -23,5 +23,7 @@ export async function callerOf(access: Access, asking: Asking): Promise<Caller> 
 /** The port asks for certificates only when an authority is named. `authorized` alone is also true of a resumed session that had none. */
 function hasCertificate(socket: Socket): boolean {
   const secure = socket as Partial<TLSSocket>
+  // Deno forgets in a resumed session that the certificate was refused.
+  if ('Deno' in globalThis && secure.isSessionReused?.() !== false) return false
   return secure.authorized === true && secure.getPeerCertificate?.()?.raw !== undefined
 }

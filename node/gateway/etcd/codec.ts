@@ -54,6 +54,14 @@ export function encodeMessage(type: Type, message: object): Uint8Array {
   return bytes
 }
 
+/** Of messages from `encodeMessage`. In protobuf that appends their repeated fields. */
+export function joinMessages(messages: readonly Uint8Array[]): Uint8Array {
+  const bodies = messages.map((message) => message.subarray(PREFIX_BYTES))
+  const bytes = Buffer.concat([Buffer.alloc(PREFIX_BYTES), ...bodies])
+  bytes.writeUInt32BE(bytes.length - PREFIX_BYTES, 1)
+  return bytes
+}
+
 /** A body holds any number of messages, one after the other. Unknown fields are ignored, as in etcd. Throws a Status or a Refusal. */
 export function decodeJsonMessages(type: Type, body: Uint8Array, limits: Limits): object[] {
   requireBoundedJson(body, limits)

@@ -1,5 +1,5 @@
 /**
- * The etcd API v3: gRPC and its JSON gateway, as a front end of the store. The gateway loads this folder, and with it
+ * The etcd API v3 (docs/guide/etcd.md): gRPC and its JSON gateway, as a front end of the store. The gateway loads this folder, and with it
  * the protobuf library, at the first such request.
  */
 import type { Socket } from 'node:net'

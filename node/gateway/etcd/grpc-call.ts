@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import type { Reader } from '../requests/read-turns.ts'
-import { decodeMessage, encodeMessage, requestBytesMax } from './codec.ts'
+import { decodeMessage, encodeMessage, joinMessages, requestBytesMax } from './codec.ts'
 import { Intake, MessageReader } from './inbox.ts'
 import { type FrontParts, type Method, type Streaming, StreamRpc, type Unary } from './rpc.ts'
 import { Status, statusOf } from './status.ts'
@@ -11,6 +11,8 @@ import { Status, statusOf } from './status.ts'
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
 const WITH_TRAILERS = { waitForTrailers: true, sendDate: false }
 const SUCCESS = { 'grpc-status': '0' }
+const PART_BYTES = 1024 * 1024
+const EVENTS = ['data', 'end', 'close', 'wantTrailers']
 const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a message')
 
 /** What the calls of one connection share. */
@@ -80,45 +82,29 @@ export class GrpcCall {
     this.#stop()
     this.#release?.()
     if (this.#unreadBytes > 0) this.#parts.reader.taken(this.#unreadBytes)
+    // A closed stream survives a collection of young objects. What its listeners hold would too.
+    if (this.method.unary) for (const event of EVENTS) this.#stream.removeAllListeners(event)
   }
 
   #receiveOne(messages: MessageReader, handler: Unary<never>): void {
-    const stream = this.#stream
-    const { intake, reader } = this.#parts
-    let mayRead = true
-    const take = (): void => {
-      const bytes = messages.take()
-      if (bytes !== null) void this.#answer(handler, bytes)
-    }
-    const guarded = (work: () => void) => (): void => {
+    this.#stream.on('data', (chunk: Buffer) => {
+      if (this.#isFinished || this.#call !== null) return
       try {
-        if (!this.#isFinished && this.#call === null) work()
+        messages.add(chunk)
+        const bytes = messages.take()
+        if (bytes !== null) void this.#answer(handler, bytes)
+        else if (this.#release === null) this.#reserve(messages.announcedBytes ?? 0)
       } catch (error) {
         this.fail(error)
       }
-    }
-    const readOn = guarded(() => {
-      mayRead = true
-      stream.resume()
     })
-    const check = guarded(() => {
-      take()
-      const bytes = messages.announcedBytes
-      if (bytes === null || this.#release !== null || !Intake.isNeededFor(bytes)) return
-      mayRead = false
-      this.#release = intake.reserve(bytes, readOn)
-      if (!mayRead) stream.pause()
-    })
-    stream.on('data', (chunk: Buffer) => {
-      if (this.#isFinished || this.#call !== null) return
-      messages.add(chunk)
-      if (this.#release !== null) reader.received(chunk.length)
-      check()
-    })
-    stream.on(
-      'end',
-      guarded(() => this.fail(INCOMPLETE)),
-    )
+    this.#stream.on('end', () => this.#call === null && this.fail(INCOMPLETE))
+  }
+
+  #reserve(bytes: number): void {
+    if (!Intake.isNeededFor(bytes)) return
+    this.#stream.pause()
+    this.#release = this.#parts.intake.reserve(bytes, () => this.#stream.resume())
   }
 
   async #answer(handler: Unary<never>, bytes: Uint8Array): Promise<void> {
@@ -137,7 +123,10 @@ export class GrpcCall {
       const request = decoded instanceof Promise ? await decoded : decoded
       const encode = (response: object): Uint8Array => encodeMessage(responseType, response)
       const role = this.caller?.role ?? null
-      const response = await handler({ backend, call, role, encode }, request as never)
+      const response = await handler(
+        { backend, call, role, encode, join: joinMessages },
+        request as never,
+      )
       if (this.#isFinished) return
       this.#unreadBytes = response.length
       reader.sent(response.length)
@@ -207,7 +196,10 @@ export class GrpcCall {
     if (stream.destroyed || stream.closed) return false
     if (stream.headersSent) return true
     stream.respond(HEADERS, WITH_TRAILERS)
-    stream.on('wantTrailers', () => stream.sendTrailers(this.#trailers as IncomingHttpHeaders))
+    stream.on('wantTrailers', () => {
+      if (!stream.destroyed && !stream.closed)
+        stream.sendTrailers(this.#trailers as IncomingHttpHeaders)
+    })
     return true
   }
 
@@ -218,9 +210,21 @@ export class GrpcCall {
     if (stream.destroyed || stream.closed) return
     if (response === undefined && !stream.headersSent) {
       stream.respond({ ...HEADERS, ...this.#trailers }, { endStream: true })
-    } else if (this.#respond()) stream.end(response)
+    } else if (this.#respond()) this.#end(response)
     // What the client still sends is thrown away.
     stream.resume()
+  }
+
+  /** A large response leaves in parts, so that the read budget sees a slow client take it. */
+  #end(bytes: Uint8Array | undefined): void {
+    const stream = this.#stream
+    if (bytes === undefined || bytes.length <= PART_BYTES) return void stream.end(bytes)
+    stream.write(bytes.subarray(0, PART_BYTES), () => {
+      if (stream.destroyed || stream.closed) return
+      this.#unreadBytes -= PART_BYTES
+      this.#parts.reader.taken(PART_BYTES)
+      this.#end(bytes.subarray(PART_BYTES))
+    })
   }
 
   #stop(): void {

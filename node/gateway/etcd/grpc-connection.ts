@@ -19,7 +19,7 @@ import { INVALID_TOKEN, STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
 /** Beyond the limit of calls, so that the first calls above it get a status. A client queues the rest. */
 const SPARE_STREAMS = 256
-/** Open calls of a connection that have proved nothing, and that are not waiting for the node to judge them. */
+/** Open calls of Authenticate on a connection that has shown no credentials. */
 const STRANGERS_MAX = 64
 /** All streams together. Node takes what arrives at once, so this holds no memory. */
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
@@ -176,8 +176,8 @@ export class GrpcConnection {
     const session = this.#session
     if (this.#isPingDue || session === null || session.destroyed) return this.#destroy()
     this.#isPingDue = true
-    session.ping(() => {
-      this.#isPingDue = false
+    session.ping((error) => {
+      this.#isPingDue = Boolean(error)
     })
     for (const call of this.#stalled) {
       if (call.isRunning) continue

@@ -68,7 +68,10 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
   if (requests.length > 1) throw new Status('invalidArgument', 'this method takes one message')
   const [given] = requests.length === 0 ? decode(Buffer.from('{}')) : requests
   const encode = (response: object) => lineOf(jsonOf(method.response, response))
-  const response = await method.unary({ backend, call, role, encode }, given as never)
+  const response = await method.unary(
+    { backend, call, role, encode, join: joinPages },
+    given as never,
+  )
   exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
 }
 
@@ -158,6 +161,16 @@ class Lines implements StreamSource {
     give(line.bytes)
     line.taken?.()
   }
+}
+
+/** Each page but the last ends with its list of keys, and each but the first begins with it. */
+function joinPages(pages: readonly Uint8Array[]): Uint8Array {
+  const [start, end] = ['{"kvs":['.length, ']}\n'.length]
+  const parts = pages.flatMap((page, at) => {
+    const part = page.subarray(at === 0 ? 0 : start, at === pages.length - 1 ? undefined : -end)
+    return at === 0 ? [part] : [Buffer.from(','), part]
+  })
+  return Buffer.concat(parts)
 }
 
 function errorLineOf({ code, message, httpStatus }: Status): Uint8Array {

@@ -3,7 +3,6 @@ import {
   COMPARE_TARGET,
   type Compare,
   type DeleteRangeRequest,
-  type KeyValue,
   type KvRequest,
   type KvResponse,
   type PutRequest,
@@ -11,8 +10,9 @@ import {
   type TxnRequest,
 } from '../../../protocol/etcd/messages.ts'
 import { isReadOnly } from '../../../protocol/etcd/requests.ts'
-import { type Rpc, requireRole, type Unary } from './rpc.ts'
-import { bigintOf, bytesOf, int64Of, NO_BYTES, numberOf, type Requests } from './schema.ts'
+import { inPages, mayBeLong, PAGE_KEYS } from './long-range.ts'
+import { type Rpc, requireRole, type Unary, type UnaryRpc } from './rpc.ts'
+import { bigintOf, bytesOf, keyValueOf, NO_BYTES, numberOf, type Requests } from './schema.ts'
 import { KEY_NOT_FOUND, TOO_MANY_OPS } from './status.ts'
 
 /** Each takes two levels of a message, and protobuf libraries stop at 100. */
@@ -28,7 +28,10 @@ const RESPONSE_FIELDS = {
   txn: 'responseTxn',
 } as const
 
-export const range: Unary<Requests['RangeRequest']> = (rpc, given) => run(rpc, rangeOf(given))
+export const range: Unary<Requests['RangeRequest']> = (rpc, given) => {
+  const request = rangeOf(given)
+  return mayBeLong(request) ? longRange(rpc, request) : run(rpc, request)
+}
 
 export const put: Unary<Requests['PutRequest']> = (rpc, given) => run(rpc, putOf(given))
 
@@ -46,16 +49,19 @@ export const compact: Unary<Requests['CompactionRequest']> = async (rpc, given) 
   return rpc.encode({ header: rpc.backend.header(revision) })
 }
 
-export function keyValueOf(kv: KeyValue): object {
-  const { key, createRevision, modRevision, version, value, lease } = kv
-  return { key, createRevision, modRevision, version, value, lease: int64Of(lease) }
-}
-
 function run(rpc: Rpc, request: KvRequest): Promise<Uint8Array> {
   const { backend } = rpc
   return backend.store.etcd.kv(rpc.call, request, (result) =>
     rpc.encode(responseOf(result, backend.header(result.revision))),
   )
+}
+
+async function longRange(rpc: UnaryRpc, request: RangeRequest): Promise<Uint8Array> {
+  const { backend } = rpc
+  const short = await backend.store.etcd.kv(rpc.call, { ...request, limit: PAGE_KEYS }, (page) =>
+    page.more ? null : rpc.encode(responseOf(page, backend.header(page.revision))),
+  )
+  return short ?? (await inPages(rpc, request)) ?? run(rpc, request)
 }
 
 function rangeOf(given: Requests['RangeRequest']): RangeRequest {

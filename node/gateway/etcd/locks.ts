@@ -17,12 +17,18 @@ import {
   type TxnResult,
   type WatchEvent,
 } from '../../../protocol/etcd/messages.ts'
-import type { Call } from '../requests/call.ts'
 import type { EtcdWatchAnswer } from '../requests/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
-import { keyValueOf } from './kv.ts'
-import type { Rpc, Streaming, StreamRpc, Unary } from './rpc.ts'
-import { bigintOf, bytesOf, int64Of, NO_BYTES, numberOf, type Requests } from './schema.ts'
+import { detached, type Rpc, type Streaming, type StreamRpc, type Unary } from './rpc.ts'
+import {
+  bigintOf,
+  bytesOf,
+  int64Of,
+  keyValueOf,
+  NO_BYTES,
+  numberOf,
+  type Requests,
+} from './schema.ts'
 import { Status } from './status.ts'
 
 /** Of the lease that a caller gets when it names none. Nobody renews it. */
@@ -118,10 +124,8 @@ async function acquire(
   }
   const newestTwo = { ...oldestOf(name), sortOrder: SORT_ORDER.descend, limit: 2, keysOnly: true }
   const joining = [putOf(key, value, lease), own, newestTwo]
-  // With a call of its own: a caller that leaves meanwhile must still get its key removed.
-  let state = await detached(rpc, (caller) =>
-    transact(caller, [hasValue], [own, newestTwo], joining),
-  )
+  // A caller that leaves meanwhile must still get its key removed.
+  let state = await anyway(rpc, (caller) => transact(caller, [hasValue], [own, newestTwo], joining))
   const { createRevision } = kvsOf(state, -2)[0] as KeyValue
   const claim = { key, createRevision }
   const upToOwn = { ...newestTwo, maxCreateRevision: createRevision }
@@ -150,16 +154,12 @@ async function acquire(
 /** If this fails, the key ends with its lease. */
 async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly Claim[]): Promise<void> {
   const remove = (caller: Caller) => transact(caller, guards.map(stands), [deletionOf(key)])
-  await detached(rpc, remove).catch(() => {})
+  await anyway(rpc, remove).catch(() => {})
 }
 
-async function detached<T>({ backend }: Caller, work: (caller: Caller) => Promise<T>): Promise<T> {
-  const call: Call = backend.store.begin({ cutOff: () => {} })
-  try {
-    return await work({ backend, call })
-  } finally {
-    call.end()
-  }
+/** With a call that outlives the caller's. */
+function anyway<T>({ backend }: Caller, work: (caller: Caller) => Promise<T>): Promise<T> {
+  return detached(backend, (call) => work({ backend, call }))
 }
 
 /** Ends when the history has lost some of them. */

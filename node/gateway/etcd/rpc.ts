@@ -46,8 +46,13 @@ export interface Rpc {
   encode(response: object): Uint8Array
 }
 
+export interface UnaryRpc extends Rpc {
+  /** One response from encoded pages of a range. Only the first has a header, and only the last has totals. */
+  join(pages: readonly Uint8Array[]): Uint8Array
+}
+
 /** Resolves with the encoded response. */
-export type Unary<Request> = (rpc: Rpc, request: Request) => Promise<Uint8Array> | Uint8Array
+export type Unary<Request> = (rpc: UnaryRpc, request: Request) => Promise<Uint8Array> | Uint8Array
 
 /** The stream ends when the promise settles. */
 export type Streaming<Request> = (rpc: StreamRpc, requests: AsyncIterable<Request>) => Promise<void>
@@ -64,6 +69,16 @@ export type Method = {
 
 export function requireRole(role: ClientRole | null, wanted: ClientRole): void {
   if (role === null || refusalWithout(role, wanted) !== null) throw PERMISSION_DENIED
+}
+
+/** Runs `work` with a call that belongs to no client. */
+export async function detached<T>(backend: Backend, work: (call: Call) => Promise<T>): Promise<T> {
+  const call = backend.store.begin({ cutOff: () => {} })
+  try {
+    return await work(call)
+  } finally {
+    call.end()
+  }
 }
 
 interface StreamParts extends Omit<Rpc, 'call'> {

@@ -3,6 +3,7 @@
  * Fields that the node never sets or reads are left out.
  */
 import protobuf, { type Long, type Type } from 'protobufjs'
+import type { KeyValue } from '../../../protocol/etcd/messages.ts'
 
 const SCHEMA = `syntax = "proto3";
 message Header { uint64 cluster_id = 1; uint64 member_id = 2; int64 revision = 3; uint64 raft_term = 4; }
@@ -170,4 +171,9 @@ export function bigintOf({ low, high }: Long): bigint {
 export function int64Of(value: bigint): number | string {
   const number = Number(value)
   return Number.isSafeInteger(number) ? number : String(value)
+}
+
+export function keyValueOf(kv: KeyValue): object {
+  const { key, createRevision, modRevision, version, value, lease } = kv
+  return { key, createRevision, modRevision, version, value, lease: int64Of(lease) }
 }

@@ -3,9 +3,8 @@ import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { EtcdWatch } from '../requests/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
-import { keyValueOf } from './kv.ts'
 import type { Streaming, StreamRpc } from './rpc.ts'
-import { bigintOf, bytesOf, int64Of, numberOf, type Requests } from './schema.ts'
+import { bigintOf, bytesOf, int64Of, keyValueOf, numberOf, type Requests } from './schema.ts'
 import { Status } from './status.ts'
 
 /** Of a response that is about no watch, or about all. */

@@ -183,12 +183,12 @@ test('a watch misses nothing while each node is killed', async () => {
     await agreed(cluster.nodes)
   }
   await prints(watching, /^PUT\nf\n0\nPUT\nf\n1\nPUT\nf\n2\nPUT\nf\n3\n$/)
-  await cleanUp()
 })
 
 for (const runtime of ['node', 'bun', 'deno'] as const) {
   for (const isTls of [false, true]) {
     test(`on ${runtime}, ${isTls ? 'under TLS' : 'in clear text'}: tokens, a large value, a watch, and WebSockets beside`, async () => {
+      await cleanUp()
       const [data, authority] = [temporaryDirectory(), fileWith(AUTHORITY)]
       const node = new NodeProcess({
         runtime,

@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { damaged, damages } from '../../../../fuzz/decoders/mutations.ts'
 import { eventually, http, Wire } from '../../../../support/gateway-lab.ts'
-import { framed } from '../../../../support/grpc.ts'
+import { framed, type Message } from '../../../../support/grpc.ts'
 import { b, b64, closeEtcd, openEtcd } from './lab.ts'
 
 const bad = suite('bad input to the etcd API')
@@ -199,6 +199,37 @@ bad('a request of HTTP/1.1 that begins like the preface is served', async () => 
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
   await wire.shows(/^HTTP\/1.1 200/)
+})
+
+bad('a range of many keys is read in pages of one revision, and is one response', async () => {
+  const lab = await openEtcd({ limits: { stepsMax: 1000 } })
+  const keys = Array.from({ length: 11_000 }, (_, at) => `k${100_000 + at}`)
+  const value = Buffer.alloc(100)
+  for (let at = 0; at < keys.length; at += 1000) {
+    const success = keys
+      .slice(at, at + 1000)
+      .map((key) => ({ request_put: { key: b(key), value } }))
+    await lab.client.ask('KV/Txn', { success })
+  }
+  const all = { key: b64('k'), range_end: b64('l') }
+  const { json } = await lab.post('kv/range', { ...all, limit: 10_000 })
+  assert.equal(
+    [json.kvs.length, json.kvs.at(-1).key, json.more, json.count],
+    [10_000, b64('k109999'), true, '11000'],
+  )
+  const reads = lab.service.reads
+  const reading = lab.client.ask('KV/Range', all)
+  while (lab.service.reads < reads + 2) await new Promise(setImmediate)
+  await lab.connect().ask('KV/DeleteRange', { key: b('k110999') })
+  const { kvs, more, count, header } = await reading
+  assert.equal(
+    kvs.map(({ key }: Message) => String(key)),
+    keys,
+  )
+  assert.equal(
+    [more, count, header.revision, lab.service.reads - reads],
+    [undefined, '11000', '12', 4],
+  )
 })
 
 bad('the calls of a client end when its process does', async () => {

@@ -1,0 +1,96 @@
+// timeout: 180 s
+// long
+/** The guards of the port hold on Bun and Deno too, each of which shares it with gRPC in its own way. */
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { connect, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { GrpcClient } from '../../support/grpc.ts'
+import {
+  AUTHORITY,
+  CERTIFICATE,
+  CERTIFICATE_KEY,
+  EXPIRED_CERTIFICATE,
+  LOCAL_CERTIFICATE,
+} from '../../support/network/certificate.ts'
+import {
+  cleanUp,
+  eventually,
+  type NodeProcess,
+  type RuntimeName,
+  startCluster,
+} from '../harness.ts'
+import { tlsFlags } from './programs.ts'
+
+const HEALTH = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n'
+const STRANGER = { cert: CERTIFICATE, key: CERTIFICATE_KEY }
+
+const port = suite('the shared port on Bun and Deno')
+port.after(cleanUp)
+
+/** The status of each answer, once the node has closed the connection. */
+async function statusesUntilClosed(socket: Socket, parts: readonly string[]): Promise<string> {
+  let text = ''
+  socket.on('data', (chunk) => (text += chunk)).on('error', () => {})
+  for (const [at, part] of parts.entries()) {
+    await eventually('the answer', () => text.split('HTTP/1.1 200').length > at)
+    socket.write(part)
+  }
+  await eventually(
+    () => `the end after ${parts}: ${text}`,
+    () => socket.closed,
+    60_000,
+  )
+  return String(text.match(/(?<=HTTP\/1.1 )\d+/g) ?? '')
+}
+
+async function checkCertificates(node: NodeProcess, authorities: string): Promise<void> {
+  const url = await node.url()
+  const codeWith = async (options: object): Promise<number> => {
+    const client = new GrpcClient(url, { ca: AUTHORITY, ...options })
+    const { code } = await client.call('Maintenance/Status')
+    client.close()
+    return code
+  }
+  const codes = () =>
+    Promise.all([LOCAL_CERTIFICATE, {}, EXPIRED_CERTIFICATE, STRANGER].map(codeWith))
+  assert.equal(await codes(), [0, 3, 3, 3])
+  for (const pair of [{}, STRANGER]) {
+    const first = connectTls({
+      host: '127.0.0.1',
+      port: Number(new URL(url).port),
+      ca: AUTHORITY,
+      ...pair,
+    })
+    await once(first.end(HEALTH).resume(), 'data')
+    assert.is(await codeWith({ session: first.getSession() }), 3)
+    first.destroy()
+  }
+  writeFileSync(authorities, CERTIFICATE)
+  await node.running.waitForEvent('certificate.renewed')
+  assert.equal(await codes(), [3, 3, 3, 0])
+}
+
+async function check(runtime: RuntimeName, isTls: boolean): Promise<void> {
+  const tls = isTls ? tlsFlags() : []
+  const args = ['--expect', '1', '--no-lan', '--require-token', ...tls]
+  const [node] = startCluster(1, { runtime, args }) as [NodeProcess]
+  const address = { host: '127.0.0.1', port: Number(new URL(await node.url()).port) }
+  const open = (): Socket => (isTls ? connectTls({ ...address, ca: AUTHORITY }) : connect(address))
+  const sent = [['GET /hea'], [HEALTH, HEALTH, 'GET /hea'], ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n']]
+  const [statuses] = await Promise.all([
+    Promise.all(sent.map((parts) => statusesUntilClosed(open(), parts))),
+    statusesUntilClosed(connect(address), []),
+    isTls && checkCertificates(node, tls.at(-1) as string),
+  ])
+  assert.equal(statuses, ['408', '200,200,408', ''], runtime)
+  assert.is((await node.stop()).code, 0)
+}
+
+port('late requests are refused, and only certificates of the named authority count', async () => {
+  await Promise.all([check('bun', false), check('bun', true), check('deno', true)])
+})
+
+port.run()

@@ -93,6 +93,9 @@ export class RelayedNetwork implements KeyedNetwork {
       }
       const refusal = refusalOf(frame)
       if (refusal !== null) this.#options.neighbours.send(relayKey, refusal)
+    } else if (this.#unconfirmed.has(circuit)) {
+      // The relay answers frames that crossed its `close` with `break`.
+      return
     } else if (event === 'data') circuit.received(frame.body)
     else if (event === 'credit') circuit.credited(frame.creditBytes)
     else if (event === 'close') this.#closed(circuit, { peerKey, relayKey })
@@ -116,7 +119,6 @@ export class RelayedNetwork implements KeyedNetwork {
    */
   #closed(circuit: Circuit, closed: { peerKey: string; relayKey: string }): void {
     if (this.#isGone(closed)) return circuit.lose(null)
-    if (this.#unconfirmed.has(circuit)) return
     this.#unconfirmed.set(circuit, closed)
     this.#options.clock.later(CONFIRM_MS, () => circuit.lose('the relay has lost the node'))
   }

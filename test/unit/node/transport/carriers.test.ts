@@ -45,8 +45,7 @@ function downs(peer: TestPeer, to: TestPeer): LinkDownReason[] {
 }
 
 /** Two homes and two relays. `used` carries the link between the homes. */
-function twoRelays() {
-  const network = new MemoryNetwork()
+function twoRelays(network = new MemoryNetwork()) {
   const [a, b, r, s] = peersOf(network, {}, {}, {}, {})
   dial(a, r, s)
   dial(b, r, s)
@@ -167,10 +166,17 @@ carriers('nor a relay that has lost a peer which another relay still has', () =>
 })
 
 carriers('the end of the peer is known at once, through every relay', async () => {
-  const { network, a, b } = twoRelays()
-  await b.close()
-  network.advance(1)
-  assert.equal(downs(a, b), ['closed-by-peer'])
+  for (let seed = 1; seed <= 10; seed++) {
+    const random = new Random(seed)
+    const { network, a, b } = twoRelays(new MemoryNetwork((count) => random.below(count)))
+    await b.close()
+    // The relay refuses what crosses its report.
+    while (network.deliver(1) > 0 && random.below(20) > 0) {
+      a.transport.send(b.identity, [founding('x')])
+    }
+    network.advance(1)
+    assert.equal(downs(a, b), ['closed-by-peer'], `seed ${seed}`)
+  }
 })
 
 carriers('a relay keeps to its rate, and heartbeats pass a transfer that it slows', () => {

@@ -51,6 +51,7 @@ export const WIRE: Cases = {
   'bytes have no type': ask('bytes'),
   'a Blob has its type': ask('blob'),
   'JSON, with a status text': ask('json'),
+  'a status text beyond Latin-1': ask('created'),
   'no body': ask('empty', ...[200, 204, 304, 404].map((status) => ({ query: `status=${status}` }))),
   'a redirect': ask('redirect'),
   'a wrong Content-Length is corrected': ask('wrongLength'),

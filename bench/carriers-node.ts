@@ -51,7 +51,7 @@ const MEASUREMENTS: Record<string, () => Promise<unknown>> = {
   /** Makes `near` the leader, and tells the carrier of the link to it. */
   async carrier() {
     const to = near()
-    if (to === undefined || to.isLeader) return to?.link ?? null
+    if (to === undefined || to.isLeader) return to?.carrier ?? null
     await transferLeadership(db, to.memberId).catch(() => {})
     return null
   },

@@ -1,4 +1,5 @@
 /** What the tests and the soak of clusters behind NAT share. Nodes get nothing but the topic and `--bootstrap`. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import {
   agreed,
@@ -11,6 +12,9 @@ import {
   type RuntimeName,
 } from '../harness.ts'
 import type { NatHost } from '../nat-lab.ts'
+
+/** Between requests during waits that take seconds. */
+const PAUSE_MS = 250
 
 export interface Formed {
   readonly nodes: NodeProcess[]
@@ -37,12 +41,12 @@ export async function hasCarriers(node: NodeProcess, wanted: string): Promise<vo
   await eventually(
     () => `the carriers "${wanted}"; seen: "${seen}"\n${node.running.tail()}`,
     async () => {
-      const links = (await node.status()).members.map(({ link }) => link)
+      const links = (await node.status()).members.map(({ link, carrier }) => carrier ?? link)
       seen = links
         .filter((link) => link !== 'self')
         .sort()
         .join(' ')
-      return seen === wanted
+      return seen === wanted || sleep(PAUSE_MS, false)
     },
     2 * DEADLINE_MS,
   )
@@ -83,7 +87,7 @@ export class Writer {
     for (let n = 0; !this.#isStopped && node.running.exit === null; n++) {
       const key = `${this.#prefix}${n}`
       if ((await put(url, key, '')).status === 200) this.#acknowledged.push(key)
-      await new Promise((resolve) => setTimeout(resolve, 250))
+      await sleep(PAUSE_MS)
     }
   }
 }

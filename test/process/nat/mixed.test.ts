@@ -1,0 +1,41 @@
+// timeout: 200 s
+// long
+/** Homes with other runtimes, with 0.1.0, and with a DHT that is too small to tell the kind of a router. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { haveRelease, RELEASE_CLI } from '../../support/release.ts'
+import { agreed, cleanUp, get, type NodeProcess } from '../harness.ts'
+import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+import { formCluster, hasCarriers } from './homes.ts'
+
+const isAllowed = natLabAllowed()
+const inLab = isAllowed ? test : test.skip
+const withRelease = isAllowed && haveRelease() ? test : test.skip
+let lab: NatLab | undefined
+
+test.after.each(async () => {
+  await lab?.close()
+  await cleanUp()
+})
+
+inLab('an open server on Node, a home on Bun and a home on Deno serve writes', async () => {
+  lab = await createNatLab(['open', 'keep', 'random'])
+  const { nodes } = await formCluster(lab.hosts, ['node', 'bun', 'deno'])
+  const [, bun] = nodes as [NodeProcess, NodeProcess]
+  await hasCarriers(bun, 'direct relayed')
+  assert.is(await get(await bun.url(), 'first'), 'write')
+})
+
+withRelease(
+  'with one DHT node two homes punch, and link directly to a server of 0.1.0',
+  async () => {
+    lab = await createNatLab(['open', 'keep', 'keep'], 1)
+    const [server, ...homes] = lab.hosts as [NatHost, ...NatHost[]]
+    const old = server.start({ cli: RELEASE_CLI })
+    const nodes = homes.map((home) => home.start())
+    await agreed([old, ...nodes])
+    for (const node of nodes) await hasCarriers(node, 'direct punched')
+  },
+)
+
+test.run()

@@ -1,0 +1,54 @@
+// timeout: 300 s
+// long
+/** An open server, and two homes whose routers randomise ports: the homes are linked through the server. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, DEADLINE_MS, type NodeProcess, runtimeCommand, TOPIC } from '../harness.ts'
+import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
+import { formCluster, hasCarriers, Writer } from './homes.ts'
+
+const inLab = natLabAllowed() ? test : test.skip
+let lab: NatLab
+let server: NodeProcess
+let homes: [NodeProcess, NodeProcess]
+
+test.after(async () => {
+  await lab?.close()
+  await cleanUp()
+})
+
+const host = (index: number) => lab.hosts[index] as NatHost
+
+inLab('they form a cluster', async () => {
+  lab = await createNatLab(['open', 'random', 'random', 'open', 'random'])
+  const { nodes } = await formCluster(lab.hosts.slice(0, 3))
+  ;[server, ...homes] = nodes as [NodeProcess, NodeProcess, NodeProcess]
+  for (const home of homes) await hasCarriers(home, 'direct relayed')
+})
+
+inLab('a laptop that cannot reach the leader writes through the server', async () => {
+  const [home] = homes
+  const command = async (...args: string[]): Promise<string> => {
+    const cluster = ['--topic', TOPIC, '--bootstrap', lab.bootstrap, '--timeout', '60s']
+    const running = host(4).run([...runtimeCommand('node'), ...args, ...cluster])
+    assert.is((await running.ended(3 * DEADLINE_MS)).code, 0, running.tail())
+    return running.stdout
+  }
+  const { role, memberId } = await home.status()
+  if (role !== 'leader') await command('leader', 'transfer', String(memberId))
+  assert.match(await command('put', 'from', 'laptop'), /^OK/)
+})
+
+inLab('the relay is killed while another is there: no write is lost', async () => {
+  const spare = host(3).start()
+  await spare.ready()
+  for (const home of homes) await hasCarriers(home, 'direct direct relayed')
+  const writer = new Writer(homes[0])
+  await writer.goesOn()
+  await server.kill()
+  for (const home of homes) await hasCarriers(home, 'direct down relayed')
+  await writer.goesOn()
+  await writer.finish([...homes, spare])
+})
+
+test.run()

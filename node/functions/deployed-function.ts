@@ -133,6 +133,11 @@ export class DeployedFunction {
     await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
   }
 
+  /** A blocked process would not notice that its host has ended. */
+  kill(): void {
+    for (const process of this.#processes) process.kill()
+  }
+
   async #tryUntilServed(version: Version): Promise<void> {
     const isWanted = (): boolean => this.#newest === version && !this.#isOver
     for (let waitMs = RESTART_MS_MIN; isWanted(); waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {

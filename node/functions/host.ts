@@ -73,6 +73,7 @@ export class FunctionHost {
     const ended = [...this.#functions.values()].map((one) => one.end())
     const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
     await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
+    for (const one of this.#functions.values()) one.kill()
     this.#router.closeConnections()
     this.#client?.close()
   }

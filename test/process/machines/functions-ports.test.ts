@@ -1,6 +1,6 @@
 // timeout: 300 s
 // long
-/** What callers see on a function's own port and on the shared port: both must behave alike. `FUNCTIONS_ON=deno` or `bun` chooses the node's runtime. */
+/** What callers see on a function's own port and on the shared port: both must behave alike. `FUNCTIONS_ON=deno` chooses the node's runtime. */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -16,7 +16,14 @@ import {
   CERTIFICATE_KEY,
   LOCAL_CERTIFICATE,
 } from '../../support/network/certificate.ts'
-import { cleanUp, eventually, type RuntimeName, temporaryDirectory } from '../harness.ts'
+import {
+  cleanUp,
+  eventually,
+  type RuntimeName,
+  raft,
+  TOPIC,
+  temporaryDirectory,
+} from '../harness.ts'
 import { FunctionNode, freePort } from './function-node.ts'
 
 const APP = `let left = 0
@@ -102,7 +109,7 @@ function onBoth(name: string, test: (port: number) => Promise<void>): void {
 
 ports.before(async () => {
   const runtime = (process.env.FUNCTIONS_ON ?? 'node') as RuntimeName
-  const args = ['--functions-trust-proxy', '127.0.0.2,10.0.0.0/8', '--functions-unconfined']
+  const args = ['--functions-trust-proxy', '127.0.0.2,10.0.0.0/8']
   const cwd = temporaryDirectory()
   writeFileSync(join(cwd, 'ca.pem'), AUTHORITY)
   const env = { NODE_EXTRA_CA_CERTS: 'ca.pem', DENO_CERT: undefined }
@@ -281,6 +288,16 @@ ports('an address that is taken is reported, and served once it is free', async 
   const twice = await host.deploy('late', code, { port: where.own })
   assert.equal(twice.problems, [`port ${where.own} belongs to the function app`])
   assert.match(`${await once(connect(port, '127.0.0.1'), 'error')}`, 'ECONNREFUSED')
+})
+
+ports('a node does not start with a malformed proxy, or on Bun without the flag', async () => {
+  const start = ['join', TOPIC, '--listen', '127.0.0.1:0', '--functions', '127.0.0.1:0']
+  const proxy = await raft([...start, '--functions-trust-proxy', '10.0.0.0/33'])
+  assert.is(proxy.code, 2)
+  assert.match(proxy.stderr, /--functions-trust-proxy takes .+10.0.0.0\/33/)
+  const bun = await raft(start, { runtime: 'bun' })
+  assert.is(bun.code, 2)
+  assert.match(bun.stderr, '--functions-unconfined')
 })
 
 ports.run()

@@ -10,7 +10,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
-import type { Server as NetServer, Socket } from 'node:net'
+import { createServer, type Server as NetServer, type Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls'
 
@@ -53,29 +53,23 @@ export function createPort(settings: Settings, tls: PortTls | null, events: Port
   }
   const sortWith = (serveHttp1: (socket: Socket) => void) => (socket: Socket) =>
     sort(socket, settings.headersTimeout, { ...events, serveHttp1 })
-  if (IS_BUN && secure !== null) {
-    // Bun's HTTPS server has no ALPN, without which gRPC clients hang up.
+  if (IS_BUN) {
+    // Bun's HTTP server accepts and reads its connections natively, and has no ALPN. So a plain server listens, and hands them over.
     const http = createHttpServer(settings).on('clientError', events.unparsed)
-    const listener = createTlsServer(
-      { ...secure, noDelay: true },
-      sortWith(timedHttp1(http, settings)),
-    )
+    const accept = sortWith(timedHttp1(http, settings))
+    if (secure === null)
+      return { listener: createServer({ noDelay: true, allowHalfOpen: true }, accept), http }
+    const listener = createTlsServer({ ...secure, noDelay: true }, accept)
     return { listener: listener.on('tlsClientError', (_error, socket) => socket.destroy()), http }
   }
   const http =
     secure === null
       ? createHttpServer(settings)
       : (createHttpsServer({ ...settings, ...secure }) as Server)
-  http.on('clientError', (error, socket) => {
-    const bytes = IS_BUN ? tunnelOnBun(error, socket as Socket) : null
-    if (bytes === null) events.unparsed(error, socket)
-    else events.http2(socket as Socket, bytes)
-  })
-  if (!IS_BUN) {
-    const event = secure === null ? 'connection' : 'secureConnection'
-    const [serveHttp1] = http.listeners(event) as [(socket: Socket) => void]
-    http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
-  }
+  const event = secure === null ? 'connection' : 'secureConnection'
+  const [serveHttp1] = http.listeners(event) as [(socket: Socket) => void]
+  http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
+  http.on('clientError', events.unparsed)
   return { listener: http, http }
 }
 
@@ -111,29 +105,6 @@ function sort(
     .on('end', onEnd)
     .on('error', () => {})
   socket.on('close', () => clearTimeout(timer))
-}
-
-/**
- * Bun's HTTP server reads its sockets natively, at half the cost of a socket that is handed to it. So it gets every connection, and gives
- * up one whose first bytes are the preface, as it does for CONNECT. Null for any other error, or if this Bun lacks those internals.
- */
-function tunnelOnBun(
-  error: Error & { code?: string; rawPacket?: Buffer },
-  socket: Socket,
-): Duplex | null {
-  if (error.code !== 'HPE_PAUSED_H2_UPGRADE') return null
-  const internal = (owner: object, name: string): unknown => {
-    const symbol = Object.getOwnPropertySymbols(owner).find((one) => one.description === name)
-    return symbol && Reflect.get(owner, symbol)
-  }
-  const handle = internal(socket, 'handle') as { upgradeToTunnel?: () => void } | undefined
-  const enableStreaming = internal(Object.getPrototypeOf(socket), 'kEnableStreaming')
-  if (handle?.upgradeToTunnel === undefined || typeof enableStreaming !== 'function') return null
-  handle.upgradeToTunnel()
-  enableStreaming.call(socket, true)
-  const bytes = streamOver(socket)
-  bytes.push(error.rawPacket)
-  return bytes
 }
 
 /** Given a socket, Bun's HTTP/2 reads it natively, and misses the bytes that were put back. */

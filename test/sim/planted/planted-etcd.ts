@@ -32,6 +32,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/lease-ids.ts',
     find: 'if (alias.lastRevision < firstRevision) this.#set(lease, null)',
     replace: 'this.#set(lease, null)',
+    isRare: true,
   },
   {
     name: 'etcd: a watch reports progress before it has read its events',

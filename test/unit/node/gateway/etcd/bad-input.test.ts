@@ -155,7 +155,7 @@ bad('a watch that is not read stays behind, delays no other call, and misses not
 bad(
   'a request that never arrives is given up, and so is a connection that answers no ping',
   async () => {
-    const lab = await openEtcd({ limits: { silenceMsMax: 1000 } })
+    const lab = await openEtcd({ limits: { silenceMsMax: 4000 } })
     const stream = lab.client.open('KV/Put')
     stream.raw.write(framed(b('begun'), 100))
     const wire = new Wire(lab.port)

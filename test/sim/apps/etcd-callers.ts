@@ -43,6 +43,7 @@ export interface EtcdWorld {
 }
 
 interface Front {
+  readonly process: SimProcess
   readonly store: Store
   readonly enter: () => void
   readonly watchers: Set<EtcdWatcher>
@@ -106,18 +107,19 @@ export class EtcdCallers {
     const surroundings = surroundingsOf(process, enter)
     enter()
     const store = new Store(serviceOf(process, enter), GATEWAY_LIMITS)
-    const front = { store, enter, watchers: new Set<EtcdWatcher>() }
+    const front = { process, store, enter, watchers: new Set<EtcdWatcher>() }
     this.#fronts.set(process, front)
     return front
   }
 
-  async #act({ store, watchers }: Front): Promise<void> {
+  async #act(front: Front): Promise<void> {
+    const { store, watchers } = front
     const { dice, model, count } = this.#world
     for (const watcher of watchers) watcher.checkProgress()
     const roll = dice.below(8)
-    if (roll < 3) return this.#register(store)
+    if (roll < 3) return this.#register(front)
     if (roll > 3 || watchers.size >= WATCHERS_MAX) {
-      return void (await this.#ask(store, this.#requests.next()))
+      return void (await this.#ask(front, this.#requests.next()))
     }
     const request = {
       ...this.#requests.span(),
@@ -129,7 +131,7 @@ export class EtcdCallers {
     count(`etcd: watch ${await watcher.run(store, this.#toldRevision, isOver)}`)
   }
 
-  async #register(store: Store): Promise<void> {
+  async #register(front: Front): Promise<void> {
     const { dice, timeline, model, note } = this.#world
     const key = dice.pick(REGISTERS)
     const value = `etcd ${++this.#calls}`
@@ -149,7 +151,7 @@ export class EtcdCallers {
     } as const satisfies Operation
     const noted: Operation = { ...operation }
     note(noted)
-    const answer = await this.#ask(store, requests[op])
+    const answer = await this.#ask(front, requests[op])
     if (answer === null) return
     const [got] = answer.type === 'range' ? answer.kvs : []
     const status = answer.type === 'txn' && !answer.succeeded ? 'fail' : 'ok'
@@ -161,12 +163,14 @@ export class EtcdCallers {
   }
 
   /** Null: it failed, or it is about no keys. */
-  async #ask(store: Store, request: EtcdRequest): Promise<KvResponse | null> {
+  async #ask({ process, store }: Front, request: EtcdRequest): Promise<KvResponse | null> {
     const { count } = this.#world
     const floor = this.#toldRevision
     const isKv = ['range', 'put', 'deleteRange', 'txn'].includes(request.type)
     try {
       const answer = await askEtcd(store, request)
+      // The node has died in the turn of this answer, before the oracle saw it. No client would get it.
+      if (!process.isAlive) return null
       count(`etcd: ${request.type}`)
       const mayBeStale = JSON.stringify(request, (_, one) => (typeof one === 'bigint' ? 0 : one))
       if (answer.revision < floor && !mayBeStale.includes('"serializable":true')) {
@@ -179,7 +183,7 @@ export class EtcdCallers {
     } catch (error) {
       if (!(error instanceof Refusal) || error.body.code === 'internal') throw error
       count(`etcd: ${error.details.etcd ?? error.body.code}`)
-      if (isKv) this.#checkRefusal(request as KvRequest, error)
+      if (isKv && process.isAlive) this.#checkRefusal(request as KvRequest, error)
       return null
     }
   }

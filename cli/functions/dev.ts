@@ -170,7 +170,8 @@ function localVariables(folder: string, environment: string | null, touch: Touch
 async function freePort(port: number): Promise<number> {
   const server = createServer().listen(port, LOOPBACK)
   await once(server, 'listening').catch(({ message }: Error) => {
-    throw new CommandError('port-in-use', `cannot use port ${port}: ${message}`)
+    const hint = 'Name another port with --port, or leave it out to take a free one'
+    throw new CommandError('port-in-use', `cannot use port ${port}: ${message}`, hint)
   })
   const taken = (server.address() as AddressInfo).port
   await once(server.close(), 'close')

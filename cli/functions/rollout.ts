@@ -31,7 +31,8 @@ export async function rollout(access: Access, record: FunctionRecord): Promise<H
       const reason = isDown ? 'the node is unreachable' : `no answer within ${WAIT_MS_MAX / 1000} s`
       const silent = { node, state: 'unreachable', urls: [], reason } as const
       return (
-        outcomeOf(host, record) ?? (waitedMs > (isDown ? DOWN_MS_MAX : WAIT_MS_MAX) ? silent : null)
+        outcomeOf(host, record, hosts) ??
+        (waitedMs > (isDown ? DOWN_MS_MAX : WAIT_MS_MAX) ? silent : null)
       )
     })
     if (outcomes.every((one) => one !== null)) return outcomes
@@ -40,7 +41,12 @@ export async function rollout(access: Access, record: FunctionRecord): Promise<H
 }
 
 /** Null: the host has not got to this version yet. */
-function outcomeOf({ node, url, functions }: Presence, record: FunctionRecord): HostOutcome | null {
+export function outcomeOf(
+  host: Presence,
+  record: FunctionRecord,
+  all: readonly Presence[],
+): HostOutcome | null {
+  const { node, url, functions } = host
   const outcome = (urls: readonly string[], reason: string): HostOutcome => ({
     node,
     state: reason ? 'failed' : 'serving',
@@ -56,11 +62,22 @@ function outcomeOf({ node, url, functions }: Presence, record: FunctionRecord): 
   const status = functions[record.name]
   if (status === undefined) return null
   if ((status.version ?? 0) >= record.version) {
-    return outcome(isAsOfOld ? shared : status.urls, status.problems.join('; '))
+    const isShared = all.some((other) => holdsPortFor(other, host, record))
+    const problems = status.problems.filter(
+      (problem) => !(isShared && problem.startsWith(`port ${record.port} is in use`)),
+    )
+    return outcome(isAsOfOld ? shared : status.urls, problems.join('; '))
   }
   if (!status.failed || status.failed.version < record.version) return null
   const stays = status.version === null ? '' : `version ${status.version} stays, for `
   return outcome([], `${stays}this one does not start: ${status.failed.reason}`)
+}
+
+/** Of several nodes on one machine one has the function's port, and another takes it when that one stops. */
+function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionRecord): boolean {
+  // Hosts on two machines may have one address, such as 127.0.0.1, but then mostly one shared port too.
+  const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
+  return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
 }
 
 /** The result of a command that has made a version. */

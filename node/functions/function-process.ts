@@ -30,6 +30,8 @@ const PING_MS = 1000
 /** An endless loop answers no ping. */
 const SILENT_MS_MAX = 10_000
 const EVENT_MS_MAX = 15 * 60_000
+/** Loggers for Workers write them whatever `NO_COLOR` says. */
+const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')
 
 export class FunctionProcess {
   /** Rejects when the code cannot be loaded. */
@@ -208,7 +210,7 @@ export class FunctionProcess {
   }
 
   #print(raw: string): void {
-    const line = this.#withoutSecrets(raw)
+    const line = this.#withoutSecrets(raw.replace(COLOURS, ''))
     if (this.#forwarder === null && /^(error: .*)?\w*Error/.test(line)) this.#firstError ||= line
     // Its address holds all of its code.
     this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))

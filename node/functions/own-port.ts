@@ -39,6 +39,10 @@ export class OwnPort {
     listen()
   }
 
+  get isOpen(): boolean {
+    return this.isTried && this.problem === null
+  }
+
   /** Its connections stay. */
   close(): void {
     clearTimeout(this.#retry)

@@ -75,6 +75,7 @@ export class Router {
 
   /** Follows the functions' records. Of two that claim one address, the first by name has it, so that all machines agree. */
   update(): void {
+    const before = new Map(this.#owners)
     this.#owners.clear()
     for (const name of [...this.#parts.functions.keys()].sort()) {
       for (const address of this.#claimsOf(name)) {
@@ -83,8 +84,12 @@ export class Router {
     }
     for (const [number, port] of this.#ports) {
       if (this.#owners.has(number)) continue
-      port.close()
-      this.#ports.delete(number)
+      const name = before.get(number) ?? ''
+      if (port.isOpen && this.#waitsForPort(name)) this.#owners.set(number, name)
+      else {
+        port.close()
+        this.#ports.delete(number)
+      }
     }
     for (const port of this.#owners.keys()) {
       if (typeof port === 'string' || this.#ports.has(port)) continue
@@ -122,6 +127,12 @@ export class Router {
       urls.push(`http://${local}:${this.#port}/`)
     }
     return { urls: [...urls, `${this.#urlOf(this.#port)}/fn/${name}/`], problems }
+  }
+
+  /** Its new port is not open. The one before stays meanwhile, or a deploy with a taken port would take the function offline. */
+  #waitsForPort(name: string): boolean {
+    const port = this.#parts.functions.get(name)?.record.port ?? null
+    return port !== null && this.#owners.get(port) === name && !this.#ports.get(port)?.isOpen
   }
 
   #claimsOf(name: string): (number | string)[] {

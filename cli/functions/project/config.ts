@@ -1,6 +1,7 @@
 /** What the keys of a wrangler file mean here. Each key is used, known to be harmless, or refused by name. */
 import { dirname, resolve } from 'node:path'
 import type { Assets, Compatibility, Cron } from '../../../node/functions/record.ts'
+import { distance } from '../../../protocol/options/nearest.ts'
 import { UsageError } from '../../command.ts'
 import { hostNameIn } from '../addresses.ts'
 import type { BundleOptions, ModuleRule } from './bundle.ts'
@@ -59,6 +60,7 @@ const FLAGS_IN_EFFECT =
   /^(nodejs_|enable_nodejs_|assets_navigation_|global_fetch_strictly_public$|enable_request_signal$|(no_)?websocket_standard_binary_type$)/
 const NAVIGATION_SINCE = '2025-04-01'
 const ID_CHARS_MAX = 128
+const TYPOS_MAX = 2
 
 const ANY: Kind<unknown> = { name: 'a value', has: (_): _ is unknown => true }
 const NUMBER: Kind<number> = { name: 'a number', has: (one) => typeof one === 'number' }
@@ -96,9 +98,11 @@ export function configOf(file: string, environment: string | null): Config {
       ...(table.get('limits', ANY) ? [`${file}: "limits" has no effect`] : []),
     ],
   }
-  const refused = table
-    .unread()
-    .map((key) => `"${key}"${PRODUCTS[key] ? ` (${PRODUCTS[key]})` : ''}`)
+  const refused = table.unread().map((key) => {
+    const meant = table.known().find((one) => distance(key, one) <= TYPOS_MAX)
+    const note = PRODUCTS[key] ?? (meant && `did you mean "${meant}"?`)
+    return `"${key}"${note ? ` (${note})` : ''}`
+  })
   if (refused.length > 0) {
     throw new UsageError(
       `${file}: raft-p2p does not support ${refused.join(', ')}`,

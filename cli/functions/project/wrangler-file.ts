@@ -129,6 +129,12 @@ export class Table {
     return [...own.map((key) => this.#path + key), ...this.#inner.flatMap((one) => one.unread())]
   }
 
+  /** The keys that were asked for, here and further in. */
+  known(): string[] {
+    const own = [...this.#read].map((key) => this.#path + key)
+    return [...own, ...this.#inner.flatMap((one) => one.known())]
+  }
+
   error(key: string, problem: string): UsageError {
     return new UsageError(`${this.#file}: "${this.#path}${key}" ${problem}`)
   }

@@ -290,6 +290,28 @@ ports('an address that is taken is reported, and served once it is free', async 
   assert.match(`${await once(connect(port, '127.0.0.1'), 'error')}`, 'ECONNREFUSED')
 })
 
+ports('the port before stays open until the new one is', async () => {
+  const squatter = createServer().listen(0, '127.0.0.1')
+  await once(squatter, 'listening')
+  const [before, { port }] = [await freePort(), squatter.address() as AddressInfo]
+  const saying = (text: string) => `export default { fetch: () => new Response('${text}') }`
+  await host.deploy('moving', saying('first'), { port: before })
+  await host.deploy('moving', saying('second'), { port })
+  await call(before).send('GET /').until('second')
+  squatter.close()
+  await host.statusOf('moving', ({ problems }) => problems.length === 0)
+  await call(port).send('GET /').until('second')
+  assert.match(`${await once(connect(before, '127.0.0.1'), 'error')}`, 'ECONNREFUSED')
+})
+
+ports('colours are left out of the log', async () => {
+  await host.deploy(
+    'loud',
+    `console.log('status \\x1b[32m200\\x1b[0m'); export default { fetch() {} }`,
+  )
+  await host.node.running.waitForEvent('functions', ({ text }) => text === 'loud: status 200')
+})
+
 ports('a node does not start with a malformed proxy, or on Bun without the flag', async () => {
   const start = ['join', TOPIC, '--listen', '127.0.0.1:0', '--functions', '127.0.0.1:0']
   const proxy = await raft([...start, '--functions-trust-proxy', '10.0.0.0/33'])

@@ -1,4 +1,5 @@
 /** The program that runs one function, in a process of its own (function-process.ts). It gives the module what a Worker finds in workerd. */
+import { trustAlso } from './authorities.ts'
 import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
 import type { StartMessage } from './messages.ts'
 import { ExecutionContext, runEvent, workersModule } from './worker/context.ts'
@@ -19,6 +20,7 @@ linkToHost()
   .then(serve, (error) => failToStart(reasonOf(error)))
 
 async function load(start: StartMessage): Promise<Handlers> {
+  if (start.authorities !== null) trustAlso(start.authorities)
   mapStacks(start.sourceMap)
   installGlobals(start.bindings)
   const { env, route } = await envOf(start)

@@ -5,13 +5,14 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
+import { lateAuthorities } from './authorities.ts'
 import { childCommand, childEnvironment } from './child-command.ts'
 import { Forwarder } from './forward.ts'
 import type { FromFunction, FunctionEvent, Runnable, StartMessage, ToFunction } from './messages.ts'
 import { NO_BINDINGS } from './record.ts'
 
 export interface FunctionProcessParts {
-  readonly start: Omit<StartMessage, 'type' | 'peerKey'>
+  readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>
   readonly unconfined: boolean
   /** What the function prints. */
   readonly printed: (line: string) => void
@@ -68,8 +69,12 @@ export class FunctionProcess {
       .flatMap((secret) => secret.split(/[\r\n]/).map((line) => line.trim()))
       .filter((line) => line.length >= HIDDEN_CHARS_MIN)
       .sort((a, b) => b.length - a.length)
+    const authorities = lateAuthorities()
     this.#child = spawn(...childCommand(parts.unconfined), {
-      env: childEnvironment(),
+      env: {
+        ...childEnvironment(),
+        ...(authorities !== null && { NODE_EXTRA_CA_CERTS: undefined }),
+      },
       cwd: '/',
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
@@ -89,7 +94,7 @@ export class FunctionProcess {
       clearInterval(timer)
       for (const socket of this.#offered.values()) socket.destroy()
     })
-    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey })
+    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey, authorities })
   }
 
   /** Passes a request on, and the answer back. */

@@ -15,6 +15,8 @@ export type StartMessage = Runnable & {
   readonly trustedProxies: readonly string[]
   /** Proves that a request comes from the host (caller.ts). */
   readonly peerKey: string
+  /** PEM, in place of NODE_EXTRA_CA_CERTS (authorities.ts). */
+  readonly authorities: string | null
 }
 
 export type FunctionEvent =

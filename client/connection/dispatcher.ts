@@ -37,8 +37,11 @@ import { requireSendable, sizeOfRequest } from './request-size.ts'
  * from the others but still talks to clients.
  */
 const ATTEMPT_MS = 4_000
-/** An attempt gets more time for the unanswered bytes, at this rate. On a slow line each repeat would be replicated again. */
-const ATTEMPT_BYTES_PER_MS = 16
+/**
+ * An attempt gets that time once more for so many unanswered bytes: on a slow line each repeat would be replicated again. In whole steps,
+ * because a node batches only neighbouring requests with the same timeout.
+ */
+const BYTES_PER_ATTEMPT = 64 * 1024
 /** Between a passing refusal and the next attempt; doubles up to the second one, with jitter. */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500
@@ -408,7 +411,10 @@ export class Dispatcher implements ConnectorEvents {
     call.sentMs = nowMs
     const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - nowMs))
     const bytes = connection.pendingBytes + sizeOfRequest(request)
-    const timeoutMs = Math.min(remainingMs, ATTEMPT_MS + Math.floor(bytes / ATTEMPT_BYTES_PER_MS))
+    const timeoutMs = Math.min(
+      remainingMs,
+      ATTEMPT_MS * (1 + Math.floor(bytes / BYTES_PER_ATTEMPT)),
+    )
     call.inFlight = true
     call.askedAt ??= connection.url
     switch (request.type) {

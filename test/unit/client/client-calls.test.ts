@@ -34,6 +34,14 @@ async function using(
 
 const calls = suite('client calls')
 
+calls('small requests of one turn have one timeout, so that the node can batch them', () =>
+  using({}, async ({ cluster, db }) => {
+    await Promise.all(Array.from({ length: 100 }, (_, at) => db.get(`key ${at}`)))
+    const timeouts = cluster.node(1).requests.map((request) => Reflect.get(request, 'timeoutMs'))
+    assert.equal([timeouts.length, [...new Set(timeouts)]], [100, [4000]])
+  }),
+)
+
 calls('put, get, delete', () =>
   using({}, async ({ db }) => {
     assert.is(await db.get('k'), null)

@@ -80,7 +80,7 @@ export async function connectTo(
     return connectByTopic(topic, { ...access, named: [urls].flat() }, connect)
   const finder = await openFinder()
   return connectByFinder(finder, () =>
-    connectByTopic(topic, { ...access, named: [], finder }, connect),
+    connectByTopic(topic, { ...access, named: finder.named, finder }, connect),
   )
 }
 

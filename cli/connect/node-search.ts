@@ -29,6 +29,7 @@ export interface SearchOptions {
 export class NodeSearch implements NodeFinder {
   /** Resolves when there are addresses, or it is no use to wait for any. */
   readonly settled: Promise<void>
+  readonly named: readonly string[]
   /** Null while it has a holder. */
   ending: Promise<void> | null = null
   readonly #discovery: NetworkDiscovery
@@ -42,6 +43,7 @@ export class NodeSearch implements NodeFinder {
   #disconnected = (): void => {}
 
   constructor({ where, discoveryKey, punches, isPatient }: SearchOptions) {
+    this.named = where.seeds
     this.#punches = punches && hasNativeUdx
     this.#patienceEndMs = isPatient ? performance.now() + PATIENCE_MS : 0
     let settle = (): void => {}

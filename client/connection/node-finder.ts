@@ -5,6 +5,8 @@
 import type { AddressSource } from './addresses.ts'
 
 export interface NodeFinder extends AddressSource {
+  /** The addresses that the user gave with `--peer`: another topic there is the user's mistake. */
+  readonly named: readonly string[]
   /** A WebSocket of `ws` that is still connecting; null when this address is dialled by TCP. Its type would need those of Node. */
   punch(url: string): object | null
   /** A connection was made, or has ended. While there is none it looks eagerly: nodes may have come or moved. */

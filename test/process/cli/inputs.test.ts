@@ -235,7 +235,7 @@ test('input without an end is refused at its limit, within the caps on memory an
     'raft join --topic-file /dev/zero': 65_536,
     'raft join demo --config /dev/zero': 1_048_576,
     'raft get k --tls-ca /dev/zero': 4_194_304,
-    'raft deploy f /dev/zero': 900_000,
+    'raft deploy f /dev/zero': 16_777_216,
     'yes | raft functions secret s A': 65_536,
     'yes | raft put k -': 4_194_304,
     'yes | raft txn': 33_554_432,

@@ -25,6 +25,8 @@ export interface ProgressWorld extends LinkWorld {
   readonly until: (atUs: number) => Promise<void>
   readonly failed: (error: unknown) => void
   readonly hasFailed: () => boolean
+  /** The majority may forget changes while a watch is still allowed to wait at a broken node. */
+  readonly hasShortHistory?: boolean
 }
 
 /** How long a call or a change for a watch may wait while the majority works. */
@@ -59,7 +61,8 @@ export async function checkProgress(
   world.count('progress: a minority stays broken')
   world.tell(() => `FAULT soon, and for good: ${fault.description}`)
   for (const { mood } of world.machines) mood.writeUsMin = mood.writeUsMax = DISK_US
-  await new ProgressCheck({ ...world, dice }, fault).run()
+  const { hasShortHistory } = apps
+  await new ProgressCheck({ ...world, dice, hasShortHistory }, fault).run()
 }
 
 export class ProgressCheck {
@@ -211,6 +214,17 @@ export class ProgressCheck {
 
   async #watch(db: Client, name: string): Promise<void> {
     this.#watched.set(name, 0)
+    for (;;) {
+      try {
+        return await this.#follow(db, name)
+      } catch (error) {
+        const isForgotten = error instanceof RaftError && error.code === 'compacted'
+        if (!isForgotten || !this.#world.hasShortHistory) throw error
+      }
+    }
+  }
+
+  async #follow(db: Client, name: string): Promise<void> {
     for await (const { value, isInitial } of db.watch({ key: KEY }, { initial: true })) {
       const [count, seen = 0] = [Number(new TextDecoder().decode(value)), this.#watched.get(name)]
       if (!isInitial && count !== seen + 1) wrong('watch', `${name} hears ${count} after ${seen}`)

@@ -1,6 +1,6 @@
 /** The cases of a run: how they are written, what they are in words, and the sets that have a name. */
 
-export type Operation = 'put' | 'get' | 'stale' | 'mix' | 'txn' | 'watch' | 'lock'
+export type Operation = keyof typeof WORDS
 
 export interface Case {
   readonly operation: Operation
@@ -11,7 +11,7 @@ export interface Case {
   readonly keys: number
 }
 
-const WORDS: Readonly<Record<Operation, string>> = {
+const WORDS = {
   put: 'put',
   get: 'linearizable get',
   stale: 'stale get',
@@ -19,8 +19,10 @@ const WORDS: Readonly<Record<Operation, string>> = {
   txn: 'transaction of two puts',
   watch: 'watch fan-out',
   lock: 'hand-overs of one lock',
+  'http-put': 'HTTP put',
+  'http-get': 'HTTP get',
 }
-const FORM = /^(\w+):(\d+)\/(\d+)(?:@(\d+))?(?:#(\d+))?$/
+const FORM = /^([\w-]+):(\d+)\/(\d+)(?:@(\d+))?(?:#(\d+))?$/
 export const VALUE_BYTES = 256
 const KEYS = 100_000
 
@@ -31,8 +33,10 @@ const sizesOf = (operation: Operation) => SIZES.map((sizes) => `${operation}:${s
 
 export const SETS: Readonly<Record<string, readonly string[]>> = {
   [STANDARD_SET]: [
-    ...[...sizesOf('put'), ...sizesOf('get'), 'stale:256/32'],
-    ...['txn:256/32', 'watch:1000/100'],
+    ...[...sizesOf('put'), 'get:256/32', 'get:1/1', 'txn:256/32', 'watch:1000/100'],
+    ...['http-put:64/64', 'http-get:64/64'],
+    // Last, because their values replace those that the other cases read.
+    ...['put:64/8@4096#5000', 'put:16/2@65536#2000'],
   ],
   quick: ['put:64/8', 'put:1000/100', 'get:256/32'],
   mix: sizesOf('mix'),
@@ -59,6 +63,10 @@ export function readCase(text: string): Case {
     valueBytes: Number(valueBytes ?? VALUE_BYTES),
     keys: Number(keys ?? KEYS),
   }
+}
+
+export function isHttp({ operation }: Case): boolean {
+  return operation.startsWith('http-')
 }
 
 export function describeCase(text: string): string {

@@ -1,4 +1,4 @@
-/** Starts what the benchmark compares, each as three or more processes on this machine: raft-p2p, etcd, and the baseline. */
+/** Starts what the benchmark compares, as processes on this machine: raft-p2p on each runtime, etcd, the baseline, and a bare HTTP server. */
 import { type ChildProcess, execFileSync, fork, spawnSync } from 'node:child_process'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
@@ -10,13 +10,16 @@ import {
   http,
   ROOT,
   Running,
+  runtimeCommand,
   startCluster,
   temporaryDirectory,
 } from '../test/process/harness.ts'
-import { VALUE_BYTES } from './cases.ts'
+import { type Case, isHttp, VALUE_BYTES } from './cases.ts'
 import type { LoadCase, LoadOutcome, LoadReport, LoadRequest } from './load.ts'
+import { measureWithWrk } from './wrk.ts'
 
-export type ContenderName = 'raft-p2p' | 'base' | 'grpc' | 'etcd' | 'baseline'
+type RaftName = 'raft-p2p' | 'base' | 'grpc' | 'bun' | 'deno'
+export type ContenderName = RaftName | 'etcd' | 'baseline' | 'bare'
 
 export interface Contender {
   readonly name: ContenderName
@@ -29,8 +32,8 @@ export interface Contender {
   resignations(): readonly string[]
   /** Writes once each key of the case from `firstKey` on. */
   fill(load: LoadCase, firstKey: number): Promise<void>
-  /** Null when this contender has no such case. `edge`: the time that counts begins or ends; with the process that makes the load. */
-  measure(load: LoadCase, edge: (client: number) => void): Promise<LoadOutcome | null>
+  /** `edge`: the time that counts begins or ends; with the process that makes the load. */
+  measure(load: LoadCase, edge: (client: number) => void): Promise<LoadOutcome>
   /** Ends the load generator, which keeps this process alive. `cleanUp` of the harness ends the servers. */
   close(): void
 }
@@ -110,29 +113,30 @@ function loadedBy(
 }
 
 async function startRaft(
-  name: 'raft-p2p' | 'base' | 'grpc',
+  name: RaftName,
   root: string,
   { nodes, profiles, spread }: StartOptions,
 ): Promise<Contender> {
   const args = ['--expect', String(nodes), '--max-voters', String(nodes), '--no-lan']
   const profiler = `--import=${pathToFileURL(join(ROOT, 'bench/profiler.mjs')).href}`
   const env =
-    profiles === null || name === 'base' ? {} : { NODE_OPTIONS: profiler, PROFILE_DIR: profiles }
-  const cluster = startCluster(nodes, { args, env, cli: join(root, 'dist/node/cli.js') })
+    profiles !== null && isProfiled(name) ? { NODE_OPTIONS: profiler, PROFILE_DIR: profiles } : {}
+  const runtime = name === 'bun' || name === 'deno' ? name : null
+  const program = runtime === null ? { cli: join(root, 'dist/node/cli.js') } : { runtime }
+  const cluster = startCluster(nodes, { args, env, ...program })
   const leader = (await agreed(cluster)).findIndex(({ role }) => role === 'leader')
   const urls = await Promise.all(cluster.map((node) => node.url()))
   const library = pathToFileURL(join(root, 'dist/client/node.js')).href
   const addresses = urls.map((url) => url.replace(/^http/, 'ws')).join(',')
-  const revision = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root })
   const pids = cluster.map((node) => node.pid)
   const ports = urls.map((url) => new URL(url).port)
   const load =
     name === 'grpc'
       ? ['etcd', String(spread ? ports : ports[leader])]
       : ['raft-p2p', addresses, library]
-  return loadedBy(new LoadGenerator(load, env), {
+  const contender = loadedBy(new LoadGenerator(load, env), {
     name,
-    version: revision.status === 0 ? revision.stdout.toString().trim() : 'unknown',
+    version: runtime === null ? commitOf(root) : versionOf(runtime),
     urls: addresses.split(','),
     servers: [...pids.splice(leader, 1), ...pids],
     resignations: () =>
@@ -141,6 +145,25 @@ async function startRaft(
         .filter(({ event }) => event === 'leader.resigned')
         .map(({ reason }) => String(reason)),
   })
+  return {
+    ...contender,
+    measure: (load, edge) =>
+      isHttp(load) ? measureWithWrk(urls[leader] ?? '', load, edge) : contender.measure(load, edge),
+  }
+}
+
+export function isProfiled(name: ContenderName): boolean {
+  return name === 'raft-p2p' || name === 'grpc'
+}
+
+function commitOf(root: string): string {
+  const { status, stdout } = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root })
+  return status === 0 ? stdout.toString().trim() : 'unknown'
+}
+
+function versionOf(runtime: 'bun' | 'deno'): string {
+  const [program = ''] = runtimeCommand(runtime)
+  return /\d+\.\d+\.\d+/.exec(execFileSync(program, ['--version']).toString())?.[0] ?? 'unknown'
 }
 
 async function startEtcd({
@@ -203,42 +226,65 @@ async function startEtcd({
   )
 }
 
+/** Of a program that prints its port. */
+async function startServer(
+  args: readonly string[],
+): Promise<{ readonly port: string; readonly pid: number }> {
+  const running = new Running({ command: [process.execPath, ...args] })
+  const port = await eventually(
+    () => `the port of a server\n${running.tail()}`,
+    () => /^(\d+)\n/.exec(running.stdout)?.[1],
+  )
+  return { port, pid: running.pid }
+}
+
 async function startBaseline({ nodes }: StartOptions): Promise<Contender | string> {
   if (nodes !== 3) return 'no baseline: it has three nodes only'
   const program = compiled('baseline/node.ts')
-  const startNode = async (followerPorts: readonly string[]) => {
-    const log = join(temporaryDirectory(), 'log')
-    const running = new Running({ command: [process.execPath, program, log, ...followerPorts] })
-    const port = await eventually(
-      () => `the port of a baseline node\n${running.tail()}`,
-      () => /^(\d+)\n/.exec(running.stdout)?.[1],
-    )
-    return { port, pid: running.pid }
-  }
+  const startNode = (followerPorts: readonly string[]) =>
+    startServer([program, join(temporaryDirectory(), 'log'), ...followerPorts])
   const followers = [await startNode([]), await startNode([])]
   const leader = await startNode(followers.map(({ port }) => port))
-  const baseline = loadedBy(new LoadGenerator(['baseline', leader.port]), {
+  return loadedBy(new LoadGenerator(['baseline', leader.port]), {
     name: 'baseline',
     version: process.version,
     urls: [`tcp://127.0.0.1:${leader.port}`],
     servers: [leader, ...followers].map(({ pid }) => pid),
     resignations: () => [],
   })
+}
+
+async function startBare(): Promise<Contender> {
+  const { port, pid } = await startServer([compiled('bare-http.ts')])
+  const url = `http://127.0.0.1:${port}`
   return {
-    ...baseline,
-    // It copies large frames again with each chunk, so with large values it would be no lower bound.
-    measure: async (load, edge) =>
-      ['put', 'get'].includes(load.operation) && load.valueBytes <= VALUE_BYTES
-        ? baseline.measure(load, edge)
-        : null,
+    name: 'bare',
+    version: process.version,
+    urls: [url],
+    servers: [pid],
+    resignations: () => [],
+    fill: async () => {},
+    measure: (load, edge) => measureWithWrk(url, load, edge),
+    close: () => {},
   }
+}
+
+/** Whether the contender has such a case. */
+export function serves(name: ContenderName, one: Case): boolean {
+  const isSmall = one.valueBytes <= VALUE_BYTES
+  if (name === 'bare') return isHttp(one) && (isSmall || one.operation === 'http-put')
+  // It copies large frames again with each chunk, so with large values it would be no lower bound.
+  if (name === 'baseline') return ['put', 'get'].includes(one.operation) && isSmall
+  return !isHttp(one) || (name !== 'etcd' && name !== 'grpc')
 }
 
 /** Returns the contender, or in one sentence why it can not take part. */
 export function start(name: ContenderName, options: StartOptions): Promise<Contender | string> {
   if (name === 'raft-p2p' || name === 'grpc') return startRaft(name, ROOT, options)
+  if (name === 'bun' || name === 'deno') return startRaft(name, ROOT, options)
   if (name === 'base') return startRaft(name, options.base ?? ROOT, options)
   if (name === 'etcd') return startEtcd(options)
   if (name === 'baseline') return startBaseline(options)
+  if (name === 'bare') return startBare()
   throw new Error(`not a contender: ${name}`)
 }

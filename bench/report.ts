@@ -13,7 +13,7 @@ export interface CaseResult {
 
 export interface Setup {
   readonly machine: ReturnType<typeof describeMachine>
-  readonly versions: Readonly<Partial<Record<ContenderName, string>>>
+  readonly versions: Readonly<Partial<Record<ContenderName | 'wrk', string>>>
   readonly nodes: number
 }
 
@@ -28,8 +28,16 @@ export interface Run extends Setup {
 export function describeSetup({ machine, versions, nodes }: Setup): string {
   const { processors, processor, memoryGb, flushMs, kernel, node } = machine
   const hardware = `${processors} cores of ${processor}, ${memoryGb} GB, fdatasync ${flushMs} ms`
-  const etcd = versions.etcd === undefined ? '' : `, etcd ${versions.etcd}`
-  return `${nodes} nodes and the load on one machine (${hardware}), ${kernel}, Node ${node.slice(1)}${etcd}`
+  const programs = {
+    etcd: versions.etcd,
+    Bun: versions.bun,
+    Deno: versions.deno,
+    wrk: versions.wrk,
+  }
+  const others = Object.entries(programs).map(
+    ([name, version]) => version && `, ${name} ${version}`,
+  )
+  return `${nodes} nodes and the load on one machine (${hardware}), ${kernel}, Node ${node.slice(1)}${others.join('')}`
 }
 
 const COLUMNS: readonly (readonly [title: string, text: (figures: Figures) => string])[] = [
@@ -77,6 +85,9 @@ const COLOURS: Readonly<Record<ContenderName, string>> = {
   grpc: '#3f8f7f',
   etcd: '#c98a2b',
   baseline: '#9aa5ad',
+  bare: '#9aa5ad',
+  bun: '#a86f9f',
+  deno: '#6f6fb0',
 }
 const WIDTH = 820
 const BAR_X = 230

@@ -3,26 +3,29 @@
  * `npm run bench -- --help` lists the flags, docs/reference/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
  * this machine.
  */
-import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { cleanUp, eventually, ROOT, temporaryDirectory } from '../test/process/harness.ts'
-import { readCase, SETS, STANDARD_SET } from './cases.ts'
-import { type Contender, type ContenderName, start } from './contenders.ts'
+import { isHttp, readCase, SETS, STANDARD_SET } from './cases.ts'
+import { type Contender, type ContenderName, isProfiled, serves, start } from './contenders.ts'
 import { type Figures, figuresOf, medianFigures, type Sample } from './figures.ts'
 import type { LoadCase } from './load.ts'
 import { describeMachine, PROCESSORS, quiet, sample } from './machine.ts'
 import { summariseFile } from './profile.ts'
-import { publish, whyNotPublished } from './publish.ts'
+import { publish, warningAbout, whyNotPublished } from './publish.ts'
 import { type CaseResult, chart, describeSetup, lineOf, type Run, TITLES } from './report.ts'
+import { wrkVersion } from './wrk.ts'
 
 const HELP = `npm run bench -- [flags]: puts and gets a second, and what each costs
 
   --quick               the same as --set quick --seconds 1, without etcd, and the baseline only once
   --set NAME            ${Object.keys(SETS).join(', ')} (default: ${STANDARD_SET})
   --cases LIST          in place of a set: OPERATION:CLIENTS/CONNECTIONS[@VALUE_BYTES][#KEYS],... with the operations put,
-                        get (linearizable), stale, mix (90% gets, 10% puts), txn, watch (fan-out) and lock (hand-overs)
-  --with LIST           raft-p2p, base, etcd, baseline (default: all that are here), and grpc: raft-p2p through its etcd API
+                        get (linearizable), stale, mix (90% gets, 10% puts), txn, watch (fan-out), lock (hand-overs),
+                        and http-put and http-get, which need wrk and have one client for each connection
+  --with LIST           raft-p2p, base, etcd, baseline, bare (a node:http server); default: all that are here. Also grpc (raft-p2p through
+                        its etcd API), bun and deno (nodes on that runtime), which by default take a few cases of the standard set
   --etcd FILE           the etcd program (default: etcd on the PATH)
   --spread              etcd and grpc get their load on all members, as from a client with all endpoints, not only on the leader
   --base DIR            another checkout of this project, which is built, takes its turns as "base": did a change help?
@@ -33,9 +36,10 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
   --json                one object instead of the table
   --profile DIR         profiles leader, a follower and client in each case, and prints where their time goes
   --out DIR             writes throughput.json and throughput.svg there
+  --publish DIR,...     measures nothing: writes the medians of the runs that --out saved there into the pages
 
-A run with no flag but --etcd writes its table into docs/reference/benchmarks.md and its headline figures into
-README.md, if etcd is 3.5 or newer.
+A run with no flag but --etcd writes its tables into docs/reference/benchmarks.md and its headline figures into
+README.md, if etcd is 3.5 or newer and wrk is installed.
 
 "server us" and "client us" are microseconds of processor time an operation, of all nodes together and of the load
 generator. They change less than the rate when other programs disturb.`
@@ -44,6 +48,12 @@ const WARM_UP_MS = 1500
 /** Until each client has its first answer. */
 const WARM_UP_MS_A_CLIENT = 0.02
 const FILLING = { clients: 256, warmUpMs: 0, measureMs: 0 } as const
+/** Who joins the usual contenders in a case of the standard set. In all of them, a run would take twice as long. */
+const GUESTS: Readonly<Record<string, readonly ContenderName[]>> = {
+  'put:256/32': ['grpc'],
+  'put:64/8': ['bun', 'deno'],
+  'get:256/32': ['grpc', 'bun', 'deno'],
+}
 
 process.env.RAFT_P2P_DHT = 'private'
 
@@ -62,6 +72,7 @@ const { values, tokens } = parseArgs({
     wait: { type: 'string' },
     json: { type: 'boolean', default: false },
     out: { type: 'string' },
+    publish: { type: 'string' },
     profile: { type: 'string' },
     base: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
@@ -70,13 +81,14 @@ const { values, tokens } = parseArgs({
 const isQuick = values.quick
 const isStandardRun = tokens.every((token) => token.kind === 'option' && token.name === 'etcd')
 const seconds = Number(values.seconds ?? (isQuick ? 1 : 2))
+const set = values.set ?? (isQuick ? 'quick' : STANDARD_SET)
 const profiles = values.profile === undefined ? null : resolve(values.profile)
 const base = values.base === undefined ? null : resolve(values.base)
 const etcd = values.etcd === undefined ? undefined : resolve(values.etcd)
-/** The processes of the last profile: the nodes, the leader first, and the load generator. */
-let profiled: readonly number[] = []
+/** The processes of the last profile, by their role. */
+let profiled: Readonly<Record<string, number | undefined>> = {}
 /** Keys that exist. */
-let filled = 0
+const filled = new Map<Contender, number>()
 
 async function measure(
   contender: Contender,
@@ -87,30 +99,40 @@ async function measure(
   const samples: Sample[] = []
   const edge = (client: number): void => {
     samples.push(sample(contender.servers, client))
-    if (profiles === null || !['raft-p2p', 'grpc'].includes(contender.name)) return
-    profiled = [...contender.servers, client]
-    for (const pid of profiled) process.kill(pid, 'SIGUSR2')
+    if (profiles === null || !isProfiled(contender.name)) return
+    const [leader, follower] = contender.servers
+    profiled = { leader, follower, client: isHttp(load) ? undefined : client }
+    for (const pid of Object.values(profiled)) if (pid !== undefined) process.kill(pid, 'SIGUSR2')
   }
   const result = await contender.measure(load, edge)
   for (const reason of contender.resignations().slice(resignationsBefore)) {
     notes.add(`A leader of ${contender.name} resigned: ${reason}.`)
   }
-  for (const error of result?.errors ?? []) notes.add(`Clients of ${contender.name} got ${error}.`)
+  for (const error of result.errors) notes.add(`Clients of ${contender.name} got ${error}.`)
   const [from, to] = samples
-  if (result === null || from === undefined || to === undefined) return null
+  if (from === undefined || to === undefined) return null
   return figuresOf(result, { from, to, processors: PROCESSORS })
 }
 
 /** Of the last round: keeps the profiles of leader, a follower and the load generator, and prints where their time went. */
 async function showProfiles(name: string, folder: string): Promise<void> {
-  const [leader, follower, client] = [profiled.at(0), profiled.at(1), profiled.at(-1)]
-  for (const [role, pid] of Object.entries({ leader, follower, client })) {
+  for (const [role, pid] of Object.entries(profiled)) {
+    if (pid === undefined) continue
     const written = join(folder, `${pid}.cpuprofile`)
     await eventually(`the profile of the ${role}`, () => existsSync(written))
     const path = join(folder, `${name.replace(/[:/]/g, '-')}-${role}.cpuprofile`)
     renameSync(written, path)
     console.log([`\n${name}, ${role}: ${path}`, summariseFile(path), ''].join('\n'))
   }
+  profiled = {}
+}
+
+function namesFor(name: string): ContenderName[] {
+  const others = isQuick ? ['baseline'] : ['etcd', 'baseline']
+  const guests = set === STANDARD_SET && values.cases === undefined ? (GUESTS[name] ?? []) : []
+  const all = ['raft-p2p', ...(base === null ? [] : ['base']), ...others, 'bare', ...guests]
+  const wanted = (values.with?.split(',') ?? all) as ContenderName[]
+  return wanted.filter((contender) => serves(contender, readCase(name)))
 }
 
 async function startAll(names: readonly ContenderName[], notes: string[]): Promise<Contender[]> {
@@ -136,10 +158,11 @@ async function measureCase(
   notes: Set<string>,
 ): Promise<CaseResult[]> {
   const one = readCase(name)
-  if (one.keys > filled) {
-    const load = { ...one, ...FILLING }
-    for (const contender of contenders) await contender.fill(load, filled)
-    filled = one.keys
+  for (const contender of contenders) {
+    const firstKey = filled.get(contender) ?? 0
+    if (one.keys <= firstKey) continue
+    await contender.fill({ ...one, ...FILLING }, firstKey)
+    filled.set(contender, one.keys)
   }
   const warmUpMs = WARM_UP_MS + one.clients * WARM_UP_MS_A_CLIENT
   const load = { ...one, warmUpMs, measureMs: seconds * 1000 }
@@ -165,29 +188,41 @@ function save(run: Run, folder: string): void {
   writeFileSync(join(folder, 'throughput.svg'), chart(run.results, describeSetup(run)))
 }
 
+function saved(folder: string): Run {
+  return JSON.parse(readFileSync(join(folder, 'throughput.json'), 'utf8'))
+}
+
 async function main(): Promise<void> {
   const notes: string[] = []
-  const others = isQuick ? ['baseline'] : ['etcd', 'baseline']
-  const all = ['raft-p2p', ...(base === null ? [] : ['base']), ...others]
-  const wanted = (values.with?.split(',') ?? all) as ContenderName[]
+  const asked = values.cases?.split(',') ?? SETS[set]
+  if (asked === undefined) throw new Error(`not a set: ${set}`)
+  const withoutHttp = asked.filter((name) => !isHttp(readCase(name)))
+  const wrk = withoutHttp.length < asked.length ? wrkVersion() : null
+  const cases = wrk === null ? withoutHttp : asked
+  if (cases.length < asked.length) notes.push('no HTTP cases: wrk is not installed')
   const isQuiet = await quiet(Number(values.wait ?? (isQuick ? 5 : 60)) * 1000)
   if (profiles !== null) mkdirSync(profiles, { recursive: true })
   const machine = describeMachine(temporaryDirectory())
   const print = values.json ? () => {} : console.log
-  const contenders = await startAll(wanted, notes)
-  const versions = Object.fromEntries(contenders.map(({ name, version }) => [name, version]))
+  const contenders = await startAll([...new Set(cases.flatMap(namesFor))], notes)
+  const versions: Run['versions'] = {
+    ...Object.fromEntries(contenders.map(({ name, version }) => [name, version])),
+    ...(wrk !== null && { wrk }),
+  }
   const setup = { machine, versions, nodes: Number(values.nodes) }
   print(describeSetup(setup))
-  const refusal = whyNotPublished(versions.etcd)
+  const warning = warningAbout(versions.etcd)
+  if (warning !== null) console.error(warning)
+  const refusal = whyNotPublished(versions)
   if (isStandardRun && refusal !== null) print(refusal)
   if (!isQuiet) notes.push('The machine was not quiet: compare CPU time, not throughput.')
   for (const note of notes) print(note)
   print(TITLES)
   const results: CaseResult[] = []
-  const set = values.set ?? (isQuick ? 'quick' : STANDARD_SET)
-  for (const name of values.cases?.split(',') ?? SETS[set] ?? []) {
+  for (const name of cases) {
     const notesOfCase = new Set<string>()
-    const measured = await measureCase(name, contenders, notesOfCase)
+    const taking = contenders.filter((contender) => namesFor(name).includes(contender.name))
+    const measured = await measureCase(name, taking, notesOfCase)
     results.push(...measured)
     for (const result of measured) print(lineOf(result))
     for (const note of notesOfCase) print(`  ${note}`)
@@ -197,13 +232,14 @@ async function main(): Promise<void> {
   const run = { ...setup, rounds: Number(values.rounds), seconds, notes, results }
   if (values.json) console.log(JSON.stringify(run, null, 2))
   if (values.out !== undefined) save(run, resolve(values.out))
-  if (isStandardRun && refusal === null) publish(run, ROOT)
+  if (isStandardRun && refusal === null) publish([run], ROOT)
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUp().then(() => process.exit(1)))
 }
 if (values.help) console.log(HELP)
+else if (values.publish !== undefined) publish(values.publish.split(',').map(saved), ROOT)
 else {
   try {
     await main()

@@ -14,6 +14,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
   /^ps is not installed here$/,
+  /^wrk is not installed here$/,
   /^(zsh|fish) is not installed here$/,
   /^(nginx|caddy|javac) is not installed here$/,
   /^(etcd|etcdctl|traefik|kube-apiserver|kubectl|patroni|initdb) is not installed here$/,

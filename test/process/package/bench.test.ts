@@ -8,25 +8,28 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BaselineConnection } from '../../../bench/baseline/client.ts'
 import { start } from '../../../bench/contenders.ts'
+import { wrkVersion } from '../../../bench/wrk.ts'
 import { cleanUp, ROOT, Running, temporaryDirectory } from '../harness.ts'
 
 const bench = suite('bench')
+const hasWrk = wrkVersion() !== null
+if (!hasWrk) console.log('SKIP wrk is not installed here')
 
 bench.after(cleanUp)
 
 bench('measures a real cluster', async () => {
   const flags = [
     '--with',
-    'raft-p2p,baseline',
+    'raft-p2p,baseline,bare',
     '--cases',
-    'put:8/2#200,get:8/2#200,txn:8/2#200,watch:8/2#200',
+    'put:8/2#200,get:8/2#200,txn:8/2#200,watch:8/2#200,http-get:8/2#200',
     '--wait',
     '0',
   ]
   const short = ['--seconds', '0.2', '--rounds', '1', '--json']
   const command = ['--import', 'tsx', 'bench/throughput.ts', ...flags, ...short]
   const running = new Running({ command: [process.execPath, ...command], cwd: ROOT })
-  const exit = await running.ended()
+  const exit = await running.ended(90_000)
   assert.equal(exit, { code: 0, signal: null }, running.tail())
   const { machine, results } = JSON.parse(running.stdout) as {
     machine: { processors: number }
@@ -42,6 +45,7 @@ bench('measures a real cluster', async () => {
       'baseline get',
       'raft-p2p txn',
       'raft-p2p watch',
+      ...(hasWrk ? ['raft-p2p http-get', 'bare http-get'] : []),
     ].map((name) => `${name}:8/2#200`),
   )
   for (const { figures } of results) {

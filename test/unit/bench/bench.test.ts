@@ -17,7 +17,7 @@ import {
   type Sample,
 } from '../../../bench/figures.ts'
 import { summarise } from '../../../bench/profile.ts'
-import { publish, whyNotPublished } from '../../../bench/publish.ts'
+import { publish, warningAbout } from '../../../bench/publish.ts'
 import { chart, type Run } from '../../../bench/report.ts'
 
 const arithmetic = suite('arithmetic')
@@ -141,7 +141,7 @@ const pages = () => PAGES.map((path) => readFileSync(path, 'utf8'))
 const hardware = { processor: 'Z80', processors: 2, memoryGb: 8, flushMs: 0.5 }
 const run: Run = {
   machine: { ...hardware, kernel: 'Linux 6.1', node: 'v24.1.0' },
-  versions: { etcd: '3.5.16' },
+  versions: { etcd: '3.5.16', wrk: '4.1.0' },
   nodes: 3,
   rounds: 3,
   seconds: 2,
@@ -156,7 +156,7 @@ publishing.before.each(() => {
 publishing.after(() => rmSync(root, { recursive: true }))
 
 publishing('the page gets all cases and the README the headlines, each with the setup', () => {
-  publish(run, root)
+  publish([run], root)
   const [page = '', readme = ''] = pages()
   for (const text of [page, readme]) {
     assert.match(text, /^before\n<!-- bench -->\n.*\n<!-- \/bench -->\nafter\n$/s)
@@ -173,17 +173,36 @@ publishing('the page gets all cases and the README the headlines, each with the 
   assert.not.match(readme, 'stale get')
 })
 
+publishing('several runs give medians of their own ratios, and another Node a column', () => {
+  const runOf = (own: number, other: number, node = 'v24.1.0'): Run => ({
+    ...run,
+    machine: { ...run.machine, node },
+    results: [
+      { case: 'http-get:64/64', contender: 'raft-p2p', figures: figures(own, 1) },
+      { case: 'http-get:64/64', contender: 'bare', figures: figures(other, 1) },
+    ],
+  })
+  publish([runOf(10, 100), runOf(1, 4, 'v20.0.0'), runOf(20, 25), runOf(30, 50)], root)
+  const [page = ''] = pages()
+  assert.match(page, 'medians of 3 runs')
+  assert.match(page, '| ratio | ratio on Node 20.0.0 |')
+  assert.match(page, '| HTTP get, 64 clients | 20/s | 50/s | 0.60 | 0.25 | 1 / 2 |')
+  assert.throws(() => publish([run, { ...run, nodes: 5 }], root), /the runs differ/)
+  assert.throws(() => publish([{ ...run, versions: { etcd: '3.5.16' } }], root), /HTTP cases/)
+})
+
 publishing('nothing is published without etcd 3.5 or newer', () => {
-  for (const version of ['3.5.0', '3.10.1', '4.0.0']) assert.is(whyNotPublished(version), null)
+  for (const version of ['3.5.0', '3.10.1', '4.0.0']) assert.is(warningAbout(version), null)
+  assert.match(warningAbout('3.4.23') ?? '', 'etcd 3.4.23 is older than 3.5')
   for (const versions of [{ etcd: '3.4.23' }, { etcd: '2.9.0' }, { etcd: '?' }, {}]) {
-    assert.throws(() => publish({ ...run, versions }, root), /etcd 3\.5 or newer/)
+    assert.throws(() => publish([run, { ...run, versions }], root), /etcd 3\.5 or newer/)
   }
   assert.equal(pages(), [OLD_PAGE, OLD_PAGE])
 })
 
 publishing('a page without markers is an error, and the other stays as it is', () => {
   writeFileSync(join(root, 'README.md'), 'no markers')
-  assert.throws(() => publish(run, root), /README\.md lacks/)
+  assert.throws(() => publish([run], root), /README\.md lacks/)
   assert.equal(pages(), [OLD_PAGE, 'no markers'])
 })
 

@@ -313,7 +313,7 @@ export class Gateway {
       ...UPGRADE_SETTINGS,
     }
     const { listener: server, http } = createPort(settings, this.#options.tls ?? null, {
-      http2: (socket, bytes) => void this.#acceptGrpc(socket, bytes),
+      http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
     // Under TLS too this is the TCP connection: one whose handshake never ends counts from the start.
@@ -347,13 +347,13 @@ export class Gateway {
     })
   }
 
-  async #acceptGrpc(socket: Socket, bytes: Duplex): Promise<void> {
+  async #acceptGrpc(socket: Socket): Promise<void> {
     try {
       const etcd = await this.#etcd?.load()
       const isRefused = this.#isDraining || this.#closing !== null || socket.destroyed
       if (etcd === undefined || isRefused) return void socket.destroy()
       this.#upgraded.add(socket)
-      etcd.accept(socket, bytes)
+      etcd.accept(socket)
     } catch (error) {
       this.#options.log('error', 'request.failed', { error: describe(error) })
       socket.destroy()

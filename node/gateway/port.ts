@@ -11,7 +11,7 @@ import {
 } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer, type Server as NetServer, type Socket } from 'node:net'
-import { Duplex } from 'node:stream'
+import type { Duplex } from 'node:stream'
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls'
 
 const IS_BUN = 'Bun' in globalThis
@@ -30,8 +30,8 @@ type Settings = ServerOptions &
   Readonly<Record<'headersTimeout' | 'requestTimeout' | 'keepAliveTimeout', number>>
 
 export interface PortEvents {
-  /** `bytes` is the socket, or a stream over it. It is paused, and begins with the preface. */
-  readonly http2: (socket: Socket, bytes: Duplex) => void
+  /** The socket is paused, and its next bytes are the preface. */
+  readonly http2: (socket: Socket) => void
   /** A request of HTTP/1.1 is malformed or late. */
   readonly unparsed: (error: Error, socket: Duplex) => void
 }
@@ -96,7 +96,7 @@ function sort(
     if (isHttp2 && first.length < PREFACE.length) return
     clearTimeout(timer)
     socket.off('data', onData).off('end', onEnd).pause().unshift(first)
-    if (isHttp2) return to.http2(socket, IS_BUN ? streamOver(socket) : socket)
+    if (isHttp2) return to.http2(socket)
     to.serveHttp1(socket)
     socket.resume()
   }
@@ -105,19 +105,6 @@ function sort(
     .on('end', onEnd)
     .on('error', () => {})
   socket.on('close', () => clearTimeout(timer))
-}
-
-/** Given a socket, Bun's HTTP/2 reads it natively, and misses the bytes that were put back. */
-function streamOver(socket: Socket): Duplex {
-  const bytes = new Duplex({
-    read: () => void socket.resume(),
-    write: (chunk, _encoding, done) => void socket.write(chunk, done),
-    final: (done) => void socket.end(done),
-  })
-  bytes.on('error', () => {}).on('close', () => socket.destroy())
-  socket.on('data', (chunk) => bytes.push(chunk) || socket.pause()).on('error', () => {})
-  socket.on('end', () => socket.destroy()).on('close', () => bytes.destroy())
-  return bytes
 }
 
 /** Hands sockets to an HTTP server of Bun, which applies none of its timeouts to those. */

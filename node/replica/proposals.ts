@@ -6,11 +6,11 @@
  * cluster would get more work for being slow.
  */
 import { equalBytes } from '../../protocol/bytes.ts'
+import { PassingMap } from '../../protocol/passing-map.ts'
 import type { Command } from '../../protocol/protocol.ts'
 import { mark } from '../raft/marks.ts'
 import type { EntryId, Index, Term } from '../raft/types.ts'
 import { bytesInRun } from '../state/command-run.ts'
-import { PassingMap } from './passing-map.ts'
 
 export interface Proposal<Requester> {
   readonly bytes: Uint8Array

@@ -1,7 +1,7 @@
 /** The requests that the replica has and has not answered: who waits for each answer, and since when. */
 
+import { PassingMap } from '../../protocol/passing-map.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
-import { PassingMap } from '../replica/passing-map.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 

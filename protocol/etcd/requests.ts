@@ -2,7 +2,13 @@
  * The encoding of etcd's requests: u8 ETCD_CODE, u8 kind, the fields. The same bytes serve as an operation in the log and as a query.
  * Only a node's own front end makes them, so they have no row in the operation table and WebSocket clients cannot send them. Pure.
  */
-import { ByteReader, ByteWriter, MalformedError, namesByCode } from '../bytes.ts'
+import {
+  ByteReader,
+  type ByteWriter,
+  encodeBriefly,
+  MalformedError,
+  namesByCode,
+} from '../bytes.ts'
 import { type KeyRange, keyAfter } from '../kv/keys.ts'
 import { ETCD_CODE } from '../kv/operation-table.ts'
 import type { Compare, KvRequest, RangeRequest, Span, TxnRequest } from './messages.ts'
@@ -56,10 +62,9 @@ export function beginsLeaseTime(request: Uint8Array): boolean {
   return request[1] === KINDS.grant.code || request[1] === KINDS.keepAlive.code
 }
 
+/** Do not keep the result (see `encodeBriefly`). */
 export function encodeEtcdRequest(request: EtcdRequest): Uint8Array {
-  const writer = new ByteWriter(256).u8(ETCD_CODE)
-  writeRequest(writer, request)
-  return writer.finish()
+  return encodeBriefly((writer) => writeRequest(writer.u8(ETCD_CODE), request), request)
 }
 
 /** Keys and values are views of the input. Throws MalformedError. */

@@ -51,7 +51,7 @@ export function encodeEtcdFailure(failure: EtcdFailure): Uint8Array {
 }
 
 /** The result follows: `writeHead`, then the fields. */
-export function beginEtcdResult(capacityBytes = 256): ByteWriter {
+export function beginEtcdResult(capacityBytes = 1024): ByteWriter {
   return new ByteWriter(capacityBytes).u8(DONE)
 }
 

@@ -9,6 +9,7 @@ import { Status, TOO_MANY_OPS } from './status.ts'
 /** A flag for compression, and the length. */
 export const PREFIX_BYTES = 5
 const SMALL_REQUEST_BYTES = 4096
+const KEPT_WRITER_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 50_000
 /** A comparison and two steps, with all their fields. */
 const FIELDS_PER_STEP = 32
@@ -46,12 +47,20 @@ export function decodeMessage(type: Type, bytes: Uint8Array, { stepsMax }: Limit
   }
 }
 
+/** For all messages: a new writer would grow twice for the smallest value. */
+let writer = protobuf.Writer.create()
+
 /** With gRPC's prefix. */
 export function encodeMessage(type: Type, message: object): Uint8Array {
-  const writer = protobuf.Writer.create().bool(false).fixed32(0)
-  const bytes = type.encode(message, writer).finish() as Buffer
-  bytes.writeUInt32BE(bytes.length - PREFIX_BYTES, 1)
-  return bytes
+  const used = writer
+  try {
+    const bytes = type.encode(message, used.bool(false).fixed32(0)).finish() as Buffer
+    bytes.writeUInt32BE(bytes.length - PREFIX_BYTES, 1)
+    if (bytes.length <= KEPT_WRITER_BYTES_MAX) used.reset()
+    return bytes
+  } finally {
+    if (used.len > 0) writer = protobuf.Writer.create()
+  }
 }
 
 /** Of messages from `encodeMessage`. In protobuf that appends their repeated fields. */

@@ -3,7 +3,6 @@
  * the protobuf library, at the first such request.
  */
 import type { Socket } from 'node:net'
-import type { Duplex } from 'node:stream'
 import type { TokenEpochs } from '../../options/client-tokens.ts'
 import type { Service } from '../../service.ts'
 import type { Exchange } from '../http/exchange.ts'
@@ -21,9 +20,9 @@ export class EtcdFrontEnd {
     this.#parts = { ...others, backend: { store, service, isToken, header: headersOf(service) } }
   }
 
-  /** `bytes` is the socket, or a stream over it. It begins with the preface of HTTP/2. */
-  accept(socket: Socket, bytes: Duplex): void {
-    const connection = new GrpcConnection(socket, bytes, this.#parts)
+  /** The socket's next bytes are the preface of HTTP/2. */
+  accept(socket: Socket): void {
+    const connection = new GrpcConnection(socket, this.#parts)
     this.#connections.add(connection)
     socket.on('close', () => this.#connections.delete(connection))
   }

@@ -1,18 +1,20 @@
 /** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and the status exactly once. */
-import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import type { Reader } from '../requests/read-turns.ts'
 import { decodeMessage, encodeMessage, joinMessages, requestBytesMax } from './codec.ts'
+import { WINDOW_DEFAULT } from './http2/frames.ts'
+import { encodeHeaders } from './http2/hpack.ts'
+import type { Taken } from './http2/outbox.ts'
+import type { Http2Stream, StreamListener } from './http2/stream.ts'
 import { Intake, MessageReader } from './inbox.ts'
 import { type FrontParts, type Method, type Streaming, StreamRpc, type Unary } from './rpc.ts'
 import { Status, statusOf } from './status.ts'
 
-const HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
-const WITH_TRAILERS = { waitForTrailers: true, sendDate: false }
-const SUCCESS = { 'grpc-status': '0' }
-const PART_BYTES = 1024 * 1024
-const EVENTS = ['data', 'end', 'close', 'wantTrailers']
+const HEADERS = encodeHeaders({ ':status': '200', 'content-type': 'application/grpc' })
+const SUCCESS = encodeHeaders({ 'grpc-status': '0' })
+/** Characters. Escaped, they still fit the 8 KiB that clients accept as trailers. */
+const STATUS_TEXT_MAX = 800
 const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a message')
 
 /** What the calls of one connection share. */
@@ -21,90 +23,99 @@ export interface CallParts extends FrontParts {
   readonly reader: Reader
   readonly intake: Intake
   readonly watches: { count: number }
+  readonly closed: (call: GrpcCall) => void
 }
 
-export class GrpcCall {
+export class GrpcCall implements StreamListener {
   readonly method: Method
+  readonly stream: Http2Stream
   caller: Caller | null = null
-  readonly #stream: ServerHttp2Stream
-  readonly #headers: IncomingHttpHeaders
   readonly #parts: CallParts
+  readonly #messages: MessageReader
+  /** `held`: until the caller is admitted, and while a large request waits for room. */
+  #state: 'held' | 'receiving' | 'running' | 'finished' = 'held'
   #call: Call | null = null
   #rpc: StreamRpc | null = null
   /** Gives back what the call holds: room in the intake, or the account of a stream. */
   #release: (() => void) | null = null
-  #unreadBytes = 0
-  #trailers: object = SUCCESS
-  #isFinished = false
+  /** Of a stream whose handler waits for a request. */
+  #wake: (() => void) | null = null
+  #hasResponded = false
 
-  constructor(
-    stream: ServerHttp2Stream,
-    headers: IncomingHttpHeaders,
-    method: Method,
-    parts: CallParts,
-  ) {
-    this.#stream = stream
-    this.#headers = headers
+  constructor(stream: Http2Stream, method: Method, parts: CallParts) {
+    this.stream = stream
     this.method = method
     this.#parts = parts
+    this.#messages = new MessageReader(requestBytesMax(method, parts.limits))
   }
 
   /** It has its status, or its client has gone. */
   get isFinished(): boolean {
-    return this.#isFinished
+    return this.#state === 'finished'
   }
 
   get isRunning(): boolean {
-    return !this.#isFinished && (this.#call !== null || this.#rpc !== null)
+    return this.#state === 'running'
   }
 
   start(caller: Caller | null): void {
     this.caller = caller
-    const { method } = this
-    const messages = new MessageReader(requestBytesMax(method, this.#parts.limits))
-    if (method.unary) this.#receiveOne(messages, method.unary)
-    else this.#serveStream(messages, method.streaming)
+    if (this.method.streaming) this.#serveStream(this.method.streaming)
+    else this.#receive()
   }
 
   /** Ends the call with this error, and gives up what it waits for. */
   fail(error: unknown): void {
-    if (this.#isFinished) return
+    if (this.isFinished) return
     const { code, message } = statusOf(error, this.#parts.failed)
-    const text = message.replace(/[^ -$&-~]+/g, (other) =>
-      Buffer.from(other).toString('hex').replace(/../g, '%$&'),
-    )
-    this.#trailers = { 'grpc-status': String(code), 'grpc-message': text }
-    this.#finish()
+    const text = message
+      .slice(0, STATUS_TEXT_MAX)
+      .replace(/[^ -$&-~]+/g, (other) => Buffer.from(other).toString('hex').replace(/../g, '%$&'))
+    this.#finish(encodeHeaders({ 'grpc-status': String(code), 'grpc-message': text.trim() }))
   }
 
-  /** The stream is gone. */
+  received(chunk: Buffer): void {
+    if (this.isFinished || this.#call !== null) return
+    this.#messages.add(chunk)
+    this.#look()
+  }
+
+  ended(): void {
+    this.#look()
+  }
+
   closed(): void {
     this.#stop()
     this.#release?.()
-    if (this.#unreadBytes > 0) this.#parts.reader.taken(this.#unreadBytes)
-    // A closed stream survives a collection of young objects. What its listeners hold would too.
-    if (this.method.unary) for (const event of EVENTS) this.#stream.removeAllListeners(event)
+    this.#parts.closed(this)
   }
 
-  #receiveOne(messages: MessageReader, handler: Unary<never>): void {
-    this.#stream.on('data', (chunk: Buffer) => {
-      if (this.#isFinished || this.#call !== null) return
-      try {
-        messages.add(chunk)
-        const bytes = messages.take()
-        if (bytes !== null) void this.#answer(handler, bytes)
-        else if (this.#release === null) this.#reserve(messages.announcedBytes ?? 0)
-      } catch (error) {
-        this.fail(error)
-      }
-    })
-    this.#stream.on('end', () => this.#call === null && this.fail(INCOMPLETE))
+  #receive(): void {
+    if (this.isFinished) return
+    this.#state = 'receiving'
+    this.#look()
+  }
+
+  #look(): void {
+    const { unary } = this.method
+    if (unary === undefined) return this.#wake?.()
+    if (this.#state !== 'receiving') return
+    try {
+      const bytes = this.#messages.take()
+      if (bytes !== null) return void this.#answer(unary, bytes)
+      if (this.stream.isEnded) throw INCOMPLETE
+      const announced = this.#messages.announcedBytes ?? 0
+      if (this.#release !== null) this.stream.allow(this.#messages.missingBytes)
+      else if (Intake.isNeededFor(announced)) this.#reserve(announced)
+    } catch (error) {
+      this.fail(error)
+    }
   }
 
   #reserve(bytes: number): void {
-    if (!Intake.isNeededFor(bytes)) return
-    this.#stream.pause()
-    this.#release = this.#parts.intake.reserve(bytes, () => this.#stream.resume())
+    this.#state = 'held'
+    // Later, so that the room is known as this call's when it goes on, and no call begins inside the end of another.
+    this.#release = this.#parts.intake.reserve(bytes, () => queueMicrotask(() => this.#receive()))
   }
 
   async #answer(handler: Unary<never>, bytes: Uint8Array): Promise<void> {
@@ -113,9 +124,12 @@ export class GrpcCall {
     const call = backend.store.begin({
       cutOff: reader.cutOff,
       reader,
-      traced: traces && ((effect, ask) => traces.ofHttp(effect, this.#headers, ask)),
+      traced:
+        traces &&
+        ((effect, ask) => traces.ofHttp(effect, Object.fromEntries(this.stream.headers), ask)),
     })
     this.#call = call
+    this.#state = 'running'
     try {
       const decoded = call.convert('read', bytes.length, () =>
         decodeMessage(requestType, bytes, limits),
@@ -127,109 +141,76 @@ export class GrpcCall {
         { backend, call, role, encode, join: joinMessages },
         request as never,
       )
-      if (this.#isFinished) return
-      this.#unreadBytes = response.length
+      if (this.isFinished) return
       reader.sent(response.length)
-      this.#finish(response)
+      this.#write(response, (part) => reader.taken(part))
+      this.#finish(SUCCESS)
     } catch (error) {
       this.fail(error)
     }
   }
 
-  #serveStream(messages: MessageReader, handler: Streaming<never>): void {
+  #serveStream(handler: Streaming<never>): void {
     const { backend, watches } = this.#parts
     const reader = backend.store.reads.open(this.#parts.reader.cutOff)
     this.#release = () => reader.end()
+    this.#state = 'running'
     this.#rpc = new StreamRpc({
       backend,
       role: this.caller?.role ?? null,
       reader,
-      requiresLeader: this.#headers.hasleader === 'true',
+      requiresLeader: this.stream.headers.get('hasleader') === 'true',
       watches,
       encode: (response) => encodeMessage(this.method.response, response),
       write: (bytes, taken) => {
-        if (!this.#respond()) return
-        reader.sent(bytes.length)
-        this.#stream.write(bytes, () => {
-          reader.taken(bytes.length)
-          taken()
+        let unreadBytes = bytes.length
+        reader.sent(unreadBytes)
+        this.#write(bytes, (part) => {
+          reader.taken(part)
+          unreadBytes -= part
+          if (unreadBytes === 0) taken()
         })
       },
-      ended: (error) => (error === undefined ? this.#finish() : this.fail(error)),
+      ended: (error) => (error === undefined ? this.#finish(SUCCESS) : this.fail(error)),
     })
-    void this.#rpc.run(handler, this.#requests(messages))
+    void this.#rpc.run(handler, this.#requests())
   }
 
-  /** The stream is read only while the handler waits for a request. */
-  async *#requests(messages: MessageReader): AsyncIterable<object> {
-    const stream = this.#stream
-    let wake = (): void => {}
-    let isEnded = false
-    const end = (): void => {
-      isEnded = true
-      wake()
-    }
-    stream.on('end', end).on('close', end)
-    stream.on('data', (chunk: Buffer) => {
-      if (this.#isFinished) return
-      messages.add(chunk)
-      stream.pause()
-      wake()
-    })
-    while (!this.#isFinished) {
+  /** The client may send more only while the handler waits for a request. */
+  async *#requests(): AsyncIterable<object> {
+    const { stream } = this
+    const messages = this.#messages
+    while (!this.isFinished) {
       const bytes = messages.take()
       if (bytes !== null) yield decodeMessage(this.method.request, bytes, this.#parts.limits)
-      else if (isEnded && messages.isEmpty) return
-      else if (isEnded) throw INCOMPLETE
+      else if (stream.isEnded && messages.isEmpty) return
+      else if (stream.isEnded) throw INCOMPLETE
       else {
+        stream.allow(WINDOW_DEFAULT)
         await new Promise<void>((resolve) => {
-          wake = resolve
-          stream.resume()
+          this.#wake = resolve
         })
       }
     }
   }
 
-  /** False: the client has reset the stream. */
-  #respond(): boolean {
-    const stream = this.#stream
-    if (stream.destroyed || stream.closed) return false
-    if (stream.headersSent) return true
-    stream.respond(HEADERS, WITH_TRAILERS)
-    stream.on('wantTrailers', () => {
-      if (!stream.destroyed && !stream.closed)
-        stream.sendTrailers(this.#trailers as IncomingHttpHeaders)
-    })
-    return true
+  #write(bytes: Uint8Array, taken: Taken): void {
+    if (!this.#hasResponded) this.stream.respond(HEADERS)
+    this.#hasResponded = true
+    this.stream.write(bytes, taken)
   }
 
-  #finish(response?: Uint8Array): void {
-    if (this.#isFinished) return
+  #finish(status: Buffer): void {
+    if (this.isFinished) return
     this.#stop()
-    const stream = this.#stream
-    if (stream.destroyed || stream.closed) return
-    if (response === undefined && !stream.headersSent) {
-      stream.respond({ ...HEADERS, ...this.#trailers }, { endStream: true })
-    } else if (this.#respond()) this.#end(response)
-    // What the client still sends is thrown away.
-    stream.resume()
-  }
-
-  /** A large response leaves in parts, so that the read budget sees a slow client take it. */
-  #end(bytes: Uint8Array | undefined): void {
-    const stream = this.#stream
-    if (bytes === undefined || bytes.length <= PART_BYTES) return void stream.end(bytes)
-    stream.write(bytes.subarray(0, PART_BYTES), () => {
-      if (stream.destroyed || stream.closed) return
-      this.#unreadBytes -= PART_BYTES
-      this.#parts.reader.taken(PART_BYTES)
-      this.#end(bytes.subarray(PART_BYTES))
-    })
+    this.stream.end(this.#hasResponded ? status : Buffer.concat([HEADERS, status]))
   }
 
   #stop(): void {
-    this.#isFinished = true
+    if (this.isFinished) return
+    this.#state = 'finished'
     this.#call?.end()
     this.#rpc?.end()
+    this.#wake?.()
   }
 }

@@ -1,17 +1,14 @@
 /** One HTTP/2 connection of a gRPC client: who calls, how many calls it may have, and when it is closed. */
-import {
-  constants,
-  createServer,
-  type IncomingHttpHeaders,
-  type ServerHttp2Session,
-  type ServerHttp2Stream,
-} from 'node:http2'
 import type { Socket } from 'node:net'
-import type { Duplex } from 'node:stream'
+import { PassingMap } from '../../../protocol/passing-map.ts'
 import type { TokenEpochs } from '../../options/client-tokens.ts'
 import { type Caller, isExpired } from '../access/access.ts'
 import { callerOf } from './callers.ts'
 import { type CallParts, GrpcCall } from './grpc-call.ts'
+import { encodeHeaders } from './http2/hpack.ts'
+import type { RequestHeaders } from './http2/request-headers.ts'
+import { Http2Session } from './http2/session.ts'
+import type { Http2Stream } from './http2/stream.ts'
 import { Intake } from './inbox.ts'
 import { grpcMethod } from './methods.ts'
 import { type FrontParts, requireRole } from './rpc.ts'
@@ -21,61 +18,57 @@ import { INVALID_TOKEN, STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 const SPARE_STREAMS = 256
 /** Open calls of Authenticate on a connection that has shown no credentials. */
 const STRANGERS_MAX = 64
-/** All streams together. Node takes what arrives at once, so this holds no memory. */
-const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
-/** In MB. The read budget bounds unsent responses; Node's own limit of 10 would refuse calls beside one large response. */
-const SESSION_MEMORY_MAX = 1024
-const HEAD_BYTES_MAX = 16 * 1024
+const TIMEOUT = 'grpc-timeout'
+const NOT_GRPC = encodeHeaders({ ':status': '415' })
 const LATE = new Status('deadlineExceeded', 'the request did not arrive in time')
+
+type Kind = 'unary' | 'streaming' | 'stranger'
+
+interface Judged {
+  readonly headers: RequestHeaders
+  caller: Caller | Promise<Caller>
+}
 
 export class GrpcConnection {
   readonly #socket: Socket
   readonly #parts: CallParts
-  readonly #calls = new Map<GrpcCall, ServerHttp2Stream>()
-  #session: ServerHttp2Session | null = null
+  readonly #session: Http2Session
+  /** With what each was admitted as. */
+  readonly #calls = new PassingMap<GrpcCall, Kind | null>()
   /** The last headers that were judged, and the result. Most clients send the same with every call. */
-  #known: { readonly headers: IncomingHttpHeaders; caller: Caller | Promise<Caller> } | null = null
+  #known: Judged | null = null
   /** Calls that were admitted and are open. */
-  readonly #open = { unary: 0, streaming: 0 }
-  #strangers = 0
+  readonly #open = { unary: 0, streaming: 0, stranger: 0 }
   #isProved = false
-  #isPingDue = false
   /** Calls that were not running at the last check. */
   #stalled: readonly GrpcCall[] = []
 
-  /** `bytes` is the socket, or a stream over it. It begins with the client's preface. */
-  constructor(socket: Socket, bytes: Duplex, parts: FrontParts) {
+  /** The socket's next bytes are the client's preface. */
+  constructor(socket: Socket, parts: FrontParts) {
     const { limits } = parts
-    const reader = parts.backend.store.reads.open(() => this.#destroy())
+    const reader = parts.backend.store.reads.open(() => socket.destroy())
     this.#socket = socket
     this.#parts = {
       ...parts,
       reader,
       intake: new Intake(2 * limits.frameBytesMax),
       watches: { count: 0 },
+      closed: (call) => this.#closed(call),
     }
     const checking = setInterval(() => this.#check(), limits.silenceMsMax)
     const proving = setTimeout(() => this.#isProved || this.#sendAway(), limits.headerTimeoutMs)
     // The port keeps half-closed connections open, as HTTP/1.1 needs.
-    socket.on('end', () => this.#destroy())
+    socket.on('end', () => socket.destroy())
     socket.on('close', () => {
       clearInterval(checking)
       clearTimeout(proving)
       reader.end()
-      this.#destroy()
     })
-    const maxConcurrentStreams = limits.inFlightMax + SPARE_STREAMS
-    const settings = { maxConcurrentStreams, maxHeaderListSize: HEAD_BYTES_MAX }
-    // A server of its own, since only so a session tells on every runtime which socket it has.
-    createServer({ settings, maxSessionMemory: SESSION_MEMORY_MAX })
-      .on('session', (session) => {
-        this.#session = session
-        session.on('error', () => {}).on('close', () => bytes.end())
-        // After this call Bun stops renewing the windows of streams.
-        if (!('Bun' in globalThis)) session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
-      })
-      .on('stream', (stream, headers) => this.#opened(stream, headers))
-      .emit('connection', bytes)
+    this.#session = new Http2Session(socket, limits.inFlightMax + SPARE_STREAMS, {
+      opened: (stream) => this.#opened(stream),
+      ended: () => this.#isProved || this.#cutLater(),
+      failed: parts.failed,
+    })
   }
 
   /** Calls that have no end of their own end with their token. */
@@ -88,7 +81,7 @@ export class GrpcConnection {
 
   /** The client is to make its next calls elsewhere. The connection ends with its last call. */
   drain(): void {
-    this.#session?.close()
+    this.#session.drain()
   }
 
   close(): void {
@@ -96,121 +89,114 @@ export class GrpcConnection {
     this.#sendAway()
   }
 
-  #opened(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    stream.on('error', ignore)
-    if (headers[':method'] !== 'POST' || !headers['content-type']?.startsWith('application/grpc')) {
-      if (!stream.closed) stream.respond({ ':status': 415 }, { endStream: true })
-      return
-    }
-    const method = grpcMethod(headers[':path'] ?? '')
-    const call = new GrpcCall(stream, headers, method, this.#parts)
-    let leave: (() => void) | null = null
-    this.#calls.set(call, stream)
-    stream.on('close', () => {
-      this.#calls.delete(call)
-      call.closed()
-      leave?.()
-    })
-    const admit = (caller: Caller | null): void => {
-      if (call.isFinished) return
-      try {
-        leave = caller === null ? this.#admitStranger() : this.#admit(call, caller)
-        call.start(caller)
-      } catch (error) {
-        call.fail(error)
-      }
-    }
+  #opened(stream: Http2Stream): void {
+    const { headers } = stream
+    const isGrpc = headers.get('content-type')?.startsWith('application/grpc')
+    if (headers.get(':method') !== 'POST' || !isGrpc) return stream.end(NOT_GRPC)
+    const method = grpcMethod(headers.get(':path') ?? '')
+    const call = new GrpcCall(stream, method, this.#parts)
+    stream.listener = call
+    this.#calls.set(call, null)
     const caller = method.role === null ? null : this.#callerOf(headers)
-    if (caller instanceof Promise) caller.then(admit, (error: unknown) => call.fail(error))
-    else admit(caller)
+    if (!(caller instanceof Promise)) return this.#start(call, caller)
+    caller.then(
+      (judged) => this.#start(call, judged),
+      (error: unknown) => call.fail(error),
+    )
   }
 
-  #callerOf(headers: IncomingHttpHeaders): Caller | Promise<Caller> {
+  #start(call: GrpcCall, caller: Caller | null): void {
+    if (call.isFinished) return
+    try {
+      const kind = caller === null ? this.#admitStranger() : this.#admit(call, caller)
+      this.#calls.set(call, kind)
+      this.#count(kind, 1)
+      call.start(caller)
+    } catch (error) {
+      call.fail(error)
+    }
+  }
+
+  #closed(call: GrpcCall): void {
+    const kind = this.#calls.get(call)
+    this.#calls.delete(call)
+    if (kind) this.#count(kind, -1)
+  }
+
+  #count(kind: Kind, change: number): void {
+    const { shares, connections } = this.#parts
+    const open = this.#open
+    if (kind === 'unary') shares.count(open.unary, open.unary + change)
+    open[kind] += change
+    if (open.unary + open.streaming === 0) connections.rest(this.#socket)
+  }
+
+  #callerOf(headers: RequestHeaders): Caller | Promise<Caller> {
     if (this.#known !== null && haveSameClaim(this.#known.headers, headers))
       return this.#known.caller
     const socket = this.#socket
     this.#parts.connections.asked(socket)
     // The version tells of an old proxy, which cannot pass gRPC on.
     const asking = {
-      headers: { ...headers, host: headers[':authority'] },
+      headers: { ...Object.fromEntries(headers), host: headers.get(':authority') },
       socket,
       httpVersion: '1.1',
     }
     const judged = callerOf(this.#parts.access, asking)
-    const known: { headers: IncomingHttpHeaders; caller: Caller | Promise<Caller> } = {
-      headers,
-      caller: judged,
-    }
+    const known: Judged = { headers, caller: judged }
     this.#known = known
     judged.then((caller) => Object.assign(known, { caller }), ignore)
     return judged
   }
 
-  /** Returns what to call at the end of the call. Throws a Status. */
-  #admit({ method }: GrpcCall, caller: Caller): () => void {
-    const { limits, shares, connections } = this.#parts
+  /** Throws a Status. */
+  #admit({ method }: GrpcCall, caller: Caller): Kind {
+    const { limits, shares } = this.#parts
     const open = this.#open
-    const kind = method.unary ? 'unary' : 'streaming'
     this.#isProved = true
     requireRole(caller.role, method.role ?? 'read')
     const hasRoom = method.unary ? shares.admits(open.unary) : open.streaming < limits.watchesMax
     if (!hasRoom || open.unary + open.streaming >= limits.inFlightMax) throw TOO_MANY_REQUESTS
     if (!this.#parts.admit(this.#socket, caller)) throw TOO_MANY_REQUESTS
-    const count = (change: number): void => {
-      if (kind === 'unary') shares.count(open.unary, open.unary + change)
-      open[kind] += change
-      if (open.unary + open.streaming === 0) connections.rest(this.#socket)
-    }
-    count(1)
-    return () => count(-1)
+    return method.unary ? 'unary' : 'streaming'
   }
 
-  #admitStranger(): () => void {
-    if (this.#strangers >= STRANGERS_MAX && !this.#isProved) throw TOO_MANY_REQUESTS
-    this.#strangers++
-    return () => this.#strangers--
+  #admitStranger(): Kind {
+    if (this.#open.stranger >= STRANGERS_MAX && !this.#isProved) throw TOO_MANY_REQUESTS
+    return 'stranger'
   }
 
-  /** Ends a connection that answers no ping, and calls whose request, or whose end, has not arrived since the last check. */
+  /** Ends a connection that answers no ping, and calls whose request has not arrived, or whose response has not left, since the last check. */
   #check(): void {
-    const session = this.#session
-    if (this.#isPingDue || session === null || session.destroyed) return this.#destroy()
-    this.#isPingDue = true
-    session.ping((error) => {
-      this.#isPingDue = Boolean(error)
-    })
+    if (!this.#session.ping()) return void this.#socket.destroy()
     for (const call of this.#stalled) {
       if (call.isRunning) continue
-      if (call.isFinished) this.#calls.get(call)?.close(constants.NGHTTP2_CANCEL)
+      if (call.isFinished) call.stream.reset('cancel')
       else call.fail(LATE)
     }
-    this.#stalled = [...this.#calls.keys()].filter((call) => !call.isRunning)
+    this.#stalled = this.#calls.keys().filter((call) => !call.isRunning)
   }
 
   /** With GOAWAY, after which a client connects again when it needs to. */
   #sendAway(): void {
-    const wasProved = this.#isProved
     this.drain()
-    const cut = () => (wasProved || !this.#isProved) && this.#destroy()
-    setTimeout(cut, this.#parts.limits.lingerMs).unref()
+    this.#cutLater()
   }
 
-  #destroy(): void {
-    this.#session?.destroy()
-    this.#socket.destroy()
+  /** Unless the client proves itself meanwhile. */
+  #cutLater(): void {
+    const wasProved = this.#isProved
+    const cut = () => (wasProved || !this.#isProved) && this.#socket.destroy()
+    setTimeout(cut, this.#parts.limits.lingerMs).unref()
   }
 }
 
 /** Equal but for what changes from call to call. */
-function haveSameClaim(known: IncomingHttpHeaders, given: IncomingHttpHeaders): boolean {
-  let count = 0
-  for (const name in given) {
-    if (name === ':path' || name === 'grpc-timeout') continue
-    if (given[name] !== known[name]) return false
-    count++
+function haveSameClaim(known: RequestHeaders, given: RequestHeaders): boolean {
+  for (const name of given.keys()) {
+    if (name !== ':path' && name !== TIMEOUT && given.get(name) !== known.get(name)) return false
   }
-  for (const name in known) if (name !== ':path' && name !== 'grpc-timeout') count--
-  return count === 0
+  return given.size - Number(given.has(TIMEOUT)) === known.size - Number(known.has(TIMEOUT))
 }
 
 function ignore(): void {}

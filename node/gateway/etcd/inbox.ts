@@ -6,11 +6,15 @@ import { Status, TOO_MANY_REQUESTS } from './status.ts'
 const SMALL_BYTES = 4096
 /** Each holds up to its flow-control window of 64 KiB. */
 const WAITING_MAX = 512
+const GROWTH = 3
+const NOTHING = Buffer.alloc(0)
 
 export class MessageReader {
   readonly #bytesMax: number
-  #chunks: Buffer[] = []
-  #length = 0
+  /** Its own copy, since a view of a few bytes would keep all that the socket read with them. */
+  #bytes: Buffer = NOTHING
+  #from = 0
+  #to = 0
   /** Of the message that is arriving. Null: its prefix is incomplete. */
   announcedBytes: number | null = null
 
@@ -19,39 +23,52 @@ export class MessageReader {
   }
 
   get isEmpty(): boolean {
-    return this.#length === 0
+    return this.#from === this.#to
+  }
+
+  /** Of the message that is arriving, or of its prefix. */
+  get missingBytes(): number {
+    return PREFIX_BYTES + (this.announcedBytes ?? 0) - (this.#to - this.#from)
   }
 
   add(chunk: Buffer): void {
-    this.#chunks.push(chunk)
-    this.#length += chunk.length
+    if (this.#to + chunk.length > this.#bytes.length) this.#grow(chunk.length)
+    this.#bytes.set(chunk, this.#to)
+    this.#to += chunk.length
   }
 
   /** Null: more must arrive first. Throws a Status. */
   take(): Buffer | null {
-    if (this.#length < PREFIX_BYTES) return null
-    this.announcedBytes ??= this.#announced(this.#joined())
-    const end = PREFIX_BYTES + this.announcedBytes
-    if (this.#length < end) {
-      // Frames of a few bytes would cost a hundred times their size.
-      if (this.#chunks.length > 64 + this.#length / 256) this.#joined()
-      return null
-    }
-    const bytes = this.#joined()
-    this.#chunks = end === bytes.length ? [] : [bytes.subarray(end)]
-    this.#length -= end
+    if (this.missingBytes > 0) return null
+    this.announcedBytes ??= this.#announced()
+    if (this.missingBytes > 0) return null
+    const from = this.#from + PREFIX_BYTES
+    this.#from = from + this.announcedBytes
     this.announcedBytes = null
-    return bytes.subarray(PREFIX_BYTES, end)
+    const message = this.#bytes.subarray(from, this.#from)
+    if (this.isEmpty) {
+      this.#bytes = NOTHING
+      this.#from = this.#to = 0
+    }
+    return message
   }
 
-  #joined(): Buffer {
-    if (this.#chunks.length > 1) this.#chunks = [Buffer.concat(this.#chunks)]
-    return this.#chunks[0] as Buffer
+  /** In proportion to what has arrived, not to what is announced. */
+  #grow(neededBytes: number): void {
+    const kept = this.#to - this.#from
+    const { missingBytes } = this
+    const wished = missingBytes >= neededBytes ? Math.min(missingBytes, GROWTH * kept) : kept
+    const bytes = Buffer.allocUnsafe(kept + Math.max(neededBytes, wished))
+    if (kept > 0) this.#bytes.copy(bytes, 0, this.#from, this.#to)
+    this.#bytes = bytes
+    this.#from = 0
+    this.#to = kept
   }
 
-  #announced(prefix: Buffer): number {
-    if (prefix[0] !== 0) throw new Status('unimplemented', 'grpc: compression is not supported')
-    const bytes = prefix.readUInt32BE(1)
+  #announced(): number {
+    if (this.#bytes[this.#from] !== 0)
+      throw new Status('unimplemented', 'grpc: compression is not supported')
+    const bytes = this.#bytes.readUInt32BE(this.#from + 1)
     if (bytes <= this.#bytesMax) return bytes
     const message = `grpc: received message larger than max (${bytes} vs. ${this.#bytesMax})`
     throw new Status('resourceExhausted', message)

@@ -74,7 +74,7 @@ function nothing(): void {}
 
 export class Runs {
   readonly #parts: RunParts
-  /** The oldest first. No Set, for the reason in node/replica/passing-map.ts. */
+  /** The oldest first. No Set, for the reason in protocol/passing-map.ts. */
   #runs: Run[] = []
   /** Requests of all runs that have no answer. */
   #openInRuns = 0

@@ -11,6 +11,10 @@ export class PassingMap<Key, Value> {
   #map = new Map<Key, Value>()
   #deletions = 0
 
+  get size(): number {
+    return this.#map.size
+  }
+
   get(key: Key): Value | undefined {
     return this.#map.get(key)
   }
@@ -30,6 +34,10 @@ export class PassingMap<Key, Value> {
   /** In the order in which their keys were set. */
   values(): Value[] {
     return [...this.#map.values()]
+  }
+
+  keys(): Key[] {
+    return [...this.#map.keys()]
   }
 
   clear(): void {

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PassingMap } from '../../../../node/replica/passing-map.ts'
+import { PassingMap } from '../../../protocol/passing-map.ts'
 
 test('keeps values and their order like a Map', () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(12)), { minLength: 200, maxLength: 400 })

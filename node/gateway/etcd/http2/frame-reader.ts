@@ -1,0 +1,112 @@
+/** Cuts what a client sends into frames, no faster than it takes the replies, and for a bounded time in each turn of the event loop. */
+import type { Socket } from 'node:net'
+import {
+  ConnectionError,
+  FRAME_HEAD_BYTES,
+  type Frame,
+  PAYLOAD_BYTES_MAX,
+  PREFACE,
+  WINDOW_MAX,
+} from './frames.ts'
+
+/** After this many bytes other connections and the timers get a turn. Each frame counts as `FRAME_COST_BYTES` more. */
+const TURN_BYTES = 512 * 1024
+const FRAME_COST_BYTES = 512
+const NOTHING = Buffer.alloc(0)
+
+export interface FrameEvents {
+  readonly frame: (frame: Frame) => void
+  /** Too many replies are unsent. `resume` must follow when that changes. */
+  readonly isClogged: () => boolean
+  /** Also with what `frame` has thrown. No frame follows. */
+  readonly failed: (error: unknown) => void
+}
+
+export class FrameReader {
+  readonly #socket: Socket
+  readonly #events: FrameEvents
+  #rest: Buffer = NOTHING
+  #turnBytes = 0
+  #state: 'reading' | 'clogged' | 'yielding' | 'stopped' = 'reading'
+  #hasPreface = false
+
+  constructor(socket: Socket, events: FrameEvents) {
+    this.#socket = socket
+    this.#events = events
+    socket.on('data', (chunk: Buffer) => {
+      if (this.#state === 'stopped') return
+      this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
+      if (this.#state === 'reading') this.#read()
+    })
+    socket.resume()
+  }
+
+  resume(): void {
+    if (this.#state === 'clogged') this.#goOn()
+  }
+
+  /** What still arrives is thrown away. */
+  stop(): void {
+    this.#state = 'stopped'
+    this.#rest = NOTHING
+    this.#socket.resume()
+  }
+
+  #goOn(): void {
+    this.#state = 'reading'
+    this.#read()
+    if (this.#state === 'reading') this.#socket.resume()
+  }
+
+  #read(): void {
+    try {
+      if (this.#hasPreface || this.#readPreface()) this.#readFrames()
+    } catch (error) {
+      this.stop()
+      this.#events.failed(error)
+    }
+  }
+
+  #readPreface(): boolean {
+    const given = this.#rest.subarray(0, PREFACE.length)
+    if (!given.equals(PREFACE.subarray(0, given.length)))
+      throw new ConnectionError('protocol', 'not the preface of HTTP/2')
+    this.#hasPreface = given.length === PREFACE.length
+    if (this.#hasPreface) this.#rest = this.#rest.subarray(PREFACE.length)
+    return this.#hasPreface
+  }
+
+  #readFrames(): void {
+    const bytes = this.#rest
+    let at = 0
+    while (bytes.length - at >= FRAME_HEAD_BYTES && this.#mayRead()) {
+      const lengthAndType = bytes.readUInt32BE(at)
+      const length = lengthAndType >>> 8
+      if (length > PAYLOAD_BYTES_MAX) throw new ConnectionError('frameSize', 'a frame is too large')
+      const end = at + FRAME_HEAD_BYTES + length
+      if (end > bytes.length) break
+      this.#turnBytes += FRAME_COST_BYTES + length
+      this.#events.frame({
+        type: lengthAndType & 0xff,
+        flags: bytes[at + 4] as number,
+        streamId: bytes.readInt32BE(at + 5) & WINDOW_MAX,
+        payload: bytes.subarray(at + FRAME_HEAD_BYTES, end),
+      })
+      at = end
+    }
+    this.#rest = at === bytes.length || this.#state === 'stopped' ? NOTHING : bytes.subarray(at)
+  }
+
+  #mayRead(): boolean {
+    if (this.#state === 'stopped') return false
+    if (this.#events.isClogged()) this.#state = 'clogged'
+    else if (this.#turnBytes < TURN_BYTES) return true
+    else {
+      this.#state = 'yielding'
+      this.#turnBytes = 0
+      setImmediate(() => this.#state === 'yielding' && this.#goOn())
+    }
+    this.#socket.pause()
+    return false
+  }
+}

@@ -1,0 +1,36 @@
+/** What makes the headers of a request well-formed (RFC 9113, sections 8.2 and 8.3). */
+import type { HeaderField } from './hpack.ts'
+
+/** By name, pseudo-headers included. The values of a repeated name are joined with commas. */
+export type RequestHeaders = ReadonlyMap<string, string>
+
+const PSEUDO_HEADERS = new Set([':method', ':scheme', ':authority', ':path'])
+const OF_HTTP_1 = new Set([
+  'connection',
+  'keep-alive',
+  'proxy-connection',
+  'transfer-encoding',
+  'upgrade',
+])
+const NAME = /^[!-9;-@[-~]+$/
+const BREAKS_VALUE = /[\0\r\n]/
+
+/** Null: they are malformed. */
+export function requestHeadersOf(fields: readonly HeaderField[]): RequestHeaders | null {
+  const headers = new Map<string, string>()
+  let mayBePseudo = true
+  for (const field of fields) {
+    const [name, value] = [field[0], field[1]]
+    const earlier = headers.get(name)
+    if (BREAKS_VALUE.test(value)) return null
+    if (PSEUDO_HEADERS.has(name)) {
+      if (!mayBePseudo || earlier !== undefined) return null
+    } else {
+      if (!NAME.test(name) || OF_HTTP_1.has(name)) return null
+      if (name === 'te' && value !== 'trailers') return null
+      mayBePseudo = false
+    }
+    headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`)
+  }
+  return headers.get(':method') && headers.get(':scheme') && headers.get(':path') ? headers : null
+}

@@ -1,0 +1,135 @@
+/** One request of an HTTP/2 connection and its response, with the flow control of both. */
+import { ERROR, type ErrorName, TYPE, uint32Bytes, WINDOW_DEFAULT, WINDOW_MAX } from './frames.ts'
+import type { Outbox, Sender, Taken } from './outbox.ts'
+import type { RequestHeaders } from './request-headers.ts'
+
+export interface StreamListener {
+  /** A view of what the socket has read: copy what is kept. */
+  received(chunk: Buffer): void
+  /** The client sends no more. */
+  ended(): void
+  /** Called once: the response is complete, or the stream was reset, or the connection is gone. */
+  closed(): void
+}
+
+export class Http2Stream implements Sender {
+  readonly id: number
+  readonly headers: RequestHeaders
+  listener: StreamListener | null = null
+  readonly #outbox: Outbox
+  readonly #forget: (stream: Http2Stream) => void
+  readonly #unsent: { bytes: Uint8Array; readonly taken: Taken }[] = []
+  #trailers: Buffer | null = null
+  /** The window for sending, less that of a new stream, which the client may change at any time. */
+  #credit = 0
+  #receiveWindow = WINDOW_DEFAULT
+  #receivedBytes = 0
+  #isEnded = false
+  #isClosed = false
+
+  constructor(
+    id: number,
+    headers: RequestHeaders,
+    outbox: Outbox,
+    forget: (stream: Http2Stream) => void,
+  ) {
+    this.id = id
+    this.headers = headers
+    this.#outbox = outbox
+    this.#forget = forget
+  }
+
+  /** The client sends no more. */
+  get isEnded(): boolean {
+    return this.#isEnded
+  }
+
+  /** Lets the client send this many bytes from now on. Without such calls it can send 64 KiB in all. */
+  allow(bytes: number): void {
+    if (this.#isEnded || this.#isClosed || bytes <= this.#receiveWindow) return
+    this.#outbox.control(TYPE.windowUpdate, 0, this.id, uint32Bytes(bytes - this.#receiveWindow))
+    this.#receiveWindow = bytes
+  }
+
+  /** Before the first `write`. */
+  respond(block: Buffer): void {
+    if (!this.#isClosed) this.#outbox.headers(this.id, block, false)
+  }
+
+  write(bytes: Uint8Array, taken: Taken): void {
+    if (this.#isClosed) return taken(bytes.length)
+    this.#unsent.push({ bytes, taken })
+    this.#outbox.senders.set(this.id, this)
+    this.#outbox.schedule()
+  }
+
+  /** The last header block: the trailers, or the whole of a response without a body. */
+  end(block: Buffer): void {
+    if (this.#isClosed) return
+    this.#trailers = block
+    if (this.#unsent.length > 0) return
+    this.#outbox.headers(this.id, block, true)
+    // The rest of the request is not wanted (RFC 9113, section 8.1).
+    if (this.#isEnded) this.close()
+    else this.reset('none')
+  }
+
+  reset(error: ErrorName): void {
+    if (this.#isClosed) return
+    this.#outbox.control(TYPE.reset, 0, this.id, uint32Bytes(ERROR[error]))
+    this.close()
+  }
+
+  /** For the session and its outbox alone, as are the methods below. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    if (this.#unsent.length > 0) {
+      this.#outbox.senders.delete(this.id)
+      for (const { bytes, taken } of this.#unsent.splice(0)) taken(bytes.length)
+    }
+    this.listener?.closed()
+    this.#forget(this)
+  }
+
+  /** `frameBytes` counts the padding too. */
+  receive(data: Buffer, frameBytes: number, isLast: boolean): void {
+    if (this.#isEnded) return this.reset('streamClosed')
+    if (frameBytes > this.#receiveWindow) return this.reset('flowControl')
+    const window = this.#receiveWindow - data.length
+    this.#receiveWindow -= frameBytes
+    this.#receivedBytes += data.length
+    this.#isEnded = isLast
+    const length = isLast ? this.headers.get('content-length') : undefined
+    if (length !== undefined && Number(length) !== this.#receivedBytes)
+      return this.reset('protocol')
+    this.allow(window)
+    if (data.length > 0) this.listener?.received(data)
+    if (isLast && !this.#isClosed) this.listener?.ended()
+  }
+
+  widen(bytes: number): void {
+    if (bytes === 0) return this.reset('protocol')
+    this.#credit += bytes
+    if (this.#outbox.streamWindow + this.#credit > WINDOW_MAX) return this.reset('flowControl')
+    if (this.#unsent.length > 0) this.#outbox.schedule()
+  }
+
+  sendFrame(bytesMax: number): boolean {
+    const next = this.#unsent[0]
+    const room = Math.min(bytesMax, this.#outbox.streamWindow + this.#credit)
+    if (next === undefined || room <= 0) return false
+    let part = next.bytes
+    if (part.length <= room) this.#unsent.shift()
+    else {
+      next.bytes = part.subarray(room)
+      part = part.subarray(0, room)
+    }
+    this.#credit -= part.length
+    this.#outbox.data(this.id, part, next.taken)
+    if (this.#unsent.length > 0) return true
+    this.#outbox.senders.delete(this.id)
+    if (this.#trailers !== null) this.end(this.#trailers)
+    return true
+  }
+}

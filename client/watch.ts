@@ -1,7 +1,7 @@
 /**
  * Watches as a caller uses them: a loop over the changes of some keys, in order, each exactly once and without a gap, over lost
- * connections, changes of leader and restarts. The loop asks for the next changes only when it has taken the last ones, so a slow one
- * holds up nothing, and fills no memory.
+ * connections, changes of leader and restarts. A new request leaves only when the loop has taken all changes of the last one, so a slow
+ * loop holds up nothing, and its memory is bounded.
  */
 import { compareBytes } from '../protocol/bytes.ts'
 import { LeaderLostError, RaftError } from '../protocol/errors.ts'
@@ -25,6 +25,7 @@ import {
 } from '../protocol/protocol.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
+import { ANSWER_MS_MAX, type Batch, batchAfter, batchAt, Subscriber } from './watch-feeds.ts'
 
 /** All keys that begin with this, or one key. */
 export type WatchTarget = BytesLike | { readonly key: BytesLike }
@@ -59,8 +60,6 @@ export interface WatchEvent extends KvItem {
 
 /** Between two attempts after a failure; the calls themselves wait and repeat too. */
 const PAUSE_MS = 250
-/** An answer comes every few seconds, so only an outage takes this long. */
-const ANSWER_MS_MAX = 30_000
 const PAGE = 1000
 
 /**
@@ -87,19 +86,33 @@ export async function* watchKeys(
     for (const item of items)
       yield eventOf('put', item, null, true, item === items.at(-1) ? cursor : null)
   }
-  for (let place = start; ; ) {
-    const events = await source.next()
-    let next = 0
-    for (const { type, item, previous: before } of events) {
-      place = placeAfter(place, item.revision, events[++next]?.item.revision !== item.revision)
-      yield eventOf(
-        type,
-        copyOf(item),
-        before === null ? null : copyOf(before),
-        false,
-        textOfPlace(place),
-      )
+  const subscriber = source.subscribe()
+  try {
+    for (let place = start; ; ) {
+      const events = subscriber.take()
+      if (events === null) {
+        // Not through `persist`: with many watches, each further promise is a large part of an event's cost.
+        try {
+          await subscriber.wait()
+        } catch (error) {
+          await pauseAfter(error)
+        }
+        continue
+      }
+      let next = 0
+      for (const { type, item, previous: before } of events) {
+        place = placeAfter(place, item.revision, events[++next]?.item.revision !== item.revision)
+        yield eventOf(
+          type,
+          copyOf(item),
+          before === null ? null : copyOf(before),
+          false,
+          textOfPlace(place),
+        )
+      }
     }
+  } finally {
+    subscriber.leave()
   }
 }
 
@@ -133,12 +146,12 @@ function eventOf(
   }
 }
 
+/** The start of a watch: its first revision and the present values. Each watch asks by itself, because these reads are linearizable. */
 class Source {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
-  #cursor: WatchCursor
-  /** Events of a revision that has further ones. */
-  #held: KvEvent[] = []
+  readonly #cursor: WatchCursor
+  #taken: Batch
 
   constructor(
     dispatcher: Dispatcher,
@@ -148,25 +161,20 @@ class Source {
     this.#dispatcher = dispatcher
     this.#signal = signal
     this.#cursor = { ...watch, from: 0, skip: 0, isBrief: false }
+    this.#taken = batchAt(this.#cursor)
   }
 
-  /** The first revision whose changes `next` has not given. */
+  /** The first revision whose changes were not taken. */
   get revision(): number {
-    return this.#cursor.from
+    return this.#taken.from
   }
 
   async begin({ from, skip }: WatchPlace): Promise<void> {
-    this.#cursor = { ...this.#cursor, from: from > 0 ? from : await this.#nextRevision(), skip }
+    this.#taken = batchAt({ from: from > 0 ? from : await this.#nextRevision(), skip })
   }
 
-  /** The next changes, whole revisions only; none after a few seconds without any. */
-  async next(isBrief = false): Promise<readonly KvEvent[]> {
-    const cursor = isBrief ? { ...this.#cursor, isBrief } : this.#cursor
-    const { from, skip, events } = await this.#persist(() => this.#changes(cursor, ANSWER_MS_MAX))
-    this.#cursor = cursorAt(this.#cursor, { from, skip })
-    const all = [...this.#held, ...events]
-    this.#held = all.filter(({ item }) => item.revision >= from)
-    return all.filter(({ item }) => item.revision < from)
+  subscribe(): Subscriber {
+    return new Subscriber(this.#dispatcher, this.#cursor, this.#taken, this.#signal)
   }
 
   /**
@@ -177,8 +185,11 @@ class Source {
     const items = new Map<string, KvItem>()
     for await (const item of this.#items()) items.set(String(item.key), item)
     const end = await this.#nextRevision()
-    while (this.#cursor.from < end) {
-      for (const { type, item } of await this.next(true)) {
+    while (this.#taken.from < end) {
+      const cursor = cursorAt({ ...this.#cursor, isBrief: true }, this.#taken)
+      const changes = await persist(() => this.#changes(cursor, ANSWER_MS_MAX))
+      this.#taken = batchAfter(this.#taken, changes)
+      for (const { type, item } of this.#taken.events) {
         if (type === 'put') items.set(String(item.key), copyOf(item))
         else items.delete(String(item.key))
       }
@@ -211,7 +222,7 @@ class Source {
   }
 
   async #nextRevision(): Promise<number> {
-    return (await this.#changes({ ...this.#cursor, from: 0, skip: 0 })).from
+    return (await this.#changes(this.#cursor)).from
   }
 
   #changes(cursor: WatchCursor, timeoutMs?: number): Promise<Changes> {
@@ -220,17 +231,21 @@ class Source {
       decodeChanges(body),
     )
   }
+}
 
-  /** An outage may last: the history goes on where the cursor stands. */
-  async #persist<T>(ask: () => Promise<T>): Promise<T> {
-    for (;;) {
-      try {
-        return await ask()
-      } catch (error) {
-        if (!(error instanceof RaftError) || !error.retriable) throw error
-        if (error instanceof LeaderLostError) throw error
-        await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
-      }
+async function persist<T>(ask: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await ask()
+    } catch (error) {
+      await pauseAfter(error)
     }
   }
+}
+
+/** Throws a lasting error again. An outage may last: the history goes on where the cursor stands. */
+async function pauseAfter(error: unknown): Promise<void> {
+  if (!(error instanceof RaftError) || !error.retriable) throw error
+  if (error instanceof LeaderLostError) throw error
+  await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
 }

@@ -11,13 +11,16 @@
  *   3 status                                                           -> json | error
  *   4 admin     bytes = name (ASCII), rest = JSON arguments            -> json | error
  *   5 watch     a WatchCursor (watch-protocol.ts)                      -> result | error
- *   6 unwatch   requestId is that of a watch, which ends with an error -> no other answer
+ *   6 unwatch   requestId is that of a watch or stream, which fails    -> no other answer
  *   7 turn      a TurnRequest (kv/claims.ts); `unwatch` ends it too    -> result | error
+ *   8 stream    u32 creditBytes, a WatchCursor (watch-protocol.ts)     -> any number of changes, then result | error
  *
- *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch) or a Turn
+ *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a Turn
  *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?}
  *   67 json     JSON
- *   68 leader   requestId 0, pushed when it changes: JSON {leaderId, leaderUrl, term, clients}: how many clients the node has
+ *   68 leader   requestId 0, pushed when it changes: JSON {leaderId, leaderUrl, term, clients, streams}. `clients`: how many the node has.
+ *               `streams`: true if it knows request 8. Every connection begins with this message
+ *   69 changes  rest = Changes, pushed for a stream that stays open
  *
  * A Command is encoded once, by the client, and these bytes travel, lie in the log and are applied. Only the opening of a session gets
  * numbers from the gateway, for the caller's address and connection:
@@ -189,12 +192,15 @@ const REQUESTS = {
   unwatch: { code: 6 },
   /** A node of 0.1.0 would close the connection. So only a caller whose `claim` was applied sends it. */
   turn: { code: 7 },
+  /** Only for a node whose `leader` message says `streams`. */
+  stream: { code: 8 },
 }
 const ANSWERS = {
   result: { code: 65 },
   error: { code: 66 },
   json: { code: 67 },
   leader: { code: 68 },
+  changes: { code: 69 },
 }
 const REQUEST_TYPES = namesByCode(REQUESTS)
 const ANSWER_TYPES = namesByCode(ANSWERS)
@@ -233,6 +239,8 @@ function writeRequestBody(writer: ByteWriter, request: Request): ByteWriter {
       return writer.bytes(request.name).raw(request.json)
     case 'watch':
       return writeWatchCursor(writer, request.cursor)
+    case 'stream':
+      return writeWatchCursor(writer.u32(request.creditBytes), request.cursor)
     case 'turn':
       return writeTurnRequest(writer, request.claim)
   }
@@ -249,6 +257,8 @@ function writeAnswerBody(writer: ByteWriter, answer: Answer): ByteWriter {
   switch (answer.type) {
     case 'result':
       return writer.u64(answer.index).raw(answer.body)
+    case 'changes':
+      return writer.raw(answer.body)
     case 'error':
     case 'json':
     case 'leader':
@@ -294,6 +304,8 @@ function readRequest(reader: ByteReader) {
     case 'watch':
       // Answered with Changes, when there are some or after a few seconds.
       return { type, requestId, cursor: readWatchCursor(reader) }
+    case 'stream':
+      return { type, requestId, creditBytes: reader.u32(), cursor: readWatchCursor(reader) }
     case 'turn':
       return { type, requestId, claim: readTurnRequest(reader) }
     case 'admin':
@@ -310,6 +322,8 @@ function readAnswer(reader: ByteReader) {
   switch (type) {
     case 'result':
       return { type, requestId, index: reader.u64(), body: reader.rest() }
+    case 'changes':
+      return { type, requestId, body: reader.rest() }
     case 'error':
     case 'json':
       return { type, requestId, json: reader.rest() }

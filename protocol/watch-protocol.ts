@@ -2,6 +2,14 @@
  * How a client follows the changes of keys. It asks from a cursor on, and the node answers as soon as there is something, or after a few
  * seconds with a cursor that has moved on. All that a watch has lies in its cursor, so any node can go on where another one stopped, and
  * a client that does not ask costs nothing. Pure.
+ *
+ * A `stream` is such a request with credit. The node pushes each answer as `changes`, moves the cursor past it and keeps waiting. It sends
+ * the answer as the `result` that ends the request, instead, when that answer
+ *
+ *   - uses up the credit (`costOfPush`), or comes more than STREAM_MS after the request;
+ *   - has no events, or does not reach the node's newest revision: the client pulls a backlog at its own pace.
+ *
+ * The client grants new credit by its next request, once a consumer has taken everything. A `watch` is a stream without credit.
  */
 import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
 import { decodeKvEvent, type KvEvent } from './kv/events.ts'
@@ -35,9 +43,19 @@ export interface WatchRefusal {
   readonly leaderLost?: boolean
 }
 
+/** Credit expires after this time, so that a node does not serve a client for long that has stopped reading. */
+export const STREAM_MS = 5000
+/** What a client needs to keep an answer, besides its bytes. */
+const PUSH_OVERHEAD_BYTES = 512
+
 const IS_KEY = 1
 const HAS_PREVIOUS = 2
 const IS_BRIEF = 4
+
+/** How much credit these encoded Changes take. */
+export function costOfPush(body: Uint8Array): number {
+  return PUSH_OVERHEAD_BYTES + body.length
+}
 
 /** The same watch at another place. Field by field, for speed (docs/internals/decisions.md). */
 export function cursorAt(

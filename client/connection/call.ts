@@ -10,6 +10,15 @@ import type {
 } from '../../protocol/protocol.ts'
 import type { Session } from '../../protocol/session.ts'
 
+/** A watch that takes pushed changes from a node that has streams. Both fields move on with each push: a repeat continues from there. */
+export interface StreamRequest {
+  readonly type: 'stream'
+  readonly cursor: WatchCursor
+  readonly creditBytes: number
+  /** Gets encoded Changes. Throws MalformedError. */
+  pushed(body: Uint8Array): void
+}
+
 export type CallRequest =
   | {
       readonly type: 'write'
@@ -20,6 +29,7 @@ export type CallRequest =
   | { readonly type: 'query'; readonly query: Uint8Array; readonly consistency: Consistency }
   | { readonly type: 'status' }
   | { readonly type: 'watch'; readonly cursor: WatchCursor }
+  | StreamRequest
   | { readonly type: 'turn'; readonly claim: TurnRequest }
   | {
       readonly type: 'admin'
@@ -119,7 +129,8 @@ export class Call {
 
   /** The node keeps it until something changes. */
   get isPoll(): boolean {
-    return this.request.type === 'watch' || this.request.type === 'turn'
+    const { type } = this.request
+    return type === 'watch' || type === 'stream' || type === 'turn'
   }
 
   /** An answer to this call shows that the node reaches a majority. Other calls are answered by a node that is cut off, too. */
@@ -143,6 +154,19 @@ export class Call {
     const { request } = this
     const isBound = request.type === 'admin' && request.ofNode
     return !isBound || this.askedAt === null || this.askedAt === url
+  }
+
+  /** The call stays open. The node serves it, so earlier refusals count no longer. */
+  push(body: Uint8Array): void {
+    if (this.settled || this.request.type !== 'stream') return
+    this.refusal = null
+    this.cutOff = null
+    try {
+      this.request.pushed(body)
+    } catch (error) {
+      if (!(error instanceof MalformedError)) throw error
+      this.reject(this.#unreadable(error))
+    }
   }
 
   resolve(result: CallResult): void {

@@ -115,6 +115,8 @@ export class Connection {
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** How many clients the node had when it last said so. */
   clients = 0
+  /** The node knows `stream` requests. A node of 0.1.0 would close the connection. */
+  hasStreams = false
   /** When the last message came, by performance.now(). */
   heardMs = 0
   /** Refusals in a row that another node might not give. */
@@ -311,6 +313,7 @@ export class Connection {
       // Before its introduction a node may be of any cluster; the introduction names the leader too.
       const news = decodeJsonObject(answer.json)
       if (typeof news?.clients === 'number') this.clients = news.clients
+      this.hasStreams = news?.streams === true
       const leader = this.#introduced ? readLeader(news) : null
       if (leader !== null) this.#hearLeader(leader)
       return
@@ -324,6 +327,7 @@ export class Connection {
     const call = this.#pending[place]
     // An answer to a request that has its answer already is ignored.
     if (call?.requestId !== requestId) return
+    if (answer.type === 'changes') return call.push(answer.body)
     this.#pending[place] = null
     this.#freePlaces.push(place)
     this.#pendingBytes -= call.sentBytes

@@ -436,6 +436,15 @@ export class Dispatcher implements ConnectorEvents {
       case 'status':
         connection.post(call, askStatus)
         break
+      case 'stream': {
+        const { cursor, creditBytes } = request
+        connection.post(call, (frame, requestId) => {
+          if (!connection.hasStreams) writeRequest(frame, { type: 'watch', requestId, cursor })
+          else writeRequest(frame, { type: 'stream', requestId, cursor, creditBytes })
+        })
+        call.unwatch = () => connection.unwatch(call)
+        break
+      }
       case 'watch':
       case 'turn': {
         connection.post(call, (frame, requestId) => writeRequest(frame, { ...request, requestId }))

@@ -15,6 +15,7 @@ export function sizeOfRequest(request: CallRequest): number {
     case 'query':
       return HEADER_BYTES + request.query.length
     case 'watch':
+    case 'stream':
       return HEADER_BYTES + request.cursor.target.length
     case 'turn':
       return HEADER_BYTES + request.claim.queue.length

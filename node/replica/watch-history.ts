@@ -29,6 +29,8 @@ export interface WatchRead {
   readonly body: Uint8Array
   /** There was nothing, and nothing is left to look at. */
   readonly isIdle: boolean
+  /** Nothing is left to look at. */
+  readonly isCurrent: boolean
   /** How many bytes of the history this read has looked at. */
   readonly scannedBytes: number
 }
@@ -77,8 +79,8 @@ export class Watches {
     const target = nameOf(cursor)
     const name = `${cursor.from} ${cursor.skip} ${cursor.hasPrevious} ${target}`
     if (this.#last?.name === name && this.#last.revision === revision) {
-      const { from, body, isIdle } = this.#last.read
-      return { from, body, isIdle, scannedBytes: 0 }
+      const { from, body, isIdle, isCurrent } = this.#last.read
+      return { from, body, isIdle, isCurrent, scannedBytes: 0 }
     }
     const { first, revision: turnRevision, byName } = this.#turn
     const isOfTurn = revision === turnRevision && cursor.from >= first
@@ -203,7 +205,7 @@ function readChanges(
     if (isNext) count = 0
     revision = change.revision
     if (events.length >= ANSWER_BYTES || (isNext && scannedBytes >= SCAN_BYTES)) {
-      return found({ from: revision, skip: count }, events, scannedBytes)
+      return found({ from: revision, skip: count }, events, scannedBytes, false)
     }
     scannedBytes += change.event.length
     const { key } = change
@@ -212,16 +214,18 @@ function readChanges(
     if (revision === from && count <= cursor.skip) continue
     events.bytes(hasPrevious ? change.event : change.alone)
   }
-  return found({ from: lastRevision + 1, skip: 0 }, events, scannedBytes, events.length === 0)
+  return found({ from: lastRevision + 1, skip: 0 }, events, scannedBytes, true)
 }
 
 function found(
   next: WatchPlace,
   events: ByteWriter,
   scannedBytes: number,
-  isIdle = false,
+  isCurrent: boolean,
 ): WatchRead {
-  return { from: next.from, body: encodeChanges(next, events.finish()), isIdle, scannedBytes }
+  const isIdle = isCurrent && events.length === 0
+  const body = encodeChanges(next, events.finish())
+  return { from: next.from, body, isIdle, isCurrent, scannedBytes }
 }
 
 function nameOf({ target, isKey }: WatchCursor): string {

@@ -4,6 +4,15 @@ import { ByteWriter } from '../../protocol/bytes.ts'
 import type { Answer, Request } from '../../protocol/protocol.ts'
 import { bytes, u32, u64 } from '../fuzz/arbitraries.ts'
 
+const cursor = fc.record({
+  target: bytes,
+  isKey: fc.boolean(),
+  from: u64,
+  skip: u32,
+  hasPrevious: fc.boolean(),
+  isBrief: fc.boolean(),
+})
+
 export const request: fc.Arbitrary<Request> = fc.oneof(
   fc.record({
     type: fc.constant('command' as const),
@@ -20,18 +29,8 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ type: fc.constant('status' as const), requestId: u32 }),
   fc.record({ type: fc.constant('admin' as const), requestId: u32, name: bytes, json: bytes }),
-  fc.record({
-    type: fc.constant('watch' as const),
-    requestId: u32,
-    cursor: fc.record({
-      target: bytes,
-      isKey: fc.boolean(),
-      from: u64,
-      skip: u32,
-      hasPrevious: fc.boolean(),
-      isBrief: fc.boolean(),
-    }),
-  }),
+  fc.record({ type: fc.constant('watch' as const), requestId: u32, cursor }),
+  fc.record({ type: fc.constant('stream' as const), requestId: u32, creditBytes: u32, cursor }),
   fc.record({ type: fc.constant('unwatch' as const), requestId: u32 }),
   fc.record({
     type: fc.constant('turn' as const),
@@ -47,6 +46,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
 
 export const answer: fc.Arbitrary<Answer> = fc.oneof(
   fc.record({ type: fc.constant('result' as const), requestId: u32, index: u64, body: bytes }),
+  fc.record({ type: fc.constant('changes' as const), requestId: u32, body: bytes }),
   fc.record({ type: fc.constantFrom('error' as const, 'json'), requestId: u32, json: bytes }),
   fc.record({ type: fc.constant('leader' as const), requestId: fc.constant(0), json: bytes }),
 )

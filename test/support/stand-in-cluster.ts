@@ -274,6 +274,7 @@ export class StandInNode {
       }
       // Watches are tested against the real gateway.
       case 'watch':
+      case 'stream':
       case 'unwatch':
       case 'turn':
         return refusal(request, 'bad-request')

@@ -2,7 +2,13 @@
  * Answers watches of WebSocket and HTTP clients: reads the changes behind a cursor when there is room for them, and waits when there are
  * none. Between two answers a watch costs nothing but its cursor.
  */
-import { cursorAt, type ErrorBody, type WatchCursor } from '../../../protocol/protocol.ts'
+import {
+  costOfPush,
+  cursorAt,
+  type ErrorBody,
+  STREAM_MS,
+  type WatchCursor,
+} from '../../../protocol/protocol.ts'
 import type { Service, WatchRead } from '../../service.ts'
 import type { Reader } from './read-turns.ts'
 import { errorBody } from './refusal.ts'
@@ -15,6 +21,21 @@ export interface WatchParts {
   readonly timeoutMs: number
 }
 
+/** Sends encoded Changes ahead of the answer. False: it has not sent them, and they are the answer. */
+export type Push = (body: Uint8Array) => boolean
+
+/** The flow control of a stream (protocol/watch-protocol.ts). */
+export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void): Push {
+  const endMs = performance.now() + STREAM_MS
+  let leftBytes = creditBytes
+  return (body) => {
+    leftBytes -= costOfPush(body)
+    if (leftBytes <= 0 || performance.now() > endMs) return false
+    send(body)
+    return true
+  }
+}
+
 /**
  * Answers once, in this turn or in a later one: with changes, with a cursor that has moved on, or with an error. The cursor's bytes are
  * kept. Returns a function that cancels.
@@ -23,6 +44,7 @@ export function answerWatch(
   { service, reader, timeoutMs }: WatchParts,
   cursor: WatchCursor,
   answer: (given: WatchRead | ErrorBody) => void,
+  push?: Push,
 ): () => void {
   let isWanted = true
   let cancel = (): void => {}
@@ -35,17 +57,22 @@ export function answerWatch(
     const isTaken = reader.ask(at.target.length, () => {
       if (!isWanted) return 0
       const given = service.readChanges(at)
-      if ('code' in given || !given.isIdle || !mayWait) {
+      if ('code' in given) {
         settle(given)
-        return 'code' in given ? 0 : given.scannedBytes + given.body.length
+        return 0
       }
+      const bytes = given.scannedBytes + given.body.length
+      const goesOn = given.isIdle ? mayWait : given.isCurrent && !at.isBrief && push?.(given.body)
+      if (!goesOn) settle(given)
+      // A push may also have cut off a client that does not read.
+      if (!isWanted) return bytes
       const idle = cursorAt(at, { from: given.from, skip: at.skip })
       const waiting = service.awaitChange(idle, (from) => {
         read(cursorAt(at, { from, skip: from === at.from ? at.skip : 0 }), false)
       })
       if (waiting === null) settle(errorBody('overloaded', 'too many watches on this node'))
       else cancel = waiting
-      return given.scannedBytes
+      return bytes
     })
     if (!isTaken) settle(errorBody('overloaded', 'too many reads wait for their answers'))
   }

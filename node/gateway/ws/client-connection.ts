@@ -28,7 +28,7 @@ import { type Checks, refusalOf, requireBound, requireSize } from '../requests/r
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
 import { answerTurn } from '../requests/turn-answers.ts'
-import { answerWatch } from '../requests/watch-answers.ts'
+import { answerWatch, type Push, pushWithin } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
 import { type ClientSocket, Outbox } from './outbox.ts'
 import { type Asked, CROWDED, Runs } from './runs.ts'
@@ -220,6 +220,10 @@ export class ClientConnection {
         return this.#admin(request)
       case 'watch':
         return this.#watch(request)
+      case 'stream': {
+        const send = (body: Uint8Array) => this.send({ type: 'changes', requestId, body })
+        return this.#watch(request, pushWithin(request.creditBytes, send))
+      }
       case 'turn':
         return this.#turn(request)
       default:
@@ -271,7 +275,7 @@ export class ClientConnection {
     this.#runs.addQuery({ requestId, timeoutMs, bytes: query }, consistency)
   }
 
-  #watch({ requestId, cursor }: Request & { type: 'watch' }): void {
+  #watch({ requestId, cursor }: Request & { type: 'watch' | 'stream' }, push?: Push): void {
     const { service, limits } = this.#parts
     const { watchesMax } = limits
     const error = refusalOf(() => {
@@ -282,7 +286,7 @@ export class ClientConnection {
     })
     if (error !== null) return this.send(errorAnswer(requestId, error))
     const parts = { service, reader: this.#reader, timeoutMs: limits.requestTimeoutMs }
-    this.#poll(requestId, (answer) => answerWatch(parts, cursor, answer))
+    this.#poll(requestId, (answer) => answerWatch(parts, cursor, answer, push))
   }
 
   #turn({ requestId, claim }: Request & { type: 'turn' }): void {

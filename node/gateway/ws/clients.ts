@@ -106,5 +106,6 @@ export class Clients {
 }
 
 function leaderAnswer({ leaderId, leaderUrl, term }: LeaderInfo, clients: number): Answer {
-  return { type: 'leader', requestId: 0, json: encodeJson({ leaderId, leaderUrl, term, clients }) }
+  const json = encodeJson({ leaderId, leaderUrl, term, clients, streams: true })
+  return { type: 'leader', requestId: 0, json }
 }

@@ -271,6 +271,10 @@ const frames = fc
       })
       writeRequest(writer, { type: 'status', requestId })
       writeRequest(writer, { type: 'admin', requestId, name: body, json: body })
+      const place = { from: at, skip: 0, target: body }
+      const cursor = { ...place, isKey: false, hasPrevious: false, isBrief: false }
+      writeRequest(writer, { type: 'stream', requestId, creditBytes: 4096, cursor })
+      writeRequest(writer, { type: 'unwatch', requestId })
     }
     return writer.finish()
   })

@@ -152,10 +152,25 @@ test('0.1.0 is upgraded node by node under writes, and no call fails', async () 
       }
     }),
   )
+  // Two equal watches of each library. They move between nodes that push changes and nodes that are polled.
+  const watched = [0, 0, 0, 0]
+  const watches = Promise.all(
+    watched.map(async (_, at) => {
+      const db = clients[at % 2] as Client
+      for await (const { value } of db.watch({ key: 'count 0' }, { from: 1 })) {
+        assert.is(Number(new TextDecoder().decode(value)), (watched[at] as number) + 1)
+        watched[at] = (watched[at] as number) + 1
+      }
+    }),
+  )
+  // They fail when their clients are closed.
+  watches.catch(() => {})
   const writesGoOn = () => {
     const before = [...counts]
-    const moved = () => counts.every((count, at) => count > (before[at] as number) + 20)
-    return Promise.race([load, eventually('every writer goes on', moved)])
+    const moved = () =>
+      counts.every((count, at) => count > (before[at] as number) + 20) &&
+      watched.every((count) => count > (before[0] as number))
+    return Promise.race([load, watches, eventually('every writer and watch goes on', moved)])
   }
   try {
     for (const [at, node] of [...nodes].entries()) {

@@ -3,14 +3,16 @@
  * connections and nodes in the meantime, or clearly that some are forgotten.
  */
 import type { WatchEvent, WatchOptions } from '../../../client/client.ts'
+import { Dice } from '../../../node/testing/dice.ts'
 import { RaftError } from '../../../protocol/errors.ts'
 import type { KvEvent, KvItem } from '../../../protocol/protocol.ts'
 import { type KvModel, wordOf } from '../../support/kv-model.ts'
 import { wrong } from '../failure.ts'
 import type { App } from './app.ts'
-import type { AppContext } from './app-context.ts'
+import { type AppContext, pause } from './app-context.ts'
 
 const TARGETS = ['', 'k', 'p', 'l', 'lock/', 'k0', 'p0a', 'l0']
+const PAUSE_MS_MAX = 500
 
 export class WatchJudge {
   readonly #model: KvModel
@@ -22,11 +24,22 @@ export class WatchJudge {
     this.#hasShortHistory = hasShortHistory
   }
 
-  /** Ends when the world is kind and all changes were told. Begins anew where it stopped now and then, as an app does that was started again. */
-  async watch({ app, db, dice, count }: AppContext): Promise<void> {
+  /** Two equal watches, which share requests while the slower one keeps up. Ends when the world is kind and all changes were told. */
+  async watch(context: AppContext): Promise<void> {
+    const { dice } = context
     const target = dice.pick(TARGETS)
-    const isKey = /\d/.test(target)
-    const watcher = new Watcher(app, this.#model, { target, isKey, previous: dice.below(2) === 0 })
+    const watched = { target, isKey: /\d/.test(target), previous: dice.below(2) === 0 }
+    await Promise.all([
+      this.#follow(context, watched, false),
+      this.#follow({ ...context, dice: new Dice(dice.next()) }, watched, true),
+    ])
+  }
+
+  /** Begins anew where it stopped now and then, as an app does that was started again. */
+  async #follow(context: AppContext, watched: Watched, isSlow: boolean): Promise<void> {
+    const { app, db, dice, stopped, count } = context
+    const { target, isKey } = watched
+    const watcher = new Watcher(app, this.#model, watched)
     this.#watchers.add(watcher)
     while (!watcher.isDone) {
       const stop = new AbortController()
@@ -37,7 +50,11 @@ export class WatchJudge {
         for await (const event of db.watch(isKey ? { key: target } : target, options)) {
           count('app: changes watched')
           watcher.told(event)
+          // An event belongs to its consumer.
+          for (const bytes of [event.key, event.value, event.previous?.value]) bytes?.fill(0)
           if (--left <= 0 && watcher.isWhole) break
+          const mayPause = isSlow && !stopped.aborted && !event.isInitial && watcher.isWhole
+          if (mayPause && dice.below(8) === 0) await pause(dice.magnitude(1, PAUSE_MS_MAX))
         }
       } catch (error) {
         if (!(error instanceof RaftError)) throw error

@@ -32,10 +32,38 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a watch that goes on at another node begins with the present',
     file: 'client/connection/dispatcher.ts',
-    find: 'writeRequest(frame, { ...request, requestId })',
+    find: 'requestId, cursor, creditBytes }',
     replace:
-      "writeRequest(frame, request.type === 'watch' && call.askedAt !== connection.url" +
-      ' ? { ...request, cursor: { ...request.cursor, from: 0 }, requestId } : { ...request, requestId })',
+      'requestId, creditBytes,' +
+      ' cursor: call.askedAt === connection.url ? cursor : { ...cursor, from: 0 } }',
+    preset: 'apps',
+    breaks: 'docs/guide/keys.md, watches',
+    check: 'watch',
+  },
+  {
+    name: 'a watch that was pushed changes repeats its request from the first cursor',
+    file: 'client/watch-feeds.ts',
+    find: '    return cursorAt(this.#watch, this.last)\n',
+    replace:
+      '    return ((this as { first?: WatchCursor }).first ??= cursorAt(this.#watch, this.last))\n',
+    preset: 'apps',
+    breaks: 'docs/guide/keys.md, watches',
+    check: 'watch',
+  },
+  {
+    name: 'a watch shares the request of an equal one at another place',
+    file: 'client/watch-feeds.ts',
+    find: 'last.from === from && ',
+    replace: '',
+    preset: 'apps',
+    breaks: 'docs/guide/keys.md, watches',
+    check: 'watch',
+  },
+  {
+    name: 'equal watches get the same bytes',
+    file: 'client/watch.ts',
+    find: '          copyOf(item),\n',
+    replace: '          item,\n',
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',

@@ -272,5 +272,116 @@ watching('of the initial values only the last has a cursor; other texts are refu
   }
 })
 
+/** Resolves with the loop when the watch waits at the node. Its first event is `first`. */
+async function begin(lab: Lab, db: Client, target: string, options: WatchOptions = {}) {
+  const loop = db.watch(target, { from: lab.service.revision() + 1, ...options })
+  const first = loop.next()
+  first.catch(() => {})
+  // The node takes requests in order.
+  await new Promise((resolve) => setImmediate(resolve))
+  await db.status()
+  return { loop, first }
+}
+
+/** Counts the requests of watches that reach the node, except those for signs of life. */
+function countRequests({ service }: Lab): () => number {
+  let count = 0
+  const readChanges = service.readChanges.bind(service)
+  service.readChanges = (cursor) => {
+    const read = readChanges(cursor)
+    if (!cursor.isBrief && 'isIdle' in read && read.isIdle) count++
+    return read
+  }
+  return () => count
+}
+
+watching('equal watches share a request, and each owns its events and its signal', async () => {
+  const lab = await openLab({ limits: { watchesMax: 2 } })
+  const db = await open(lab)
+  await db.put('k', 'old')
+  const stop = new AbortController()
+  const opener = await begin(lab, db, 'k', { previous: true, signal: stop.signal })
+  const equal = [
+    await begin(lab, db, 'k', { previous: true }),
+    await begin(lab, db, 'k', { previous: true }),
+  ]
+  const other = await begin(lab, db, 'k')
+  assert.is(lab.service.watches.count, 2)
+  stop.abort()
+  assert.is((await failure(opener.first)).code, 'aborted')
+  await db.put('k', 'new')
+  for (const { first, loop } of equal) {
+    const { value: event } = await within(first)
+    assert.equal([shown(event), text(event.previous?.value ?? bytes(''))], ['2 put k=new', 'old'])
+    for (const own of [event.key, event.value, event.previous?.value]) {
+      new Uint8Array(own?.buffer as ArrayBuffer).fill(0)
+    }
+    await loop.return(undefined as never)
+  }
+  assert.is((await within(other.first)).value.previous, null)
+  await other.loop.return(undefined as never)
+  await eventually('the node forgets them', () => lab.service.watches.count === 0)
+})
+
+watching('changes are pushed, without a request for each', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  const requests = countRequests(lab)
+  const { loop, first } = await begin(lab, db, 'k')
+  for (let at = 1; at <= 50; at++) {
+    const next = at === 1 ? first : loop.next()
+    await db.put('k', String(at))
+    assert.is(shown((await within(next)).value), `${at} put k=${at}`)
+  }
+  // On a slow machine credit expires.
+  assert.ok(requests() < 10, `${requests()} requests`)
+})
+
+watching('a watch that is not read delays no equal one, keeps little, and rejoins', async () => {
+  const lab = await openLab()
+  const db = await open(lab)
+  const [slow, forgotten, fast] = [
+    await begin(lab, db, 'k'),
+    await begin(lab, db, 'k'),
+    await begin(lab, db, 'k'),
+  ]
+  for (let at = 1; at <= 40; at++) {
+    const next = at === 1 ? fast.first : fast.loop.next()
+    await db.put('k', new Uint8Array(50_000))
+    assert.is((await within(next)).value.revision, at)
+  }
+  for (let at = 2; at <= 40; at++) assert.is((await within(slow.loop.next())).value.revision, at)
+  const both = Promise.all([slow.loop.next(), fast.loop.next()])
+  await db.status()
+  await eventually('they share a request', () => lab.service.watches.count === 1)
+  lab.service.machine.configure({ historyBytes: 0 })
+  await db.put('k', 'last')
+  assert.equal(
+    (await within(both)).map(({ value }) => value.revision),
+    [41, 41],
+  )
+  // It has what its credit allowed, and the rest is gone.
+  let kept = 1
+  const drain = async () => {
+    for await (const { revision } of forgotten.loop) assert.is(revision, ++kept)
+  }
+  assert.is((await failure(drain())).code, 'compacted')
+  assert.ok(kept <= 6, `${kept} events of 50 kB were kept`)
+})
+
+watching('equal watches at other places of one revision get each their own rest', async () => {
+  const db = await open(await openLab())
+  await db.txn({
+    do: [...'abcdefg'].map((key) => ['put', `k/${key}`, key.repeat(100_000)] as const),
+  })
+  await db.put('k/end', '')
+  const skips = [0, 3, 1, 0, 6, 3]
+  const all = await within(Promise.all(skips.map((skip) => untilEnd(db, { from: `1:${skip}` }))))
+  assert.equal(
+    all.map((events) => events.map(({ key }) => text(key).slice(2)).join('')),
+    skips.map((skip) => 'abcdefgend'.slice(skip)),
+  )
+})
+
 watching.run()
 hostile.run()

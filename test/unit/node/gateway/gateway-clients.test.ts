@@ -176,6 +176,7 @@ ws('the leader is told at once and whenever it changes', async () => {
     leaderUrl: 'ws://127.0.0.1:7701',
     term: 4,
     clients: 1,
+    streams: true,
   })
 })
 

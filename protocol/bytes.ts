@@ -116,9 +116,21 @@ export class ByteWriter {
     this.#bytes = NOTHING
     this.#length = 0
     if (length === bytes.length) return bytes
-    const isSpare = bytes.length >= SPARE_BYTES_MIN && bytes.length <= SPARE_BYTES_MAX
-    if (isSpare && spares.length < SPARES_MAX) spares.push(bytes)
+    keepSpare(bytes)
     return bytes.slice(0, length)
+  }
+
+  /** As `finish`, for what is soon let go, such as a frame: a view that may keep more memory than it shows (`encodeBriefly`). */
+  finishBriefly(): Uint8Array {
+    const bytes = this.#bytes
+    const written = this.since(0)
+    this.#bytes = NOTHING
+    this.#length = 0
+    if (written.length > BRIEF_BYTES_MAX) return written
+    if (block.length + written.length > BLOCK_BYTES) block = new ByteWriter(BLOCK_BYTES)
+    const copy = encodeBriefly(writeRaw, written)
+    keepSpare(bytes)
+    return copy
   }
 
   #reserve(count: number): number {
@@ -136,6 +148,15 @@ export class ByteWriter {
   }
 }
 
+function keepSpare(bytes: Uint8Array): void {
+  const isSpare = bytes.length >= SPARE_BYTES_MIN && bytes.length <= SPARE_BYTES_MAX
+  if (isSpare && spares.length < SPARES_MAX) spares.push(bytes)
+}
+
+function writeRaw(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.raw(bytes)
+}
+
 /** The low 32 bits of the value. */
 export function setU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value >>> 24
@@ -147,6 +168,7 @@ export function setU32(bytes: Uint8Array, at: number, value: number): void {
 const BLOCK_BYTES = 16 * 1024
 /** Most requests fit into what is left of a block below this. */
 const BLOCK_FULL_BYTES = BLOCK_BYTES - 1024
+const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
 
 /**

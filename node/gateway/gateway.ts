@@ -15,6 +15,7 @@ import {
   PEER_PATH,
   SUBPROTOCOL,
 } from '../../protocol/protocol.ts'
+import { useBinaryFrames } from '../../protocol/secure/binary-frames.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import type { ClientHello } from '../../protocol/secure/client-hello.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
@@ -445,6 +446,7 @@ export class Gateway {
       const { role, epoch } = admitted
       const origin = originOf(request.socket.remoteAddress ?? '')
       const leaseHolder = this.#leaseHolders?.open(request.socket)
+      useBinaryFrames(webSocket, { bytesMax: this.#limits.frameBytesMax })
       this.#clients.accept(webSocket, { role, epoch, origin, leaseHolder })
     })
   }

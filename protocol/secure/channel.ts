@@ -29,7 +29,7 @@ export interface ChannelEvents {
 export interface Channel {
   /** Called before anything arrives. A second call hands the channel to another owner, which gets all later events. */
   start(events: ChannelEvents): void
-  /** Zeros for the next `write`, which then needs no copy and may change them. */
+  /** Zeros for a `write` that follows at once, which then needs no copy and may change them. */
   allocate?(sizeBytes: number): Uint8Array
   /** Only after `open`. False: taken, but wait for `drain` before the next one. */
   write(bytes: Uint8Array): boolean

@@ -11,6 +11,15 @@ const UNTRUSTED_BYTES_MAX = HELLO_BYTES_MAX + 8 * 1024
 /** Noise puts a length (3), a tag (1) and a MAC (16) around each message. */
 const NOISE_OVERHEAD_BYTES = 20
 const LENGTH_BYTES = 3
+const PLAIN_AT = LENGTH_BYTES + 1
+const MESSAGE_BYTES_MAX = 256 ** LENGTH_BYTES - 1
+/** Smaller buffers come from Node's pool. */
+const SPARE_BYTES_MIN = 4000
+/** Room for a full batch of a link. */
+const SPARE_BYTES = 1088 * 1024
+
+/** All channels encrypt in this buffer, until a stream keeps it. A buffer for each large message would cause full garbage collections. */
+let spare: Buffer | null = null
 
 /** What Noise asks of the stream below it; any node:stream Duplex is one. Emits data, end, drain, error, close, and may emit sent. */
 export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
@@ -22,15 +31,15 @@ export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
   destroy(error?: Error | null): unknown
   /** Bytes that were written and have not left. */
   readonly writableLength: number
+  /** The last chunk that was written is not needed any more, and may change. */
+  readonly hasCopied?: boolean
 }
 
 interface NoiseStream extends Pick<EventEmitter, 'on'> {
-  alloc(sizeBytes: number): Uint8Array
-  /**
-   * Encrypts and hands the message to the raw stream in this call. `write` would do so after the turn, and an Append would wait for all
-   * other work of the leader. `done` comes at once if the raw stream has room, else when it has.
-   */
-  _write(bytes: Uint8Array, done: (error?: Error | null) => void): void
+  /** The cipher behind `write`, which would run it after the turn: an Append would wait for all other work of the leader. */
+  readonly _encrypt: { next(plain: Uint8Array, encrypted: Uint8Array): void }
+  /** Gets each decrypted message, and queues it for `data`. Null: the end. */
+  push(message: Uint8Array | null): boolean
   pause(): unknown
   resume(): unknown
   destroy(): unknown
@@ -51,6 +60,12 @@ export class NoiseChannel implements Channel {
   #isFull = false
   #waiting: Uint8Array[] = []
   #waitingBytes = 0
+  /** What `allocate` has returned, and the Noise message around it. */
+  #allocated: { readonly plain: Uint8Array; readonly message: Buffer } | null = null
+  /** Messages that Noise has queued. */
+  #queued = 0
+  #isOpen = false
+  #isPaused = false
   #closed = false
   // What an untrusted end has sent: in all, of the length now being read, and what is left of the message behind it.
   #rawBytes = 0
@@ -71,12 +86,15 @@ export class NoiseChannel implements Channel {
     this.#noise.on('open', () => {
       const { remotePublicKey, handshakeHash } = this.#noise
       if (this.#closed) return
+      this.#isOpen = true
       this.#events?.open(Buffer.from(remotePublicKey).toString('hex'), handshakeHash)
     })
-    this.#noise.on('data', ({ buffer, byteOffset, byteLength }: Uint8Array) => {
-      // Not as a Buffer: its `slice` does not copy, and code that keeps a payload relies on a copy.
-      if (!this.#closed) this.#events?.message(new Uint8Array(buffer, byteOffset, byteLength))
+    this.#noise.on('data', (message: Uint8Array) => {
+      this.#queued--
+      this.#received(message)
     })
+    this.#passByQueue()
+    raw.on('drain', () => this.#drained())
     this.#noise.on('error', () => this.#ended(true))
     this.#noise.on('close', () => this.#ended(false))
     raw.on('error', (error: NodeJS.ErrnoException) => {
@@ -99,7 +117,7 @@ export class NoiseChannel implements Channel {
   }
 
   allocate(sizeBytes: number): Uint8Array {
-    return this.#noise.alloc(sizeBytes).fill(0)
+    return this.#allocate(sizeBytes).plain.fill(0)
   }
 
   write(bytes: Uint8Array): boolean {
@@ -109,18 +127,58 @@ export class NoiseChannel implements Channel {
       this.#waitingBytes += bytes.length + NOISE_OVERHEAD_BYTES
       return false
     }
-    let hasReturned = false
-    this.#isFull = true
-    this.#noise._write(bytes, (error) => {
-      if (error) return void this.#raw.destroy(error)
-      this.#isFull = false
-      if (hasReturned) this.#drained()
-    })
-    hasReturned = true
+    const { plain, message } =
+      this.#allocated?.plain === bytes ? this.#allocated : this.#allocate(bytes.length)
+    this.#allocated = null
+    if (plain !== bytes) plain.set(bytes)
+    const length = message.length - LENGTH_BYTES
+    if (length > MESSAGE_BYTES_MAX) {
+      this.#isFull = true
+      this.#raw.destroy(new Error(`Noise carries no message of ${length} bytes`))
+      return false
+    }
+    message.writeUIntLE(length, 0, LENGTH_BYTES)
+    this.#noise._encrypt.next(plain, message.subarray(LENGTH_BYTES))
+    this.#isFull = !this.#raw.write(message)
+    if (this.#raw.hasCopied !== true && message.buffer === spare?.buffer) spare = null
     return !this.#isFull
   }
 
+  #allocate(sizeBytes: number): { readonly plain: Uint8Array; readonly message: Buffer } {
+    const size = sizeBytes + NOISE_OVERHEAD_BYTES
+    // A message that waits would keep the whole spare.
+    const keepsUp = this.#raw.hasCopied === true && !this.#isFull
+    let message: Buffer
+    if (keepsUp && size >= SPARE_BYTES_MIN && size <= SPARE_BYTES) {
+      spare ??= Buffer.allocUnsafeSlow(SPARE_BYTES)
+      message = spare.subarray(0, size)
+    } else message = Buffer.allocUnsafe(size)
+    const plain = new Uint8Array(message.buffer, message.byteOffset + PLAIN_AT, sizeBytes)
+    this.#allocated = { plain, message }
+    return this.#allocated
+  }
+
+  /** The queue of Noise costs each message a tick, and stops the socket behind each large one. A message passes it unless it must wait. */
+  #passByQueue(): void {
+    const enqueue = this.#noise.push.bind(this.#noise)
+    this.#noise.push = (message) => {
+      if (message === null || this.#queued > 0 || this.#isPaused || !this.#isOpen) {
+        this.#queued++
+        return enqueue(message)
+      }
+      this.#received(message)
+      return true
+    }
+  }
+
+  #received({ buffer, byteOffset, byteLength }: Uint8Array): void {
+    // Not as a Buffer: its `slice` does not copy, and code that keeps a payload relies on a copy.
+    if (!this.#closed) this.#events?.message(new Uint8Array(buffer, byteOffset, byteLength))
+  }
+
   #drained(): void {
+    if (!this.#isFull) return
+    this.#isFull = false
     const waiting = this.#waiting
     this.#waiting = []
     this.#waitingBytes = 0
@@ -129,10 +187,12 @@ export class NoiseChannel implements Channel {
   }
 
   pause(): void {
+    this.#isPaused = true
     this.#noise.pause()
   }
 
   resume(): void {
+    this.#isPaused = false
     this.#noise.resume()
   }
 

@@ -6,6 +6,7 @@
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocket } from 'ws'
+import { BinaryFrames } from './binary-frames.ts'
 import type { ByteStream } from './noise-channel.ts'
 
 /** Of one WebSocket message, either way. */
@@ -16,7 +17,9 @@ const DRAIN_POLL_MS = 5
 
 /** Emits data (Buffer), sent, drain, end, error (Error), close. */
 export class WebSocketByteStream extends EventEmitter implements ByteStream {
+  hasCopied = false
   readonly #socket: WebSocket
+  readonly #frames: BinaryFrames | null
   /** What came in before the other side of this object had a chance to listen; null afterwards. */
   #early: Buffer[] | null = []
   #unsentBytes = 0
@@ -24,9 +27,11 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   #drainTimer: NodeJS.Timeout | null = null
   #destroyed = false
 
+  /** Call it as the socket opens. */
   constructor(socket: WebSocket) {
     super()
     this.#socket = socket
+    this.#frames = BinaryFrames.of(socket, { bytesMax: MESSAGE_BYTES_MAX, isByteStream: true })
     socket.on('message', (data: Buffer | ArrayBuffer | Buffer[]) => this.#received(toBuffer(data)))
     socket.on('error', (error: Error) => this.destroy(error))
     socket.on('close', () => {
@@ -47,15 +52,24 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
       this.destroy(new Error('the socket is closed'))
       return true
     }
+    if (this.#frames === null) this.#sendByWs(chunk)
+    else {
+      this.hasCopied = this.#frames.send(chunk, (error) => this.#sent(chunk.length, error))
+      if (this.hasCopied) return true
+      this.#unsentBytes += chunk.length
+    }
+    this.#full = this.#unsentBytes > HIGH_WATER_BYTES || this.#buffered
+    if (this.#full) this.#pollDrain()
+    return !this.#full
+  }
+
+  #sendByWs(chunk: Buffer): void {
     for (let at = 0; at < chunk.length; at += MESSAGE_BYTES_MAX) {
       const part =
         chunk.length <= MESSAGE_BYTES_MAX ? chunk : chunk.subarray(at, at + MESSAGE_BYTES_MAX)
       this.#unsentBytes += part.length
       this.#socket.send(part, { binary: true }, (error) => this.#sent(part.length, error))
     }
-    this.#full = this.#unsentBytes > HIGH_WATER_BYTES || this.#buffered
-    if (this.#full) this.#pollDrain()
-    return !this.#full
   }
 
   pause(): void {

@@ -90,7 +90,7 @@ export class Outbox {
     const turn = this.#turn
     this.#turn = null
     if (turn === null || this.#ended) return
-    const frame = turn.finish()
+    const frame = turn.finishBriefly()
     this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
     if (!this.#paused && this.#socket.bufferedAmount > this.#queueBytesMax / 2) {
       this.#paused = true

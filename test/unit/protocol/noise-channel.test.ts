@@ -9,10 +9,15 @@ import { type ByteStream, NoiseChannel } from '../../../protocol/secure/noise-ch
 class Wire extends EventEmitter implements ByteStream {
   readonly writableLength = 0
   hasRoom = true
+  hasCopied = false
+  /** As a TCP socket with room. Otherwise the chunk itself travels. */
+  copies = false
   other: Wire | null = null
 
   write(chunk: Buffer): boolean {
-    setImmediate(() => this.other?.emit('data', chunk))
+    const sent = this.copies ? Buffer.from(chunk) : chunk
+    this.hasCopied = this.copies
+    setImmediate(() => this.other?.emit('data', sent))
     return this.hasRoom
   }
   pause(): void {}
@@ -34,12 +39,17 @@ function opened(wire: Wire, isInitiator: boolean, seen: unknown[]): Promise<Nois
   })
 }
 
-test('they wait, count as pending, and leave in order', async () => {
+async function linked() {
   const [near, far] = [new Wire(), new Wire()]
   near.other = far
   far.other = near
   const seen: unknown[] = []
-  const [channel] = await Promise.all([opened(near, true, seen), opened(far, false, seen)])
+  const [channel, other] = await Promise.all([opened(near, true, seen), opened(far, false, seen)])
+  return { near, channel, other, seen }
+}
+
+test('they wait, count as pending, and leave in order', async () => {
+  const { near, channel, seen } = await linked()
   const write = (mark: number) => channel.write(channel.allocate(100).fill(mark))
   assert.ok(write(1))
   near.hasRoom = false
@@ -52,6 +62,29 @@ test('they wait, count as pending, and leave in order', async () => {
   near.emit('drain')
   await nextTurn()
   assert.equal([seen, channel.pendingBytes], [[1, 2, 3, 'drain', 4], 0])
+})
+
+test('a large message that the stream keeps is not overwritten by the next ones', async () => {
+  const { near, channel, other, seen } = await linked()
+  other.trust()
+  for (const [mark, copies] of [true, true, false, true, true, false, false].entries()) {
+    near.copies = copies
+    channel.write(channel.allocate(10_000).fill(mark))
+  }
+  await nextTurn()
+  assert.equal(seen, [0, 1, 2, 3, 4, 5, 6])
+})
+
+test('messages that arrive during a pause come later, and none overtakes them', async () => {
+  const { near, channel, other, seen } = await linked()
+  other.pause()
+  channel.write(Uint8Array.of(1))
+  await nextTurn()
+  assert.equal(seen, [])
+  near.other?.prependOnceListener('data', () => other.resume())
+  channel.write(Uint8Array.of(2))
+  await nextTurn()
+  assert.equal(seen, [1, 2])
 })
 
 test.run()

@@ -451,6 +451,9 @@ export class Leadership {
     if (!this.#reads.underWay || !this.#tracker.quorumAnswered(this.#reads.round)) return
     // `sendDue` starts the next round: reads that arrive later in this turn join it.
     this.#readsReady.push(...this.#reads.confirm())
+    for (const progress of this.#tracker.progress.values()) {
+      progress.isSpareForReads = progress.readRound < this.#reads.round
+    }
   }
 }
 

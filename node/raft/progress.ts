@@ -44,6 +44,8 @@ export class Progress {
   commitSent: Index = 0
   /** The last commit was reached without this follower. Only the pace of its Appends depends on it. */
   isSpare = false
+  /** The same for the last read round, and the pace of its heartbeats. */
+  isSpareForReads = false
   /** How often in a row the follower denied an entry that it had acknowledged in this term. */
   denials = 0
   /** Send the next Append even without new entries or with a full window. */

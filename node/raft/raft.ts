@@ -153,10 +153,11 @@ export class Raft {
     return this.#role === 'leader' ? 0 : this.#campaign.elapsed
   }
 
-  /** As leader: the last commit did not need this follower. */
-  isSpare(peer: PeerId): boolean {
+  /** As leader: the last commit, or the last read round, did not need this follower. */
+  isSpare(peer: PeerId, what: 'commit' | 'read'): boolean {
     const progress = this.#tracker.progress.get(peer)
-    return progress?.state === 'replicate' && progress.isSpare
+    if (progress?.state !== 'replicate') return false
+    return what === 'commit' ? progress.isSpare : progress.isSpareForReads
   }
 
   // --- inputs -------------------------------------------------------------------------------------------------

@@ -8,11 +8,14 @@
  * Example: n1 leads, and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append.
  * If n2 stops, entry 8 is committed with n3 a few ms later, and from then on n2 is the spare one.
  *
+ * Heartbeats are held too, for a follower without which the last read round was confirmed, while rounds follow each other closely. Only
+ * the newest one leaves: its answer confirms all rounds before it.
+ *
  * An Append never waits beside or behind another frame: that may be the answer to a read which needs it.
  */
 import type { PeerFrame } from '../frames.ts'
 import { mark } from '../raft/marks.ts'
-import type { Append } from '../raft/messages.ts'
+import type { Append, Heartbeat } from '../raft/messages.ts'
 
 /** One wait. A link is busy when the next entries followed its last notice within this time. */
 export const HOLD_MS = 4
@@ -32,6 +35,8 @@ export class HeldAppends {
   #held: Append | null = null
   /** Waits of the held Append that have ended. */
   #waits = 0
+  #heartbeat: Heartbeat | null = null
+  #heartbeatMs = Number.NEGATIVE_INFINITY
   /** The timer runs on when an Append leaves early: setting one for each write would cost more. */
   #hasTimer = false
   #noticeMs = Number.NEGATIVE_INFINITY
@@ -46,8 +51,10 @@ export class HeldAppends {
     this.#send = send
   }
 
-  /** Takes the frames of a turn, in order. */
+  /** Takes the frames of a turn, in order. `isSpare`: for reads if they are a heartbeat, else for commits. */
   send(frames: readonly PeerFrame[], isSpare: boolean): void {
+    const heartbeat = heartbeatIn(frames)
+    if (heartbeat !== null) return this.#sendHeartbeat(heartbeat, isSpare)
     const next = frames.length === 1 ? appendIn(frames[0]) : null
     if (next === null) return this.#release(frames)
     const nowMs = this.#timers.nowMs()
@@ -65,7 +72,18 @@ export class HeldAppends {
   /** What is held is lost, as on a link that closes. */
   drop(): void {
     this.#held = null
+    this.#heartbeat = null
     this.#waits = 0
+  }
+
+  #sendHeartbeat(heartbeat: Heartbeat, isSpare: boolean): void {
+    const nowMs = this.#timers.nowMs()
+    const mayWait = isSpare && nowMs - this.#heartbeatMs < HOLD_MS
+    if (this.#heartbeat !== null) mark('heartbeats: a held one is replaced by the next')
+    this.#heartbeat = heartbeat
+    this.#heartbeatMs = nowMs
+    if (mayWait) this.#wait()
+    else this.#release([])
   }
 
   #wait(): void {
@@ -73,6 +91,7 @@ export class HeldAppends {
     this.#hasTimer = true
     this.#timers.wakeIn(HOLD_MS, () => {
       this.#hasTimer = false
+      if (this.#heartbeat !== null) return this.#release([])
       if (this.#held === null) return
       const isCommitting = this.#timers.nowMs() - this.#commitMs < HOLD_MS / 2
       if (isCommitting && ++this.#waits < WAITS_MAX) this.#wait()
@@ -89,10 +108,19 @@ export class HeldAppends {
   }
 
   #release(behind: readonly PeerFrame[]): void {
-    const message = this.#held
+    const frames: PeerFrame[] = []
+    if (this.#held !== null) frames.push({ type: 'raft', message: this.#held })
+    if (this.#heartbeat !== null) frames.push({ type: 'raft', message: this.#heartbeat })
+    for (const frame of behind) frames.push(frame)
     this.drop()
-    this.#send(message === null ? behind : [{ type: 'raft', message }, ...behind])
+    this.#send(frames)
   }
+}
+
+/** Null unless it is the only frame. */
+export function heartbeatIn(frames: readonly PeerFrame[]): Heartbeat | null {
+  const frame = frames.length === 1 ? frames[0] : undefined
+  return frame?.type === 'raft' && frame.message.type === 'heartbeat' ? frame.message : null
 }
 
 /** One Append that says what both do. Null: the second does not continue the first. */

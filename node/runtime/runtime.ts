@@ -25,7 +25,7 @@ import type { ClientAccess } from '../members/member-secret.ts'
 import { LIMITS, tickMsFor } from '../options/config.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { Save } from '../raft/ready.ts'
-import { type PeerIdentity, peerIdOf } from '../raft/types.ts'
+import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import { Replica } from '../replica/replica.ts'
 import type { UrgentEffects } from '../replica/replica-effects.ts'
@@ -54,6 +54,7 @@ import type { Link, PeerFrame, TransportEvents } from '../transport/transport.ts
 import { Admission } from './admission.ts'
 import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
+import { heartbeatIn } from './held-appends.ts'
 import { LeaderContact } from './leader-contact.ts'
 import { LeaderNews } from './leader-news.ts'
 import { LogLoader } from './log-loader.ts'
@@ -97,6 +98,8 @@ export class Runtime implements Service, TransportEvents {
   readonly #outbox: Outbox
   readonly #watches = new Watches()
   readonly #turns = new TurnWaits()
+  /** Of the last heartbeat that came. */
+  #readRound = 0
   #draining = false
   #cancelWake = (): void => {}
   #closed = false
@@ -297,8 +300,21 @@ export class Runtime implements Service, TransportEvents {
       this.#parts.streams?.receive(link.hello, frame)
     } else if (frame.type === 'report') {
       return this.#reports?.hear(this.#replica?.memberOf(peer) ?? null, frame.body)
-    } else this.#replica?.receive(peer, frame)
+    } else if (this.#replica !== null && this.#receive(this.#replica, peer, frame)) return
     this.#wake()
+  }
+
+  /** A read waits for the answer to a new round, so it leaves at once. True: the frame has changed nothing else, and needs no turn. */
+  #receive(replica: Replica, peer: PeerId, frame: PeerFrame): boolean {
+    const { raft } = replica
+    const { term, leader } = raft
+    replica.receive(peer, frame)
+    if (frame.type !== 'raft' || frame.message.type !== 'heartbeat') return false
+    if (frame.message.readRound === this.#readRound) return false
+    this.#readRound = frame.message.readRound
+    if (raft.term !== term || raft.leader !== leader || leader !== peer) return false
+    this.#drainUrgent(replica)
+    return raft.log.appliedIndex === raft.log.commitIndex
   }
 
   helloChanged(link: Link): void {
@@ -579,8 +595,10 @@ export class Runtime implements Service, TransportEvents {
   }
 
   #sendAndSave(replica: Replica, { frames, save }: UrgentEffects): void {
-    for (const [peer, list] of frames)
-      this.#outbox.heldFor(peer).send(list, replica.raft.isSpare(peer))
+    for (const [peer, list] of frames) {
+      const what = heartbeatIn(list) === null ? 'commit' : 'read'
+      this.#outbox.heldFor(peer).send(list, replica.raft.isSpare(peer, what))
+    }
     if (save !== null) this.#save(replica, save)
   }
 

@@ -7,11 +7,14 @@ import { HELD_BYTES_MAX, HeldAppends, HOLD_MS } from '../../../../node/runtime/h
 /** Four of them fill an Append that may wait. */
 const payload = new Uint8Array(HELD_BYTES_MAX / 4)
 
-/** `e34`: an Append with the entries 3 and 4. `n3`: the notice of the commit of 3. Behind them `'`: of the next term, `!`: all committed. */
+/** `e34`: an Append with the entries 3 and 4. `n3`: the notice of the commit of 3. `h3`: a heartbeat of read round 3. Behind them `'`: of the next term, `!`: all committed. */
 function frameOf(word: string): PeerFrame {
   if (word === 'other') return { type: 'forwardReply', replies: [] }
   const indexes = (word.match(/\d/g) ?? []).map(Number)
   const [last, term] = [Math.max(...indexes), word.endsWith("'") ? 2 : 1]
+  if (word[0] === 'h') {
+    return { type: 'raft', message: { type: 'heartbeat', term, commit: 0, readRound: last } }
+  }
   const all = indexes.map((index) => ({ term, index, kind: 'noop' as const, payload }))
   const [entries, commit] =
     word[0] === 'e' ? [all, word.endsWith('!') ? last : last - 1] : [[], last]
@@ -64,6 +67,12 @@ const CASES = [
   ['and before another frame', 'spare e1 e2 e3 other', 'e1 e23 other'],
   ['and when they are large', 'spare e1 e2 e3 e4 e5 e6', 'e1 e2345 e6'],
   ['nothing is left for the next link', 'spare e1 e2 drop pause other', 'e1 other'],
+  ['a spare follower gets the newest heartbeat', 'spare h1 h2 h3 pause', 'h1 h3'],
+  ['within one wait, while rounds go on', 'spare h1 h2 3 h3 1 h4', 'h1 h3'],
+  ['but rare heartbeats at once', 'spare h1 pause h2', 'h1 h2'],
+  ['a follower that is needed gets each', 'spare h1 h2 needed h3 h4', 'h1 h3 h4'],
+  ['a heartbeat leaves before another frame', 'spare h1 h2 other', 'h1 h2 other'],
+  ['and is not left for the next link', 'spare h1 h2 drop pause', 'h1'],
 ] as const
 
 for (const [name, script, expected] of CASES) {

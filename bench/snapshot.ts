@@ -161,6 +161,7 @@ async function give(keys: number, valueBytes: number): Promise<void> {
     new SnapshotTaking({
       storage,
       clusterId: CLUSTER,
+      logBytes: () => 0,
       durableIndex: () => Number.MAX_SAFE_INTEGER,
       checker: () => applied.checker(),
       taken: resolve,

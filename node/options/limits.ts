@@ -49,6 +49,9 @@ export const LIMITS = {
   snapshotLogBytes: 64 * 1024 * 1024,
   /** A restart reads the log into memory and applies it: a few seconds for this many bytes. */
   snapshotLogBytesMax: 256 * 1024 * 1024,
+  /** Beyond that, the log may have this many times the bytes of the last snapshot, up to the bound: a snapshot is written and read back whole. */
+  snapshotLargeLogFactor: 2,
+  snapshotLargeLogBytesMax: 768 * 1024 * 1024,
   /** Newest entries that stay in the log after a snapshot covers them: a follower that was briefly away, a second under full load, needs no snapshot. */
   snapshotTailEntries: 10_000,
   snapshotTailBytes: 16 * 1024 * 1024,

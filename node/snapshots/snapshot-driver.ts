@@ -101,6 +101,7 @@ export class SnapshotDriver {
       storage,
       clusterId,
       durableIndex: () => this.#replica?.raft.log.stableIndex ?? 0,
+      logBytes: () => this.#appliedLogBytes,
       checker: () => restorer('check'),
       unusable: (index, error) => this.#retryLater(index, error),
       taken: (info, captured) => this.#taken(info, captured),
@@ -278,13 +279,24 @@ export class SnapshotDriver {
 
   #hasEnoughBytes(logBytes: number, quota: Replica['quota']): boolean {
     const { limits, freeBytes } = this.#parts
-    if (logBytes >= limits.snapshotLogBytesMax) return true
+    const lastBytes = this.#newest?.sizeBytes ?? 0
+    const forLarge = Math.min(
+      limits.snapshotLargeLogFactor * lastBytes,
+      limits.snapshotLargeLogBytesMax,
+    )
+    const bytesMax = Math.max(limits.snapshotLogBytesMax, forLarge)
+    if (logBytes >= bytesMax) return true
     if (logBytes < limits.snapshotLogBytes) return false
     const { bytes } = quota.size
     // A long log must not take the room of the snapshot that would shorten it.
-    const hasRoom =
-      (freeBytes() ?? Number.POSITIVE_INFINITY) > limits.snapshotLogBytesMax + 2 * bytes
+    const hasRoom = (freeBytes() ?? Number.POSITIVE_INFINITY) > bytesMax + 2 * bytes
+    if (!hasRoom && logBytes >= limits.snapshotLogBytesMax) return true
     return logBytes >= bytes * (hasRoom ? limits.snapshotLogFactor : limits.snapshotLogShare)
+  }
+
+  get #appliedLogBytes(): number {
+    const log = this.#replica?.raft.log
+    return log === undefined ? 0 : log.payloadBytes - log.unappliedBytes
   }
 
   #take(replica: Replica): void {
@@ -296,8 +308,7 @@ export class SnapshotDriver {
       return
     }
     this.#needsAnother = false
-    const { payloadBytes, unappliedBytes } = replica.raft.log
-    this.#bytesAtCapture = payloadBytes - unappliedBytes
+    this.#bytesAtCapture = this.#appliedLogBytes
     this.#taking.start(captured)
   }
 

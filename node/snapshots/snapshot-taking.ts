@@ -1,6 +1,6 @@
 /**
  * Writes a snapshot of the applied state, piece by piece, while applying goes on: the state is captured copy-on-write in one turn,
- * and each piece is made only when the one before is written. It runs beside the saves of the log, so that no write waits for it.
+ * and pieces are made only when those before are written. It runs beside the saves of the log, so that no write waits for it.
  *
  * Then the whole file is read back, by the code that a start uses. A snapshot must never be reported before that: the log and the older
  * snapshot are removed then, and a snapshot that cannot be read would be all that is left.
@@ -12,6 +12,7 @@ import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { Captured } from '../replica/replica.ts'
 import type { SnapshotStatus } from '../service.ts'
 import type { StateRestorer } from '../state/applied-state.ts'
+import { PIECE_BYTES_MAX } from '../state/pieces.ts'
 import type {
   SnapshotInfo,
   SnapshotMeta,
@@ -21,11 +22,21 @@ import type {
 import { StorageError } from '../storage/storage.ts'
 import { loadState } from './snapshot-fetching.ts'
 
+/**
+ * The snapshot is written so many times as fast as the log grows, if the disk allows. The state keeps what it overwrites until then, so a
+ * slow snapshot costs memory.
+ */
+const PACE = 8
+/** Of the pieces that one turn makes: a few milliseconds. */
+const TURN_BYTES_MAX = 4 * 1024 * 1024
+
 export interface TakingParts {
   readonly storage: SnapshotStorage
   readonly clusterId: string
   /** The log of this node is durable up to here. */
   readonly durableIndex: () => Index
+  /** Of the applied entries in the log. */
+  readonly logBytes: () => number
   /** Restores a state from a file, only to check that it works. */
   readonly checker: () => StateRestorer
   /** The file is whole and durable, and was read back; `captured` is what it holds. */
@@ -35,7 +46,7 @@ export interface TakingParts {
   readonly unusable: (index: Index, error: StorageError) => void
 }
 
-/** A generator, so that an exception of the state machine at its first piece is caught in `#next` too. */
+/** A generator, so that an exception of the state machine at its first piece is caught in `#nextPiece` too. */
 function* piecesOf(captured: Captured): Generator<Uint8Array> {
   yield* captured.pieces()
 }
@@ -46,6 +57,10 @@ interface Taking {
   readonly writer: SnapshotWriter
   readonly pieces: Iterator<Uint8Array>
   bytes: number
+  /** Pieces that the writer has not answered yet. */
+  unanswered: number
+  /** When the last pieces were made. */
+  logBytes: number
   /** Every piece is written; the file is not finished before the log of this node is durable up to its index. */
   complete: boolean
   /** The file, while it is read back. */
@@ -80,6 +95,8 @@ export class SnapshotTaking {
       writer: storage.write(metaOf(clusterId, captured)),
       pieces: piecesOf(captured),
       bytes: 0,
+      unanswered: 0,
+      logBytes: this.#parts.logBytes(),
       complete: false,
       written: null,
       cancelCheck: () => {},
@@ -101,25 +118,38 @@ export class SnapshotTaking {
     this.#taking = null
   }
 
+  /** One piece, and more if the log has grown since the last ones. */
   #next(taking: Taking): void {
-    let next: IteratorResult<Uint8Array>
+    const logBytes = this.#parts.logBytes()
+    const dueBytes = Math.min(PACE * (logBytes - taking.logBytes), TURN_BYTES_MAX)
+    taking.logBytes = logBytes
+    for (let left = Math.max(1, Math.ceil(dueBytes / PIECE_BYTES_MAX)); left > 0; left--) {
+      const piece = this.#nextPiece(taking)
+      if (piece === null) break
+      const { length } = piece
+      taking.unanswered++
+      taking.writer.append(piece, (error) => {
+        if (this.#taking !== taking) return
+        if (error !== null) return this.#fail(error)
+        taking.bytes += length
+        if (--taking.unanswered === 0) this.#next(taking)
+      })
+    }
+    if (this.#taking !== taking || taking.unanswered > 0) return
+    taking.complete = true
+    this.#finish(taking)
+  }
+
+  /** Null behind the last one, and when the state cannot be written. */
+  #nextPiece(taking: Taking): Uint8Array | null {
     try {
-      next = taking.pieces.next()
+      const { value, done } = taking.pieces.next()
+      return done === true ? null : value
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error)
-      return this.#unusable(taking, new StorageError('corrupt-snapshot', why))
+      this.#unusable(taking, new StorageError('corrupt-snapshot', why))
+      return null
     }
-    const { value, done } = next
-    if (done === true) {
-      taking.complete = true
-      return this.#finish(taking)
-    }
-    taking.writer.append(value, (error) => {
-      if (this.#taking !== taking) return
-      if (error !== null) return this.#fail(error)
-      taking.bytes += value.length
-      this.#next(taking)
-    })
   }
 
   /** Rule 45: followers may commit entries before the leader's own disk has them. A crash would leave a gap behind the snapshot. */

@@ -41,7 +41,7 @@ export interface AppliedStateOptions {
  */
 export interface CapturedState {
   readonly index: Index
-  /** Call once. Lazy, so that other work runs between two pieces. A caller that stops early ends the iterator with `return`. */
+  /** Call once. Lazy, so that other work runs between two pieces. A piece is valid until the next one. A caller that stops early ends the iterator with `return`. */
   pieces(): Iterable<Uint8Array>
 }
 
@@ -85,6 +85,8 @@ const NOTHING = new Uint8Array(0)
 /** Of the answers to one entry. Behind so many bytes the large ones are left out. */
 const OUTCOMES_BYTES_MAX = 16 * 1024 * 1024
 const SMALL_OUTCOME_BYTES = 1024
+/** An entry with fewer commands has too few cache misses to overlap. */
+const PREFETCHED_MIN = 4
 const NO_COMMANDS: readonly Command[] = []
 const LOG_TIME = Uint8Array.of(0x74)
 
@@ -243,6 +245,9 @@ export class AppliedState {
   apply(entry: Entry, decoded?: readonly Command[]): readonly Uint8Array[] {
     const commands = decoded ?? (entry.kind === 'command' ? readCommands(entry) : NO_COMMANDS)
     this.#outcomeBytes = 0
+    if (commands.length >= PREFETCHED_MIN) {
+      this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
+    }
     const outcomes = commands.map((command) => this.#applyCommand(command))
     if (entry.kind === 'time') this.#advance(entry)
     if (entry.kind === 'configuration') {
@@ -333,7 +338,7 @@ export class AppliedState {
     }
     function* pieces(): Generator<Uint8Array> {
       try {
-        const records = measure(machine.pieces(), measured)
+        const records = measure(machine.lastPieces?.() ?? machine.pieces(), measured)
         yield* piecesOf(meta, [sessions.pieces(), records, keys.pieces()])
       } finally {
         machine.release?.()

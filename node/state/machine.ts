@@ -26,6 +26,8 @@ export interface StateMachine {
   readonly name?: string
   /** Runs one operation and returns its result. Malformed operations return a result too: they never throw. */
   apply(operation: Uint8Array): Uint8Array
+  /** @internal These operations may be applied next. It changes nothing: the machine may load their data into the CPU's cache. */
+  prefetch?(operations: readonly Uint8Array[]): void
   /**
    * Leaves out the next `count` numbers that the machine would give out, such as revisions. Another copy of this state may have given
    * them out already (reseed.ts). A counter that is below `floor` may continue from there instead: the floor rises with the wall clock.
@@ -89,6 +91,8 @@ export interface StateMachine {
    * change. Other work runs between two pieces, so each should be quick to make (64 KiB, say). The next piece may use the same memory.
    */
   pieces(): Iterable<Uint8Array>
+  /** @internal As `pieces`, of a clone that is only released afterwards: the original may stop copying what it has given. */
+  lastPieces?(): Iterable<Uint8Array>
   /** Makes another machine of this kind from pieces; the present state does not matter and stays. */
   restorer(): Restorer
   /**

@@ -16,6 +16,7 @@ export const PIECE_BYTES_MAX = 64 * 1024 - 1
 /** Far above any entry or reply in a frame: a record that claims more is damaged. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
+const NOTHING = new Uint8Array(0)
 const WHOLE = 0
 const FIRST = 1
 const MORE = 2
@@ -23,32 +24,36 @@ const FIRST_HEADER_BYTES = 1 + 4
 
 /**
  * Each piece has the byte `part` in front, which is not for the joiner. Lazily: a record is asked for only when the pieces before it
- * are taken.
+ * are taken. A piece is valid until the next one: new arrays would be as much garbage as the state has bytes.
  */
 export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Generator<Uint8Array> {
-  // Of the same size each time, so that the writers use one buffer again and again.
-  const begin = (type: number) => new ByteWriter(1 + PIECE_BYTES_MAX).u8(part).u8(type)
+  let piece = new ByteWriter(NOTHING)
+  const begin = (type: number): ByteWriter => {
+    piece = new ByteWriter(piece.room).u8(part).u8(type)
+    return piece
+  }
   const hasRoom = (bytes: number) => piece.length + 4 + bytes <= 1 + PIECE_BYTES_MAX
-  let piece = begin(WHOLE)
+  begin(WHOLE)
   for (const record of records) {
     if (record.length > RECORD_BYTES_MAX) throw new Error(`bug: a record of ${record.length} bytes`)
     if (!hasRoom(record.length) && piece.length > 2) {
-      yield piece.finish()
-      piece = begin(WHOLE)
+      yield piece.since(0)
+      begin(WHOLE)
     }
     if (hasRoom(record.length)) {
       piece.bytes(record)
       continue
     }
     const first = PIECE_BYTES_MAX - FIRST_HEADER_BYTES
-    yield begin(FIRST).u32(record.length).raw(record.subarray(0, first)).finish()
+    yield begin(FIRST).u32(record.length).raw(record.subarray(0, first)).since(0)
     for (let at = first; at < record.length; at += PIECE_BYTES_MAX - 1) {
       yield begin(MORE)
         .raw(record.subarray(at, at + PIECE_BYTES_MAX - 1))
-        .finish()
+        .since(0)
     }
+    begin(WHOLE)
   }
-  if (piece.length > 2) yield piece.finish()
+  if (piece.length > 2) yield piece.since(0)
 }
 
 /**

@@ -6,13 +6,16 @@ import type { Disk, DiskFile } from './disk.ts'
 import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
 import type { StorageError } from './storage.ts'
 
-/** A write takes parts until it has this many bytes. */
+/** A write waits until it has this many bytes. By default it takes no further part then. */
 const GATHERED_BYTES = 512 * 1024
 /**
  * The largest possible write when no part is larger than `GATHERED_BYTES`. Every write before the last was synced, so after a crash only
  * this much at the end of the file is in doubt.
  */
 export const IN_DOUBT_BYTES = 2 * GATHERED_BYTES
+
+/** Parts of about this size are copied into arrays that are used again: new ones would be as much garbage as the file has bytes. */
+const SPARE_BYTES = 64 * 1024
 
 type Done = (error: StorageError | null) => void
 
@@ -22,8 +25,11 @@ export class GrowingFile {
   /** Where the next write goes. */
   #position: number
   #parts: Uint8Array[] = []
+  readonly #spares: Uint8Array[] = []
   /** Of the parts, and of the write under way. */
   #unwrittenBytes = 0
+  /** A write takes parts until it has this many bytes. */
+  readonly #writeBytes: number
   #isBusy = true
   /** Waiting for room for more. */
   readonly #waiters: Done[] = []
@@ -38,8 +44,10 @@ export class GrowingFile {
     disk: Disk,
     path: string,
     from: { readonly head: Uint8Array } | { readonly at: number },
+    writeBytes = GATHERED_BYTES,
   ) {
     this.#disk = disk
+    this.#writeBytes = writeBytes
     if ('head' in from) {
       this.#position = from.head.length
       disk.allocate(path, from.head, from.head.length, (error, file) => {
@@ -53,14 +61,14 @@ export class GrowingFile {
     disk.soon(() => this.#ended(null))
   }
 
-  /** The parts must not change any more. `done` when there is room for more, in a later turn; a failure may show only then. */
+  /** Copies the parts. `done` when there is room for more, in a later turn; a failure may show only then. */
   append(parts: readonly Uint8Array[], done: Done): void {
     if (this.#closing !== 'no') throw new Error('bug: append after close')
     this.#waiters.push(done)
     if (this.#error === null) {
       for (const part of parts) this.#unwrittenBytes += part.length
       if (this.#unwrittenBytes > UNWRITTEN_BYTES_MAX) throw new Error('bug: too much is unwritten')
-      this.#parts.push(...parts)
+      for (const part of parts) this.#parts.push(this.#copyOf(part))
       this.#write(GATHERED_BYTES)
     }
     if (this.#hasRoom) this.#disk.soon(() => this.#answer(this.#waiters))
@@ -89,6 +97,13 @@ export class GrowingFile {
     return this.#error !== null || this.#unwrittenBytes < GATHERED_BYTES
   }
 
+  #copyOf(part: Uint8Array): Uint8Array {
+    if (part.length < SPARE_BYTES / 2 || part.length > SPARE_BYTES) return new Uint8Array(part)
+    const spare = this.#spares.pop() ?? new Uint8Array(SPARE_BYTES)
+    spare.set(part)
+    return spare.subarray(0, part.length)
+  }
+
   #write(bytesMin: number): void {
     const file = this.#file
     if (this.#isBusy || file === null || this.#error !== null) return
@@ -96,13 +111,16 @@ export class GrowingFile {
     const taken: Uint8Array[] = []
     let size = 0
     for (const part of this.#parts) {
-      if (size >= GATHERED_BYTES) break
+      if (size >= this.#writeBytes) break
       taken.push(part)
       size += part.length
     }
     this.#parts.splice(0, taken.length)
     this.#isBusy = true
     file.write(taken, this.#position, (error) => {
+      for (const { buffer } of taken) {
+        if (buffer.byteLength === SPARE_BYTES) this.#spares.push(new Uint8Array(buffer))
+      }
       this.#unwrittenBytes -= size
       this.#position += size
       this.#ended(error)

@@ -124,10 +124,9 @@ export class Receiving {
     }
     this.#position += bytes.length
     this.#hash?.update(bytes)
-    const copy = Uint8Array.from(bytes)
     const parts: Uint8Array[] = []
-    for (let at = 0; at < copy.length; at += PART_BYTES_MAX) {
-      parts.push(copy.subarray(at, at + PART_BYTES_MAX))
+    for (let at = 0; at < bytes.length; at += PART_BYTES_MAX) {
+      parts.push(bytes.subarray(at, at + PART_BYTES_MAX))
     }
     this.#file.append(parts, (failure) => {
       if (failure !== null) this.#fail(failure)

@@ -17,6 +17,9 @@ import {
 } from './snapshots.ts'
 import type { StorageError } from './storage.ts'
 
+/** A busy event loop starts one write a turn, and the snapshot must outrun the log. An unfinished file is never continued, so any size is safe. */
+const WRITE_BYTES = 4 * 1024 * 1024
+
 type Done = (error: StorageError | null) => void
 type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 
@@ -54,7 +57,7 @@ export class Writing implements SnapshotWriter {
     this.#hash.update(bytes)
     this.#sizeBytes = bytes.length
     this.#checksum = checksum
-    this.#file = new GrowingFile(disk, place.path, { head: bytes })
+    this.#file = new GrowingFile(disk, place.path, { head: bytes }, WRITE_BYTES)
   }
 
   append(piece: Uint8Array, done: Done): void {

@@ -70,7 +70,7 @@ export interface SnapshotSink {
 
 /** `done` is called in the order of the calls. After a failure every further call fails with the same error, and nothing is left on disk. */
 export interface SnapshotWriter {
-  /** A piece keeps its boundaries: `load` gives back the same. 1 byte to 16 MiB; not to be changed any more. `done` when there is room for more. */
+  /** A piece keeps its boundaries: `load` gives back the same. 1 byte to 16 MiB; it is copied. `done` when there is room for more. */
   append(piece: Uint8Array, done: (error: StorageError | null) => void): void
   /** The file is there, durable and whole, or not at all. */
   finish(done: (error: StorageError | null, info: SnapshotInfo | null) => void): void

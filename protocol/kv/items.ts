@@ -50,18 +50,18 @@ export function itemFrom(reader: ByteReader): KvItem {
 }
 
 /** Passes over what `itemFrom` would read, with the same checks, and makes no views. */
-export function skipItem(reader: ByteReader): Pick<KvItem, 'revision' | 'version'> {
+export function skipItem(reader: ByteReader): Pick<KvItem, 'revision' | 'version' | 'lease'> {
   const revision = reader.u64()
   reader.u64()
   const version = reader.u64()
-  reader.u64()
+  const lease = reader.u64()
   const mediaBytes = reader.u8()
   const keyBytes = reader.u32()
   const valueBytes = reader.u32()
   reader.skip(keyBytes)
   readAscii(reader, mediaBytes)
   reader.skip(valueBytes)
-  return { revision, version }
+  return { revision, version, lease }
 }
 
 /** The longest `Content-Type` that is kept. */

@@ -372,6 +372,7 @@ function drawSnapshotLimits(dice: Dice, { diskUsMin }: SimOptions): Partial<Runt
     snapshotSendIdleMs: dice.pick([1000, 30_000]),
     snapshotLogShare: dice.pick([0, 0, 0.5]),
     snapshotLogBytesMax: dice.pick([3000, 256 << 20]),
+    snapshotLargeLogBytesMax: 0,
     snapshotLogFactor: dice.pick([0, 0, 8]),
   }
 }

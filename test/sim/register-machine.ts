@@ -93,7 +93,15 @@ export class RegisterMachine implements StateMachine {
   }
 
   pieces(): Iterable<Uint8Array> {
-    const pieces = this.#records()
+    return this.#piecesOf(this.#items.pieces())
+  }
+
+  lastPieces(): Iterable<Uint8Array> {
+    return this.#piecesOf(this.#items.lastPieces())
+  }
+
+  #piecesOf(items: Iterable<Uint8Array>): Iterable<Uint8Array> {
+    const pieces = this.#records(items)
     return this.#spoiling?.spoils() === true
       ? [SPOILED, ...Array.from(pieces, (piece) => piece.slice())]
       : pieces
@@ -111,9 +119,9 @@ export class RegisterMachine implements StateMachine {
     }
   }
 
-  *#records(): Iterable<Uint8Array> {
+  *#records(items: Iterable<Uint8Array>): Iterable<Uint8Array> {
     if (this.#passenger !== null) yield this.#passenger.record
-    yield* this.#items.pieces()
+    yield* items
   }
 }
 

@@ -1,8 +1,8 @@
 /**
- * Knows the clones of one map or history, and holds the old bytes of the blocks that the original has changed since. Pure.
+ * Knows the clones of one map or history, and holds the old bytes of what the original has changed since. Pure.
  *
- * Under load every block changes while a snapshot is written, so the state is in memory twice. The C library would keep that memory until the
- * process ends. So the original stays where it is, and the copies go into a resizable buffer, whose pages return to the system when it shrinks.
+ * Under load much changes while a snapshot is written, and the C library would keep the memory of the copies until the process ends.
+ * So the original stays where it is, and the copies go into a resizable buffer, whose pages return to the system when it shrinks.
  */
 /// <reference lib="es2024.arraybuffer" />
 
@@ -22,6 +22,15 @@ export class Clones {
 
   get isEmpty(): boolean {
     return this.#count === 0
+  }
+
+  get count(): number {
+    return this.#count
+  }
+
+  /** Of all copies. */
+  get bytes(): number {
+    return this.#plainBytes + this.#usedBytes
   }
 
   has(clone: object): boolean {
@@ -45,16 +54,22 @@ export class Clones {
 
   /** Only clones may keep the copy. */
   copyOf(bytes: Uint8Array): Uint8Array {
-    const end = this.#usedBytes + bytes.length
+    const copy = this.roomFor(bytes.length)
+    copy.set(bytes)
+    return copy
+  }
+
+  /** Only clones may keep it. */
+  roomFor(length: number): Uint8Array {
+    const start = this.#usedBytes
+    const end = start + length
     if (this.#plainBytes < PLAIN_BYTES || end > BUFFER_BYTES_MAX) {
-      this.#plainBytes += bytes.length
-      return bytes.slice()
+      this.#plainBytes += length
+      return new Uint8Array(length)
     }
     this.#buffer ??= new ArrayBuffer(0, { maxByteLength: BUFFER_BYTES_MAX })
     if (end > this.#buffer.byteLength) this.#buffer.resize(Math.ceil(end / STEP_BYTES) * STEP_BYTES)
-    const copy = new Uint8Array(this.#buffer, this.#usedBytes, bytes.length)
-    copy.set(bytes)
     this.#usedBytes = end
-    return copy
+    return new Uint8Array(this.#buffer, start, length)
   }
 }

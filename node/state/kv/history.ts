@@ -21,6 +21,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { hashViewed, type Lanes, MultisetHash, viewOf } from '../hash.ts'
 import { Clones } from './clones.ts'
+import type { Encoded, PackedItem } from './packed-item.ts'
 
 /** Used when the cluster's settings name no limit. */
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
@@ -37,14 +38,11 @@ interface Block {
   readonly lanes: Lanes
   readonly lastRevision: number
   /** No clone shares a block that has the present token of its history. */
-  readonly owner: object
+  owner: object
 }
 
-/** An item as clients get it, and the hash of these bytes. */
-export interface Encoded {
-  readonly encoded: Uint8Array
-  readonly lanes: Lanes
-}
+/** The item that a change replaces. */
+type Previous = Pick<PackedItem, 'bytes' | 'lanes' | 'writeTo'>
 
 /** One event as it lies in the history: views, valid until the next change. */
 export interface Change {
@@ -61,6 +59,8 @@ export interface Change {
 export class History {
   #blocks: Block[]
   #owner: object = {}
+  /** Of a clone: the token that its original got then. */
+  readonly #ownerOfOriginal: object | null = null
   readonly #clones: Clones
   /** A forgotten block, to write the next one into: new memory would cost more than all the rest. */
   #spare: Uint8Array | null = null
@@ -89,6 +89,7 @@ export class History {
     this.#clones = from === undefined ? new Clones() : from.#clones
     if (from === undefined) return
     from.#owner = {}
+    this.#ownerOfOriginal = from.#owner
     this.#clones.add(this)
   }
 
@@ -132,29 +133,27 @@ export class History {
     this.#firstRevision = revision + 1
   }
 
-  /** Returns the encoded item, a view that is valid until the next change, and its hash. */
-  append(type: KvEvent['type'], item: KvItem, previous: Encoded | null): Encoded {
+  /** Returns the encoded item, which is valid until the next change. */
+  append(type: KvEvent['type'], item: KvItem, previous: Previous | null): Encoded {
     const { key, value, mediaType } = item
     const itemBytes = ITEM_HEADER_BYTES + key.length + mediaType.length + value.length
-    const before = previous?.encoded ?? NOTHING
-    const bytes = 4 + 1 + itemBytes + before.length
+    const bytes = 4 + 1 + itemBytes + (previous?.bytes ?? 0)
     if (this.#open.length + bytes > BLOCK_BYTES) this.#seal(bytes)
     const open = this.#open
     const itemStart = writeEventHead(open.u32(bytes - 4), type)
     writeItem(open, item)
-    const encoded = open.since(itemStart)
     if (this.#viewed?.room !== open.room)
       this.#viewed = { room: open.room, view: viewOf(open.room) }
     const lanes = hashViewed(this.#viewed.view, itemStart, itemStart + itemBytes)
     this.#count(lanes)
     if (previous !== null) {
-      open.raw(before)
+      previous.writeTo(open)
       this.#count(previous.lanes)
     }
     this.#lastRevision = item.revision
     this.#bytes += bytes
     if (this.#bytes > this.#bytesMax) this.#forget()
-    return { encoded, lanes }
+    return { bytes: open.room, start: itemStart, end: itemStart + itemBytes, lanes }
   }
 
   #count(lanes: Lanes): void {
@@ -252,9 +251,15 @@ export class History {
 
   // --- snapshots ------------------------------------------------------------------------------------------------
 
-  /** The blocks, for `read`. Called on a clone that does not change. Each is valid until the original changes. */
-  *pieces(): Generator<Uint8Array> {
-    for (const { bytes } of this.#blocks) yield bytes
+  /**
+   * The blocks, for `read`. Called on a clone that does not change. Each is valid until the original changes. `isLastUse`: the original
+   * need not copy the blocks that were given.
+   */
+  *pieces(isLastUse = false): Generator<Uint8Array> {
+    for (const block of this.#blocks) {
+      yield block.bytes
+      if (isLastUse && this.#clones.count === 1) block.owner = this.#ownerOfOriginal ?? block.owner
+    }
     if (this.#open.length > 0) yield this.#open.since(0)
   }
 

@@ -32,7 +32,7 @@ import {
   type Turn,
   type TurnRequest,
 } from '../../../protocol/protocol.ts'
-import { hashItem, MultisetHash } from '../hash.ts'
+import { hashBytes, hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf } from './costs.ts'
 import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
@@ -47,6 +47,8 @@ import { transact } from './transactions.ts'
 import { runWide } from './wide-operations.ts'
 
 const NOTHING = new Uint8Array(0)
+/** Fewer keys stay in the CPU's cache. */
+const PREFETCH_KEYS_MIN = 50_000
 const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {
@@ -150,6 +152,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(keyspace, decoded))
   }
 
+  prefetch(operations: readonly Uint8Array[]): void {
+    if (this.size < PREFETCH_KEYS_MIN) return
+    this.#keyspace.items.prefetch(operations.map(hashOfPlainKey))
+  }
+
   /** Null for every other operation, and for a malformed one. */
   #etcdRequestIn(operation: Uint8Array): EtcdRequest | null {
     if (operation[0] !== ETCD_CODE || this.#keyspace.level < ETCD_LEVEL) return null
@@ -226,7 +233,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
   // --- snapshots ------------------------------------------------------------------------------------------------
 
   pieces(): Generator<Uint8Array> {
-    return piecesOf(this.#keyspace)
+    return piecesOf(this.#keyspace, false)
+  }
+
+  lastPieces(): Generator<Uint8Array> {
+    return piecesOf(this.#keyspace, true)
   }
 
   /** Makes a new machine; this one is not touched. */
@@ -250,4 +261,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
       },
     }
   }
+}
+
+/** Of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts). Of any other, a number without a meaning. */
+function hashOfPlainKey(operation: Uint8Array): number {
+  const keyAt = 1 + 1 + 4
+  const end = keyAt + (operation[keyAt - 1] ?? 0)
+  return operation[1] === 0 && end <= operation.length ? hashBytes(operation, keyAt, end).a : 0
 }

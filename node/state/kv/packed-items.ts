@@ -1,48 +1,39 @@
 /**
- * An ordered map of items, packed into blocks of bytes: a million small items are some ten thousand objects, not millions, so that
- * they take little more memory than their bytes and the garbage collector has nothing to walk. Copy-on-write by block: a clone costs
- * nothing, and a shared block is copied before it changes. The original keeps its memory, and the clones get the copy (clones.ts). Pure.
- *
- * A block is a run of items in the order of their keys, without gaps:
- *   i32 lane a, i32 lane b (the hash of the rest), the item as clients get it (writeItem in protocol/kv/items.ts)
+ * An ordered map of items, packed into blocks of bytes (block.ts): a million small items are some ten thousand objects, not millions, so
+ * that they take little more memory than their bytes and the garbage collector has nothing to walk. A clone costs nothing, because it shares
+ * the blocks. The original goes on changing them in place, and keeps for its clones what it has overwritten (undo-log.ts). Pure.
  *
  * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first low key is empty, and its block
- * is always there. A block of more than one item has at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
+ * is always there. A block of more than one item needs at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
  *
  * Two ways lead to a key: the place where it was last seen (key-places.ts), and the ordered search for the block that holds it.
  */
-import { compareBytes, setU32 } from '../../../protocol/bytes.ts'
-import { ITEM_HEADER_BYTES, type KeyRange, type KvItem } from '../../../protocol/protocol.ts'
+import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
+import { ITEM_HEADER_BYTES, type KeyRange } from '../../../protocol/protocol.ts'
 import { hashBytes, type Lanes, MultisetHash } from '../hash.ts'
 import { createOrderedMap, type OrderedMap } from '../ordered-map.ts'
+import { BLOCK_BYTES_MAX, Block, DIRECTORY_ENTRY_BYTES } from './block.ts'
 import { Clones } from './clones.ts'
-import type { Encoded } from './history.ts'
 import { KeyPlaces } from './key-places.ts'
+import {
+  type Encoded,
+  keyOfEncoded,
+  maskOf,
+  type PackedItem,
+  pack,
+  packedBytesOf,
+} from './packed-item.ts'
+import { UndoLog } from './undo-log.ts'
 
-/** Moving this many bytes costs less than the rest of a write; smaller blocks would cost more memory for themselves. */
-const BLOCK_BYTES_MAX = 8 * 1024
 /** A smaller block is merged with a neighbour that has room, so that deleting gives memory back. */
 const BLOCK_BYTES_MIN = BLOCK_BYTES_MAX / 4
-const HASH_BYTES = 4 + 4
-const HEADER_BYTES = HASH_BYTES + ITEM_HEADER_BYTES
-const TWO_32 = 0x1_0000_0000
+/** A block that has shrunk keeps its memory until it has so many times what it needs. */
+const ROOM_TIMES_MAX = 2
 const LOWEST = new Uint8Array(0)
-/** Of a place in `KeyPlaces`: the place in the block. The other bits are the number of the block. No block has 2^9 items. */
-const PLACE_BITS = 9
-
-/** Only the map with the same token changes a block in place. */
-type Owner = object
-
-interface Block {
-  readonly owner: Owner
-  bytes: Uint8Array
-  /** Bytes used; the rest is room. */
-  used: number
-  /** Where each item begins. */
-  readonly starts: number[]
-}
-
-const NO_BLOCK: Block = { owner: {}, bytes: LOWEST, used: 0, starts: [] }
+/** Of a place in `KeyPlaces`: the place in the block. The other bits are the number of the block. No block has 2^10 items. */
+const PLACE_BITS = 10
+const PLACE_MASK = (1 << PLACE_BITS) - 1
+const NO_BLOCK = new Block({})
 
 /** Where a key is, or where it belongs. Valid until the next change of the map. */
 export interface Place {
@@ -56,65 +47,6 @@ export interface Place {
   readonly at: number
 }
 
-/** An item where it lies. Key, value and `encoded` are views: valid until the next change of the map or of its original. */
-export class PackedItem implements KvItem {
-  readonly #bytes: Uint8Array
-  readonly #start: number
-
-  constructor(bytes: Uint8Array, start: number) {
-    this.#bytes = bytes
-    this.#start = start
-  }
-
-  get key(): Uint8Array {
-    const start = this.#start + HEADER_BYTES
-    return this.#bytes.subarray(start, start + keyBytesAt(this.#bytes, this.#start))
-  }
-
-  get value(): Uint8Array {
-    const end = this.#start + this.bytes
-    return this.#bytes.subarray(end - valueBytesAt(this.#bytes, this.#start), end)
-  }
-
-  get revision(): number {
-    return readU64(this.#bytes, this.#start + HASH_BYTES)
-  }
-
-  get createRevision(): number {
-    return readU64(this.#bytes, this.#start + HASH_BYTES + 8)
-  }
-
-  get version(): number {
-    return readU64(this.#bytes, this.#start + HASH_BYTES + 16)
-  }
-
-  get lease(): number {
-    return readU64(this.#bytes, this.#start + HASH_BYTES + 24)
-  }
-
-  get mediaType(): string {
-    const length = mediaBytesAt(this.#bytes, this.#start)
-    if (length === 0) return ''
-    const start = this.#start + HEADER_BYTES + keyBytesAt(this.#bytes, this.#start)
-    return String.fromCharCode(...this.#bytes.subarray(start, start + length))
-  }
-
-  /** As clients get it. */
-  get encoded(): Uint8Array {
-    return this.#bytes.subarray(this.#start + HASH_BYTES, this.#start + this.bytes)
-  }
-
-  get lanes(): Lanes {
-    const a = readU32(this.#bytes, this.#start) | 0
-    return { a, b: readU32(this.#bytes, this.#start + 4) | 0 }
-  }
-
-  /** What it takes in its block. */
-  get bytes(): number {
-    return itemBytesAt(this.#bytes, this.#start)
-  }
-}
-
 export class PackedItems {
   /** By the low key of a block: its number. */
   readonly #order: OrderedMap<number>
@@ -125,12 +57,17 @@ export class PackedItems {
   /** Of this map alone: a clone finds its keys in order until it has seen them. */
   readonly #places = new KeyPlaces()
   readonly #hash: MultisetHash
-  #owner: Owner = {}
   readonly #clones: Clones
+  /** Of the changes since its last clone was made, and the owner of the blocks that no clone shares. */
+  #undo: UndoLog
+  /** Of a clone: what its original changes. */
+  readonly #undoOfOriginal: UndoLog | null = null
   #size: number
   #contentBytes: number
   /** Reused by look-ups, which would otherwise allocate a pair each. */
   readonly #found: [Uint8Array, number] = [LOWEST, 0]
+  /** Never read. Without it the compiler would drop the reads of `prefetch`. */
+  readonly #prefetched = [0]
 
   constructor(from?: PackedItems) {
     this.#order = from === undefined ? createOrderedMap() : from.#order.clone()
@@ -140,12 +77,14 @@ export class PackedItems {
     this.#size = from === undefined ? 0 : from.#size
     this.#contentBytes = from === undefined ? 0 : from.#contentBytes
     this.#clones = from === undefined ? new Clones() : from.#clones
+    this.#undo = new UndoLog(this.#clones)
     if (from === undefined) {
-      this.#add(LOWEST, emptyBlock(this.#owner))
+      this.#add(LOWEST, new Block(this.#undo))
       return
     }
-    // Both sides now copy shared blocks before a change.
-    from.#owner = {}
+    // Neither side owns a block now.
+    from.#undo = new UndoLog(this.#clones)
+    this.#undoOfOriginal = from.#undo
     this.#clones.add(this)
   }
 
@@ -153,6 +92,7 @@ export class PackedItems {
   release(): void {
     this.#clones.remove(this)
     this.#blocks.length = 0
+    if (this.#clones.isEmpty) this.#undoOfOriginal?.clear()
   }
 
   get size(): number {
@@ -174,6 +114,11 @@ export class PackedItems {
     return this.#blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
   }
 
+  /** What its clones keep of items that it has changed. */
+  get keptBytes(): number {
+    return this.#clones.bytes
+  }
+
   /** Asserts the invariants above. Walks everything: for tests. */
   check(): void {
     let last: Uint8Array | null = null
@@ -181,23 +126,18 @@ export class PackedItems {
     for (const [low, number] of this.#order.entries(LOWEST)) {
       numbers.add(number)
       const block = this.#blockOf(number)
-      const { bytes, starts, used } = block
-      const isTooLarge = starts.length > 1 && used > BLOCK_BYTES_MAX
-      if (isTooLarge || used > bytes.length || (used === 0 && low.length > 0)) {
-        throw new Error(`bug: a block of ${starts.length} items and ${used} bytes`)
+      const { count, neededBytes } = block
+      const isTooLarge = count > 1 && neededBytes > BLOCK_BYTES_MAX
+      if (isTooLarge || neededBytes > block.bytes.length || (count === 0 && low.length > 0)) {
+        throw new Error(`bug: a block of ${count} items and ${neededBytes} bytes`)
       }
-      let end = 0
-      for (let i = 0; i < starts.length; i++) {
-        const item = itemAt(block, i)
-        const { key } = item
+      if (block.startOf(0) !== 0) throw new Error('bug: a block with bytes before its items')
+      for (let at = 0; at < count; at++) {
+        const { key } = block.itemAt(at)
         const follows = last === null || compareBytes(last, key) < 0
-        if (starts[i] !== end || !follows || compareBytes(low, key) > 0) {
-          throw new Error('bug: items out of place')
-        }
-        end += item.bytes
+        if (!follows || compareBytes(low, key) > 0) throw new Error('bug: items out of place')
         last = key
       }
-      if (end !== used) throw new Error('bug: a block with bytes between its items')
     }
     const count = 1 + this.#free.length + this.#order.size
     if (numbers.size !== count || this.#blocks.length !== count) {
@@ -208,59 +148,87 @@ export class PackedItems {
   find(key: Uint8Array): Place {
     const hash = hashBytes(key, 0, key.length).a
     const seen = this.#places.get(hash)
-    const known = this.#blocks[seen >>> PLACE_BITS]
-    if (known !== undefined) {
-      const hint = seen & ((1 << PLACE_BITS) - 1)
+    if (seen !== 0) {
+      const number = seen >>> PLACE_BITS
+      const known = this.#blockOf(number)
+      const hint = seen & PLACE_MASK
+      if (known.hasKeyAt(hint, key))
+        return { key, item: known.itemAt(hint), hash, number, at: hint }
       // Other items may have moved it within its block.
-      const at = isKeyAt(known, hint, key) ? hint : search(known, key)
-      if (at >= 0) return { key, item: itemAt(known, at), hash, number: seen >>> PLACE_BITS, at }
+      const at = known.search(key)
+      if (at >= 0) return this.#seen(key, hash, number, at)
     }
     const number = this.#numberOf(key)
-    const block = this.#blockOf(number)
-    const at = search(block, key)
-    if (at < 0) return { key, item: null, hash, number, at: ~at }
-    this.#note(hash, number, at)
-    return { key, item: itemAt(block, at), hash, number, at }
+    const at = this.#blockOf(number).search(key)
+    return at < 0 ? { key, item: null, hash, number, at: ~at } : this.#seen(key, hash, number, at)
+  }
+
+  /**
+   * Reads the items whose keys have these hashes, only so that they are in the CPU's cache. In a large map `find` waits for several cache
+   * misses, one after the other. Here each step is a short loop over all keys, whose misses overlap.
+   */
+  prefetch(hashes: readonly number[]): void {
+    const places = hashes.map((hash) => this.#places.get(hash))
+    const blocks = places.map((place) => this.#blocks[place >>> PLACE_BITS] as Block)
+    const starts = blocks.map((block, i) => block.startOf((places[i] as number) & PLACE_MASK))
+    let sum = 0
+    for (let i = 0; i < blocks.length; i++) sum += (blocks[i] as Block).touch(starts[i] as number)
+    this.#prefetched[0] = sum
   }
 
   /** Stores a copy of an item with this key, at the place that `find` has just returned. */
-  set({ key, item, hash, number, at }: Place, made: Encoded): void {
-    const before = item === null ? 0 : item.bytes
-    const after = HASH_BYTES + made.encoded.length
-    this.#count(item, -1)
+  set(place: Place, made: Encoded): void {
+    const { item, number, at } = place
+    const mask = maskOf(made)
     const present = this.#blockOf(number)
-    if (at > 0 && at === present.starts.length && present.used + after > BLOCK_BYTES_MAX) {
-      // So blocks end up full, not half full, when keys come in order, as from a snapshot.
-      const block = emptyBlock(this.#owner)
-      resize(block, 0, { before, after })
-      this.#count(store(block, 0, made), 1)
-      this.#note(hash, this.#add(key.slice(), block), 0)
-      return
+    const before = item === null ? 0 : present.bytesOf(at)
+    const after = packedBytesOf(made, mask)
+    const growth = item === null ? after + DIRECTORY_ENTRY_BYTES : after - before
+    const hasOthers = present.count > (item === null ? 0 : 1)
+    if (hasOthers && present.neededBytes + growth > BLOCK_BYTES_MAX) {
+      this.#split(place)
+      return this.set(this.find(place.key), made)
     }
-    this.#note(hash, number, at)
-    const block = this.#own(number)
-    resize(block, at, { before, after })
-    this.#count(store(block, at, made), 1)
-    if (block.used > BLOCK_BYTES_MAX) this.#split(number)
+    if (item === null) this.#note(place.hash, number, at)
+    else this.#discount(item)
+    const block = this.#resize(place, before, after)
+    pack(made, mask, block.bytes, block.startOf(at))
+    this.countOnly(made)
   }
 
   /** At the place that `find` has just returned. */
-  delete({ key, item, number, at }: Place): void {
+  delete(place: Place): void {
+    const { key, item, number, at } = place
     if (item === null) return
-    this.#count(item, -1)
-    const block = this.#own(number)
-    resize(block, at, { before: item.bytes, after: 0 })
+    this.#discount(item)
+    const block = this.#resize(place, this.#blockOf(number).bytesOf(at), 0)
     if (block.used >= BLOCK_BYTES_MIN) return
     this.#numberOf(key)
     const [low] = this.#found
-    if (block.used > 0 || low.length === 0) this.#merge(low, number)
+    if (block.count > 0 || low.length === 0) this.#merge(low, number)
     else this.#remove(low, number)
   }
 
+  /** Stores an item whose key is above all others, in a map that has been changed in no other way: for a snapshot that is loaded. */
+  append(made: Encoded): void {
+    const mask = maskOf(made)
+    const bytes = packedBytesOf(made, mask)
+    let block = this.#blockOf(this.#blocks.length - 1)
+    if (block.count > 0 && block.neededBytes + bytes + DIRECTORY_ENTRY_BYTES > BLOCK_BYTES_MAX) {
+      block.trim(1)
+      block = new Block(this.#undo, bytes < BLOCK_BYTES_MIN ? BLOCK_BYTES_MAX : 0)
+      this.#add(keyOfEncoded(made.bytes, made.start), block)
+    }
+    const start = block.used
+    block.resize(block.count, 0, bytes)
+    pack(made, mask, block.bytes, start)
+    this.countOnly(made)
+  }
+
   /** Counts and hashes an item with a new key, and does not store it: for a snapshot that is only checked. */
-  countOnly({ encoded, lanes }: Encoded): void {
+  countOnly({ start, end, lanes }: Encoded): void {
     this.#size++
-    this.#contentBytes += encoded.length - ITEM_HEADER_BYTES
+    this.#contentBytes += end - start - ITEM_HEADER_BYTES
     this.#hash.add(lanes)
   }
 
@@ -270,43 +238,58 @@ export class PackedItems {
     this.#numberOf(from)
     for (const [, number] of this.#order.entries(this.#found[0])) {
       const block = this.#blockOf(number)
-      const end = to === null ? block.starts.length : placeIn(block, to)
-      count += Math.max(0, end - (count === 0 ? placeIn(block, from) : 0))
-      if (end < block.starts.length || count > countMax) break
+      const end = to === null ? block.count : block.placeOf(to)
+      count += Math.max(0, end - (count === 0 ? block.placeOf(from) : 0))
+      if (end < block.count || count > countMax) break
     }
     return count
   }
 
   /** In order, from the first key that is not below `from`. Nothing may change the map until the end. */
   *entries(from: Uint8Array = LOWEST): Generator<PackedItem> {
-    let at = placeIn(this.#blockOf(this.#numberOf(from)), from)
+    let at = this.#blockOf(this.#numberOf(from)).placeOf(from)
     for (const [, number] of this.#order.entries(this.#found[0])) {
       const block = this.#blockOf(number)
-      for (; at < block.starts.length; at++) yield itemAt(block, at)
+      for (; at < block.count; at++) yield block.itemAt(at)
       at = 0
     }
   }
 
-  /** The encoded items of each block, side by side and in order. A run is a copy, valid until the next one. */
-  *runs(): Generator<Uint8Array> {
-    let run = new Uint8Array(0)
+  /**
+   * The encoded items of each block, side by side and in order. A run is a copy, valid until the next one. `isLastUse`: this clone gives
+   * up each block behind its run, so that the original need not keep its old items.
+   */
+  *runs(isLastUse: boolean): Generator<Uint8Array> {
+    const rebuilt = new Block(this.#undo)
+    let run = new ByteWriter()
     for (const [, number] of this.#order.entries(LOWEST)) {
-      const { bytes, used, starts } = this.#blockOf(number)
-      if (run.length < bytes.length) run = new Uint8Array(bytes.length)
-      run.set(bytes)
-      for (const [at, start] of starts.entries()) {
-        run.copyWithin(start - at * HASH_BYTES, start + HASH_BYTES, starts[at + 1] ?? used)
-      }
-      yield run.subarray(0, used - starts.length * HASH_BYTES)
+      const shared = this.#blocks[number] as Block
+      shared.past?.rebuild(rebuilt)
+      const block = shared.past === null ? shared : rebuilt
+      run = new ByteWriter(run.room)
+      block.writeTo(run)
+      if (isLastUse) this.#giveUp(number)
+      yield run.since(0)
     }
   }
 
-  #count(item: PackedItem | null, sign: 1 | -1): void {
-    if (item === null) return
-    this.#size += sign
-    this.#contentBytes += sign * (item.bytes - HEADER_BYTES)
-    if (sign > 0) this.#hash.add(item.lanes)
-    else this.#hash.remove(item.lanes)
+  #giveUp(number: number): void {
+    if (this.#undoOfOriginal === null || this.#clones.count > 1) return
+    const shared = this.#blocks[number] as Block
+    shared.past?.forget()
+    shared.owner = this.#undoOfOriginal
+    this.#blocks[number] = NO_BLOCK
+  }
+
+  #discount(item: PackedItem): void {
+    this.#size--
+    this.#contentBytes -= item.bytes - ITEM_HEADER_BYTES
+    this.#hash.remove(item.lanes)
+  }
+
+  #seen(key: Uint8Array, hash: number, number: number, at: number): Place {
+    this.#note(hash, number, at)
+    return { key, item: this.#blockOf(number).itemAt(at), hash, number, at }
   }
 
   /** Of the block that holds the key, or would. Its low key is in `#found`. */
@@ -316,25 +299,30 @@ export class PackedItems {
     return pair[1]
   }
 
+  /** A clone rebuilds a block that its original has changed. */
   #blockOf(number: number): Block {
-    return this.#blocks[number] as Block
-  }
-
-  /** A block that this map may change in place. */
-  #own(number: number): Block {
-    const block = this.#blockOf(number)
-    if (block.owner === this.#owner || this.#clones.isEmpty) return block
-    const own = this.#clones.has(this)
-      ? copyOf(block, 0, block.starts.length, this.#owner)
-      : this.#takeFromClones(block)
+    const block = this.#blocks[number] as Block
+    if (block.past === null) return block
+    const own = new Block(this.#undo)
+    block.past.rebuild(own)
     this.#blocks[number] = own
     return own
   }
 
-  #takeFromClones(shared: Block): Block {
-    const { bytes, used, starts } = shared
-    shared.bytes = this.#clones.copyOf(bytes.subarray(0, used))
-    return { owner: this.#owner, bytes, used, starts: starts.slice() }
+  /** As Block.resize, but no clone sees it, nor what is then written into the item. */
+  #resize({ number, at }: Place, before: number, after: number): Block {
+    let block = this.#blockOf(number)
+    if (!this.#clones.isEmpty) {
+      if (block.owner !== this.#undo) {
+        const isClone = this.#undoOfOriginal !== null
+        block = isClone ? Block.of(this.#undo, block) : this.#undo.takeOver(block)
+        this.#blocks[number] = block
+      }
+      this.#undo.note(block, at, before, after)
+    }
+    block.resize(at, before, after)
+    if (after < before) block.trim(ROOM_TIMES_MAX)
+    return block
   }
 
   /** Returns its number. */
@@ -351,21 +339,18 @@ export class PackedItems {
     this.#free.push(number)
   }
 
-  /**
-   * Cuts a block in the middle of its bytes. The right part is then small enough, because only one item has come; the left part may end
-   * with that item and need another cut.
-   */
-  #split(number: number): void {
+  /** Cuts the block that has no room at this place in the middle of its bytes. A large item may need further cuts. */
+  #split({ key, number, at }: Place): void {
     const block = this.#blockOf(number)
-    const count = block.starts.length
-    if (count < 2 || block.used <= BLOCK_BYTES_MAX) return
-    let at = 1
-    while (at < count - 1 && (block.starts[at] as number) < block.used / 2) at++
-    this.#blocks[number] = copyOf(block, 0, at, this.#owner)
-    const right = copyOf(block, at, count, this.#owner)
-    const rightNumber = this.#add(itemAt(block, at).key.slice(), right)
-    for (let i = 0; i < right.starts.length; i++) this.#note(hashOfKeyAt(right, i), rightNumber, i)
-    this.#split(number)
+    const { count, used } = block
+    // So blocks end up full, not half full, when keys come in order.
+    if (at === count) return void this.#add(key.slice(), new Block(this.#undo))
+    let cut = Math.min(1, count - 1)
+    while (cut < count - 1 && block.startOf(cut) < used / 2) cut++
+    this.#blocks[number] = Block.of(this.#undo, block, 0, cut)
+    const right = Block.of(this.#undo, block, cut)
+    const rightNumber = this.#add(block.itemAt(cut).key.slice(), right)
+    for (let i = 0; i < right.count; i++) this.#note(right.hashOfKeyAt(i), rightNumber, i)
   }
 
   #note(keyHash: number, number: number, at: number): void {
@@ -383,151 +368,12 @@ export class PackedItems {
   #join(number: number, [rightLow, rightNumber]: [Uint8Array, number]): boolean {
     const left = this.#blockOf(number)
     const right = this.#blockOf(rightNumber)
-    const used = left.used + right.used
     // Room is left, so that the next write does not split again.
-    if (used > BLOCK_BYTES_MAX / 2) return false
-    const bytes = new Uint8Array(roomFor(used))
-    bytes.set(left.bytes.subarray(0, left.used))
-    bytes.set(right.bytes.subarray(0, right.used), left.used)
-    const starts = [...left.starts, ...right.starts.map((start) => start + left.used)]
-    this.#blocks[number] = { owner: this.#owner, bytes, used, starts }
+    if (left.neededBytes + right.neededBytes > BLOCK_BYTES_MAX / 2) return false
+    const joined = Block.of(this.#undo, left)
+    joined.append(right)
+    this.#blocks[number] = joined
     this.#remove(rightLow, rightNumber)
     return true
   }
-}
-
-function emptyBlock(owner: Owner): Block {
-  return { owner, bytes: LOWEST, used: 0, starts: [] }
-}
-
-/** Room in steps: growing by each item's size would copy the block at each write. */
-function roomFor(bytes: number): number {
-  const step = bytes <= BLOCK_BYTES_MAX ? BLOCK_BYTES_MAX / 8 : 64
-  return Math.ceil(bytes / step) * step
-}
-
-/** The items [from, to) in a block of their own. */
-function copyOf(block: Block, from: number, to: number, owner: Owner): Block {
-  const start = block.starts[from] ?? block.used
-  const used = (block.starts[to] ?? block.used) - start
-  const bytes = new Uint8Array(roomFor(used))
-  bytes.set(block.bytes.subarray(start, start + used))
-  const starts = block.starts.slice(from, to)
-  for (let i = 0; i < starts.length; i++) starts[i] = (starts[i] as number) - start
-  return { owner, bytes, used, starts }
-}
-
-/** Gives the item at `at` room for `after` bytes where it had `before`. 0: there is no such item. */
-function resize(
-  block: Block,
-  at: number,
-  { before, after }: { readonly before: number; readonly after: number },
-): void {
-  if (before === after) return
-  const { starts } = block
-  const start = starts[at] ?? block.used
-  const used = block.used - before + after
-  const isMuchTooLarge = block.bytes.length > 2 * roomFor(used)
-  if (used > block.bytes.length || isMuchTooLarge) {
-    // Keys that come in order fill a block at its end, and each smaller array would be garbage at once.
-    const isFilling = at > 0 && at === starts.length
-    const grown = new Uint8Array(roomFor(isFilling ? Math.min(2 * used, BLOCK_BYTES_MAX) : used))
-    grown.set(block.bytes.subarray(0, start))
-    grown.set(block.bytes.subarray(start + before, block.used), start + after)
-    block.bytes = grown
-  } else block.bytes.copyWithin(start + after, start + before, block.used)
-  block.used = used
-  if (before === 0) starts.splice(at, 0, start)
-  else if (after === 0) starts.splice(at, 1)
-  for (let i = after === 0 ? at : at + 1; i < starts.length; i++) {
-    starts[i] = (starts[i] as number) + after - before
-  }
-}
-
-function store(block: Block, at: number, { encoded, lanes }: Encoded): PackedItem {
-  const { bytes } = block
-  const start = block.starts[at] as number
-  setU32(bytes, start, lanes.a)
-  setU32(bytes, start + 4, lanes.b)
-  bytes.set(encoded, start + HASH_BYTES)
-  return itemAt(block, at)
-}
-
-function itemAt({ bytes, starts }: Block, at: number): PackedItem {
-  return new PackedItem(bytes, starts[at] as number)
-}
-
-function hashOfKeyAt({ bytes, starts }: Block, at: number): number {
-  const start = starts[at] as number
-  const from = start + HEADER_BYTES
-  return hashBytes(bytes, from, from + keyBytesAt(bytes, start)).a
-}
-
-function isKeyAt({ bytes, starts }: Block, at: number, key: Uint8Array): boolean {
-  const start = starts[at]
-  return start !== undefined && compareAt(bytes, start, key) === 0
-}
-
-/** The place of the key, or the complement of the place where it belongs. */
-function search({ bytes, starts }: Block, key: Uint8Array): number {
-  let low = 0
-  let high = starts.length - 1
-  while (low <= high) {
-    const middle = (low + high) >>> 1
-    const order = compareAt(bytes, starts[middle] as number, key)
-    if (order === 0) return middle
-    if (order < 0) low = middle + 1
-    else high = middle - 1
-  }
-  return ~low
-}
-
-/** Of the first item whose key is not below this one. */
-function placeIn(block: Block, key: Uint8Array): number {
-  const at = search(block, key)
-  return at < 0 ? ~at : at
-}
-
-/** As compareBytes, of the key of the item at `start`, without making a view of it. */
-function compareAt(bytes: Uint8Array, start: number, key: Uint8Array): number {
-  const length = keyBytesAt(bytes, start)
-  const from = start + HEADER_BYTES
-  const shared = Math.min(length, key.length)
-  for (let i = 0; i < shared; i++) {
-    const difference = (bytes[from + i] as number) - (key[i] as number)
-    if (difference !== 0) return difference
-  }
-  return length - key.length
-}
-
-// The places of the lengths in an encoded item.
-
-function mediaBytesAt(bytes: Uint8Array, start: number): number {
-  return bytes[start + HASH_BYTES + 32] as number
-}
-
-function keyBytesAt(bytes: Uint8Array, start: number): number {
-  return readU32(bytes, start + HASH_BYTES + 33)
-}
-
-function valueBytesAt(bytes: Uint8Array, start: number): number {
-  return readU32(bytes, start + HASH_BYTES + 37)
-}
-
-function itemBytesAt(bytes: Uint8Array, start: number): number {
-  const content = keyBytesAt(bytes, start) + valueBytesAt(bytes, start)
-  return HEADER_BYTES + content + mediaBytesAt(bytes, start)
-}
-
-function readU32(bytes: Uint8Array, at: number): number {
-  const low =
-    ((bytes[at + 1] as number) << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number)
-  return (bytes[at] as number) * 0x100_0000 + low
-}
-
-/** A small integer stays one to the engine: `0 * TWO_32 + low` would not. */
-function readU64(bytes: Uint8Array, at: number): number {
-  const high = readU32(bytes, at)
-  const low = readU32(bytes, at + 4)
-  return high === 0 ? low : high * TWO_32 + low
 }

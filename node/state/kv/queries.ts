@@ -12,7 +12,7 @@ import {
   revisionMistake,
 } from '../../../protocol/protocol.ts'
 import type { Keyspace } from './keyspace.ts'
-import type { PackedItem } from './packed-items.ts'
+import type { PackedItem } from './packed-item.ts'
 import { View } from './view.ts'
 
 /** A list answer holds no more bytes than this, unless its first item alone is larger. */
@@ -75,7 +75,7 @@ export function rangePageOf(keyspace: Keyspace, query: RangeQuery): RangePage {
 /** As encodeKvGot, which would write each field again. The caller lets go of a small answer soon. */
 function answerOf(item: PackedItem | null): Uint8Array {
   if (item === null || item.bytes > BRIEF_BYTES_MAX) return encodeKvGot(item)
-  return encodeBriefly((writer, encoded) => void writer.u8(1).raw(encoded), item.encoded)
+  return encodeBriefly((writer, found) => found.writeTo(writer.u8(1)), item)
 }
 
 function keyOnly(item: KvItem): KvItem {

@@ -5,10 +5,11 @@
  *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts)
  */
 import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
-import { isSharedLease, itemFrom } from '../../../protocol/protocol.ts'
+import { isSharedLease, itemFrom, type KvItem, skipItem } from '../../../protocol/protocol.ts'
 import { hashViewed, viewOf } from '../hash.ts'
 import type { Keyspace } from './keyspace.ts'
 import { Leases } from './leases.ts'
+import { compareEncoded, keyOfEncoded } from './packed-item.ts'
 
 /** About the size of a snapshot's records, so that one piece holds each. A larger item has its own. */
 const RECORD_BYTES = 60 * 1024
@@ -20,12 +21,12 @@ const ETCD = 4
 
 const NOTHING = new Uint8Array(0)
 
-/** Of a clone that does not change. */
-export function* piecesOf(keyspace: Keyspace): Generator<Uint8Array> {
+/** Of a clone that does not change. `isLastUse`: as StateMachine.lastPieces. */
+export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uint8Array> {
   yield new ByteWriter().u8(LEASES).raw(keyspace.leases.encode()).finish()
   // One array for all records: new ones would be as much garbage as the state has bytes.
   let room: Uint8Array = NOTHING
-  for (const block of keyspace.history.pieces()) {
+  for (const block of keyspace.history.pieces(isLastUse)) {
     // No ByteWriter: once it has seen a view of a resizable buffer, the engine checks for one at each write.
     if (room.length <= block.length) room = new Uint8Array(1 + block.length)
     room[0] = HISTORY
@@ -33,7 +34,7 @@ export function* piecesOf(keyspace: Keyspace): Generator<Uint8Array> {
     yield room.subarray(0, 1 + block.length)
   }
   let items = new ByteWriter(room).u8(ITEMS)
-  for (const run of keyspace.items.runs()) {
+  for (const run of keyspace.items.runs(isLastUse)) {
     if (items.length > 1 && items.length + run.length > RECORD_BYTES) {
       yield items.since(0)
       items = new ByteWriter(items.room).u8(ITEMS)
@@ -57,7 +58,6 @@ export function pieceWriter(
   { isKept }: { isKept: boolean },
 ): { write(piece: Uint8Array): void; finish(): void } {
   let at = -1
-  let items = 0
   let last: Uint8Array | null = null
   const write = (piece: Uint8Array): void => {
     const reader = new ByteReader(piece)
@@ -70,38 +70,52 @@ export function pieceWriter(
     at = type
     if (type === LEASES) keyspace.leases = Leases.decode(reader.rest())
     else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
-    else if (type === END) readEnd(keyspace, reader, items)
+    else if (type === END) readEnd(keyspace, reader)
     else if (type === ETCD) readEtcd(keyspace, reader)
     else if (type !== ITEMS || reader.remaining === 0) throw new MalformedError('no items')
-    if (type !== ITEMS) return
-    const view = viewOf(piece)
-    while (reader.remaining > 0) {
-      const start = piece.length - reader.remaining
-      const item = itemFrom(reader)
-      const encoded = piece.subarray(start, piece.length - reader.remaining)
-      if (last !== null && compareBytes(last, item.key) >= 0) {
-        throw new MalformedError('keys are not in ascending order')
-      }
-      last = item.key
-      const isShared = isSharedLease(item.lease)
-      if (item.lease > 0 && !isShared && !keyspace.leases.has(item.lease)) {
-        throw new MalformedError('an item has a lease that is not there')
-      }
-      keyspace.revision = Math.max(keyspace.revision, item.revision)
-      if (isShared ? isKept : item.lease > 0) keyspace.leases.attach(item.lease, item.key)
-      if (isKept) keyspace.claims.add(item)
-      const lanes = hashViewed(view, start, reader.at)
-      if (isKept) keyspace.items.set(keyspace.items.find(item.key), { encoded, lanes })
-      else keyspace.items.countOnly({ encoded, lanes })
-      items++
-    }
-    // A copy, because the caller may reuse the piece.
-    last = (last as Uint8Array).slice()
+    if (type === ITEMS) last = readItems(keyspace, piece, { last, isKept })
   }
   const finish = (): void => {
     if (at !== END && at !== ETCD) throw new MalformedError('the last items are missing')
   }
   return { write, finish }
+}
+
+/** `last`: the key before this record. Returns its own last key. */
+function readItems(
+  keyspace: Keyspace,
+  record: Uint8Array,
+  { last, isKept }: { readonly last: Uint8Array | null; readonly isKept: boolean },
+): Uint8Array {
+  const view = viewOf(record)
+  const reader = new ByteReader(record, 1)
+  let before = 0
+  while (reader.remaining > 0) {
+    const start = reader.at
+    const { revision, lease } = skipItem(reader)
+    const follows =
+      before > 0
+        ? compareEncoded(record, before, start) < 0
+        : last === null || compareBytes(last, keyOfEncoded(record, start)) < 0
+    if (!follows) throw new MalformedError('keys are not in ascending order')
+    before = start
+    keyspace.revision = Math.max(keyspace.revision, revision)
+    if (lease > 0) attach(keyspace, itemFrom(new ByteReader(record, start)), isKept)
+    const end = reader.at
+    const made = { bytes: record, start, end, lanes: hashViewed(view, start, end) }
+    if (isKept) keyspace.items.append(made)
+    else keyspace.items.countOnly(made)
+  }
+  return keyOfEncoded(record, before)
+}
+
+function attach({ leases, claims }: Keyspace, item: KvItem, isKept: boolean): void {
+  const isShared = isSharedLease(item.lease)
+  if (!isShared && !leases.has(item.lease)) {
+    throw new MalformedError('an item has a lease that is not there')
+  }
+  if (isKept || !isShared) leases.attach(item.lease, item.key)
+  if (isKept) claims.add(item)
 }
 
 function readEtcd(keyspace: Keyspace, reader: ByteReader): void {
@@ -112,7 +126,8 @@ function readEtcd(keyspace: Keyspace, reader: ByteReader): void {
   keyspace.leaseIds.read(reader, keyspace.leases)
 }
 
-function readEnd(keyspace: Keyspace, reader: ByteReader, items: number): void {
+function readEnd(keyspace: Keyspace, reader: ByteReader): void {
+  const items = keyspace.items.size
   const count = reader.u64()
   const revision = reader.u64()
   if (revision < keyspace.revision) throw new MalformedError('a revision is from the future')

@@ -63,6 +63,7 @@ function captured(index: number, texts: readonly string[]): Captured {
 
 /** These pieces are no state: what reads them back only has to take them. */
 const UNCHECKED = {
+  logBytes: () => 0,
   checker: () => ({ write: () => {}, finish: () => null }) as unknown as StateRestorer,
   unusable: () => assert.unreachable('it can be read back'),
 }
@@ -441,6 +442,34 @@ taking('one piece is made at a time, and only when the one before is written', (
   assert.is(made, 1)
   later.step(1)
   assert.is(made, 2)
+})
+
+taking('pieces are made eight times as fast as the log grows, and at most 4 MiB at a time', () => {
+  const later = new Later()
+  let made = 0
+  let logBytes = 0
+  new SnapshotTaking({
+    storage: new MemorySnapshots({ soon: later.soon }),
+    clusterId: CLUSTER,
+    durableIndex: () => 9,
+    ...UNCHECKED,
+    logBytes: () => logBytes,
+    taken: () => {},
+    failed: () => {},
+  }).start({
+    ...captured(9, []),
+    *pieces() {
+      for (;;) yield Uint8Array.of(++made)
+    },
+  })
+  logBytes += 80_000
+  later.step(1)
+  assert.is(made, 1 + 10)
+  logBytes += 80_000_000
+  later.step(9)
+  assert.is(made, 1 + 10, 'the last of them is not written yet')
+  later.step(1)
+  assert.is(made, 1 + 10 + 65)
 })
 
 taking('the file is not whole before the log of this node is durable up to it', () => {

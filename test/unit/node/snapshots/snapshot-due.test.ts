@@ -3,12 +3,12 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { StorageError } from '../../../../node/storage/storage.ts'
-import { settled } from '../../../support/storage/snapshot-node.ts'
+import { type FollowerOptions, settled } from '../../../support/storage/snapshot-node.ts'
 
 const due = suite('a snapshot is due')
 
 /** A node with a snapshot at 20, and how many bytes that has. */
-function grown(limits: { readonly snapshotLogBytesMax?: number } = {}) {
+function grown(limits: FollowerOptions['limits'] = {}) {
   const lab = settled({ limits: { snapshotLogShare: 0.5, ...limits } })
   const [file] = lab.storage.files.whole.values()
   return { ...lab, half: Math.ceil((file?.info.sizeBytes ?? 0) / 2) }
@@ -27,11 +27,25 @@ due('when the log has grown by half of the last one, and by enough entries', () 
 })
 
 due('whatever the last one has cost, when the log has reached its bytes', () => {
-  const { growTo, files } = grown({ snapshotLogBytesMax: 40 })
+  const { growTo, files } = grown({ snapshotLogBytesMax: 10, snapshotLargeLogBytesMax: 40 })
   growTo(23, 10)
   assert.equal(files(), [20])
   growTo(24, 10)
   assert.equal(files(), [24])
+})
+
+due('behind a large one, when the log has twice its bytes, unless the disk has little room', () => {
+  const { growTo, files, storage } = grown({ snapshotLogBytesMax: 10 })
+  const [file] = storage.files.whole.values()
+  growTo(21, 2 * (file?.info.sizeBytes ?? 0) - 1)
+  assert.equal(files(), [20])
+  growTo(22, 1)
+  assert.equal(files(), [22])
+  const limits = { snapshotLogBytes: 10, snapshotLogBytesMax: 10 }
+  const machine = Object.defineProperty(new KvMachine(), 'bytes', { value: 1000 })
+  const tight = settled({ machine, freeBytes: 2100, limits })
+  tight.growTo(21, 10)
+  assert.equal(tight.files(), [21])
 })
 
 due('or four times the entries that it takes otherwise, however small they are', () => {

@@ -15,7 +15,7 @@ class Poisoned extends KvMachine {
   override clone(): KvMachine {
     const clone = super.clone()
     if (this.fault === 'cannot be written') {
-      clone.pieces = () => {
+      clone.lastPieces = () => {
         throw new RangeError('a number that cannot be written')
       }
     }

@@ -29,9 +29,13 @@ function filled(): KvMachine {
 }
 
 /** The restored machine hashes the bytes that it gets, so it notices each changed one. */
-function assertWhole(machine: KvMachine, betweenPieces = () => {}): void {
+function assertWhole(
+  machine: KvMachine,
+  betweenPieces = () => {},
+  pieces = machine.pieces(),
+): void {
   const restorer = machine.restorer()
-  for (const piece of machine.pieces()) {
+  for (const piece of pieces) {
     betweenPieces()
     restorer.write(piece)
   }
@@ -44,7 +48,11 @@ test('one snapshot after the other is whole, and so is the original', () => {
   const machine = filled()
   for (let round = 0; round < 3; round++) {
     const clone = machine.clone()
-    assertWhole(clone, () => change(machine, 300))
+    assertWhole(
+      clone,
+      () => change(machine, 300),
+      round === 1 ? clone.pieces() : clone.lastPieces(),
+    )
     clone.release()
     change(machine, 100)
     assertWhole(machine)
@@ -58,6 +66,17 @@ test('the release of a clone takes nothing from another one', () => {
   first.release()
   change(machine, 5000)
   assertWhole(second)
+})
+
+test('nor do its last pieces', () => {
+  const machine = filled()
+  const first = machine.clone()
+  change(machine, 500)
+  const second = machine.clone()
+  assertWhole(second, () => change(machine, 30), second.lastPieces())
+  second.release()
+  change(machine, 2000)
+  assertWhole(first, () => change(machine, 30), first.lastPieces())
 })
 
 test('the release of a clone that has changed takes nothing from the original', () => {

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'
 import { hashBytes } from '../../../../node/state/hash.ts'
-import type { Encoded } from '../../../../node/state/kv/history.ts'
+import type { Encoded } from '../../../../node/state/kv/packed-item.ts'
 import { PackedItems } from '../../../../node/state/kv/packed-items.ts'
 import { ByteWriter, compareBytes } from '../../../../protocol/bytes.ts'
 import { writeItem } from '../../../../protocol/protocol.ts'
@@ -41,7 +41,12 @@ function made(key: Uint8Array, value: Uint8Array, revision: number): Encoded {
   const writer = new ByteWriter()
   writeItem(writer, { key, value, revision, ...numbers })
   const encoded = writer.finish()
-  return { encoded, lanes: hashBytes(encoded, 0, encoded.length) }
+  return {
+    bytes: encoded,
+    start: 0,
+    end: encoded.length,
+    lanes: hashBytes(encoded, 0, encoded.length),
+  }
 }
 
 function plain(items: PackedItems, from?: Uint8Array): string[] {
@@ -159,6 +164,57 @@ packed('a large value that is replaced by a small one gives its room back', () =
   items.set(items.find(key), made(key, new Uint8Array(1_000_000), 1))
   items.set(items.find(key), made(key, new Uint8Array(10), 2))
   assert.ok(items.roomBytes < 10_000)
+})
+
+packed('every number comes back, whichever of its words are zero', () => {
+  const number = fc.oneof(
+    fc.constantFrom(0, 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1),
+    fc.maxSafeNat(),
+  )
+  const item = fc.record({
+    key: fc.uint8Array(),
+    value: fc.uint8Array(),
+    mediaType: fc.constantFrom('', 'text/plain'),
+    revision: number,
+    createRevision: number,
+    version: number,
+    lease: number,
+  })
+  fc.assert(
+    fc.property(item, (given) => {
+      const [wanted, written] = [new ByteWriter(), new ByteWriter()]
+      writeItem(wanted, given)
+      const items = new PackedItems()
+      items.append({ bytes: wanted.room, start: 0, end: wanted.length, lanes: { a: -1, b: 2 } })
+      const found = items.find(given.key).item
+      assert.ok(found)
+      for (const name of Object.keys(given) as (keyof typeof given)[]) {
+        assert.equal(found[name], given[name], name)
+      }
+      found.writeTo(written)
+      assert.equal([found.bytes, found.lanes], [wanted.length, { a: -1, b: 2 }])
+      assert.equal(written.finish(), wanted.finish())
+    }),
+  )
+})
+
+/** Puts a new value at one key in twenty, and so into every block. */
+function overwrite(items: PackedItems): void {
+  for (let i = 0; i < items.size; i += 20) {
+    const key = Uint8Array.of(0, 0, i >> 8, i)
+    items.set(items.find(key), made(key, new Uint8Array(100).fill(1), 1))
+  }
+}
+
+packed('a clone costs the items that change, and none that it has given for the last time', () => {
+  const items = filled(20_000, 100, (i) => i)
+  const clone = new PackedItems(items)
+  overwrite(items)
+  const { keptBytes } = items
+  assert.ok(keptBytes > 0 && keptBytes < items.roomBytes / 10, `${keptBytes} bytes`)
+  for (const _ of clone.runs(true));
+  overwrite(items)
+  assert.is(items.keptBytes, keptBytes)
 })
 
 packed.run()

@@ -113,10 +113,10 @@ snapshots('what is captured stays as it was, however much is applied while it is
       for (const entry of entries.slice(at)) {
         state.apply(entry)
         const next = source.next()
-        if (next.done !== true) pieces.push(next.value)
+        if (next.done !== true) pieces.push(next.value.slice())
       }
       for (let next = source.next(); next.done !== true; next = source.next()) {
-        pieces.push(next.value)
+        pieces.push(next.value.slice())
       }
       assert.equal(shown(restored(pieces)), before)
     }),
@@ -180,7 +180,7 @@ snapshots('pieces are bounded, whatever keys, values and replies are', () => {
       }),
     )
   }
-  const pieces = [...state.capture().pieces()]
+  const pieces: Uint8Array[] = Array.from(state.capture().pieces(), (piece) => piece.slice())
   assert.ok(pieces.length > 60)
   for (const piece of pieces) assert.ok(piece.length <= PIECE_BYTES_MAX + 1, String(piece.length))
   assert.is(restored(pieces).hash(), state.hash())
@@ -238,7 +238,7 @@ snapshots("a machine's own pieces keep their boundaries", () => {
 snapshots('damage is refused: every byte, every missing, repeated, exchanged or cut piece', () => {
   const state = fresh()
   for (const entry of life(3, 60)) state.apply(entry)
-  const pieces = [...state.capture().pieces()]
+  const pieces: Uint8Array[] = Array.from(state.capture().pieces(), (piece) => piece.slice())
   assert.ok(pieces.length >= 3)
   assert.is(restored(pieces).hash(), state.hash())
   const refused = (damaged: readonly Uint8Array[], what: string) => {
@@ -269,7 +269,10 @@ snapshots('damage is refused: every byte, every missing, repeated, exchanged or 
 snapshots('a hash of another version is not compared', () => {
   const state = fresh()
   for (const entry of life(3, 60)) state.apply(entry)
-  const [meta, ...rest] = [...state.capture().pieces()] as [Uint8Array, ...Uint8Array[]]
+  const [meta, ...rest] = Array.from(state.capture().pieces(), (piece) => piece.slice()) as [
+    Uint8Array,
+    ...Uint8Array[],
+  ]
   const changed = (from: string, to: string) =>
     Uint8Array.from(Buffer.from(Buffer.from(meta).toString('latin1').replace(from, to), 'latin1'))
   const { hash } = shown(state) as { hash: string }

@@ -1,0 +1,194 @@
+/**
+ * An item in memory. It is the encoding that clients get (writeItem in protocol/kv/items.ts) with its hash, and with a shorter header: most
+ * of the eight 32-bit words of its four numbers are zero, and are left out. Its block knows where it ends. Pure.
+ *
+ *   i32 lane a, i32 lane b, u32 length of the key, u8 length of the media type, u8 with a bit for each word that is not zero,
+ *   these words, key, media type, value
+ */
+import { type ByteWriter, setU32 } from '../../../protocol/bytes.ts'
+import { ITEM_HEADER_BYTES, type KvItem } from '../../../protocol/protocol.ts'
+import type { Lanes } from '../hash.ts'
+
+/** An item as clients get it, where it lies among other bytes, and its hash. A view of each item would cost as much as hashing it. */
+export interface Encoded {
+  readonly bytes: Uint8Array
+  readonly start: number
+  readonly end: number
+  readonly lanes: Lanes
+}
+
+const KEY_LENGTH_AT = 8
+const MEDIA_LENGTH_AT = 12
+const MASK_AT = 13
+const WORDS_AT = 14
+const WORDS = 8
+/** Where the lengths stand in an encoded item. */
+const ENCODED_MEDIA_LENGTH_AT = 4 * WORDS
+const ENCODED_KEY_LENGTH_AT = ENCODED_MEDIA_LENGTH_AT + 1
+const ENCODED_VALUE_LENGTH_AT = ENCODED_KEY_LENGTH_AT + 4
+const EMPTY_HEADER = new Uint8Array(ITEM_HEADER_BYTES)
+const TWO_32 = 0x1_0000_0000
+/** By mask: the bytes of its words. */
+const WORD_BYTES = Uint8Array.from({ length: 1 << WORDS }, (_, mask) => {
+  return 4 * mask.toString(2).replaceAll('0', '').length
+})
+
+/** An item where it lies. It is a view, and so are its key and value: valid until the next change of the map or of its original. */
+export class PackedItem implements KvItem {
+  readonly #bytes: Uint8Array
+  readonly #start: number
+  readonly #end: number
+
+  constructor(bytes: Uint8Array, start: number, end: number) {
+    this.#bytes = bytes
+    this.#start = start
+    this.#end = end
+  }
+
+  get key(): Uint8Array {
+    return this.#bytes.subarray(keyAt(this.#bytes, this.#start), this.#mediaAt)
+  }
+
+  get value(): Uint8Array {
+    return this.#bytes.subarray(this.#mediaAt + this.#mediaBytes, this.#end)
+  }
+
+  get revision(): number {
+    return this.#number(0)
+  }
+
+  get createRevision(): number {
+    return this.#number(1)
+  }
+
+  get version(): number {
+    return this.#number(2)
+  }
+
+  get lease(): number {
+    return this.#number(3)
+  }
+
+  get mediaType(): string {
+    const length = this.#mediaBytes
+    if (length === 0) return ''
+    return String.fromCharCode(...this.#bytes.subarray(this.#mediaAt, this.#mediaAt + length))
+  }
+
+  get lanes(): Lanes {
+    const a = readU32(this.#bytes, this.#start) | 0
+    return { a, b: readU32(this.#bytes, this.#start + 4) | 0 }
+  }
+
+  /** Of its encoding. */
+  get bytes(): number {
+    return ITEM_HEADER_BYTES + this.#end - keyAt(this.#bytes, this.#start)
+  }
+
+  /** As writeItem, in less time. */
+  writeTo(writer: ByteWriter): void {
+    const bytes = this.#bytes
+    const mask = bytes[this.#start + MASK_AT] as number
+    const header = writer.length
+    const body = keyAt(bytes, this.#start)
+    const { room } = writer.raw(EMPTY_HEADER).raw(bytes.subarray(body, this.#end))
+    for (let word = 0, at = this.#start + WORDS_AT; at < body; word++) {
+      if ((mask & (1 << word)) === 0) continue
+      copyWord(bytes, at, room, header + 4 * word)
+      at += 4
+    }
+    room[header + ENCODED_MEDIA_LENGTH_AT] = this.#mediaBytes
+    copyWord(bytes, this.#start + KEY_LENGTH_AT, room, header + ENCODED_KEY_LENGTH_AT)
+    setU32(room, header + ENCODED_VALUE_LENGTH_AT, this.#end - this.#mediaAt - this.#mediaBytes)
+  }
+
+  get #mediaAt(): number {
+    return keyAt(this.#bytes, this.#start) + keyBytesOf(this.#bytes, this.#start)
+  }
+
+  get #mediaBytes(): number {
+    return this.#bytes[this.#start + MEDIA_LENGTH_AT] as number
+  }
+
+  /** A small integer stays one to the engine: `0 * TWO_32 + low` would not. */
+  #number(position: number): number {
+    const high = this.#word(2 * position)
+    const low = this.#word(2 * position + 1)
+    return high === 0 ? low : high * TWO_32 + low
+  }
+
+  #word(word: number): number {
+    const mask = this.#bytes[this.#start + MASK_AT] as number
+    if ((mask & (1 << word)) === 0) return 0
+    const before = WORD_BYTES[mask & ((1 << word) - 1)] as number
+    return readU32(this.#bytes, this.#start + WORDS_AT + before)
+  }
+}
+
+/** Which words of an encoded item are not zero. */
+export function maskOf({ bytes, start }: Encoded): number {
+  let mask = 0
+  for (let word = 0; word < WORDS; word++) {
+    if (readU32(bytes, start + 4 * word) !== 0) mask |= 1 << word
+  }
+  return mask
+}
+
+export function packedBytesOf({ start, end }: Encoded, mask: number): number {
+  return WORDS_AT + (WORD_BYTES[mask] as number) + end - start - ITEM_HEADER_BYTES
+}
+
+export function pack(made: Encoded, mask: number, into: Uint8Array, position: number): void {
+  const { bytes, start, end, lanes } = made
+  setU32(into, position, lanes.a)
+  setU32(into, position + 4, lanes.b)
+  copyWord(bytes, start + ENCODED_KEY_LENGTH_AT, into, position + KEY_LENGTH_AT)
+  into[position + MEDIA_LENGTH_AT] = bytes[start + ENCODED_MEDIA_LENGTH_AT] as number
+  into[position + MASK_AT] = mask
+  let at = position + WORDS_AT
+  for (let word = 0; mask >>> word !== 0; word++) {
+    if ((mask & (1 << word)) === 0) continue
+    copyWord(bytes, start + 4 * word, into, at)
+    at += 4
+  }
+  into.set(bytes.subarray(start + ITEM_HEADER_BYTES, end), at)
+}
+
+/** A copy of the key of the encoded item at `start`. */
+export function keyOfEncoded(bytes: Uint8Array, start: number): Uint8Array {
+  const from = start + ITEM_HEADER_BYTES
+  return bytes.slice(from, from + readU32(bytes, start + ENCODED_KEY_LENGTH_AT))
+}
+
+/** As compareBytes, of the keys of the encoded items that begin at `first` and `second`. */
+export function compareEncoded(bytes: Uint8Array, first: number, second: number): number {
+  const firstLength = readU32(bytes, first + ENCODED_KEY_LENGTH_AT)
+  const secondLength = readU32(bytes, second + ENCODED_KEY_LENGTH_AT)
+  const end = ITEM_HEADER_BYTES + Math.min(firstLength, secondLength)
+  for (let i = ITEM_HEADER_BYTES; i < end; i++) {
+    const difference = (bytes[first + i] as number) - (bytes[second + i] as number)
+    if (difference !== 0) return difference
+  }
+  return firstLength - secondLength
+}
+
+/** Where the key of the packed item at `start` begins. */
+export function keyAt(bytes: Uint8Array, start: number): number {
+  return start + WORDS_AT + (WORD_BYTES[bytes[start + MASK_AT] as number] as number)
+}
+
+export function keyBytesOf(bytes: Uint8Array, start: number): number {
+  return readU32(bytes, start + KEY_LENGTH_AT)
+}
+
+function copyWord(from: Uint8Array, start: number, into: Uint8Array, at: number): void {
+  into[at] = from[start] as number
+  into[at + 1] = from[start + 1] as number
+  into[at + 2] = from[start + 2] as number
+  into[at + 3] = from[start + 3] as number
+}
+
+function readU32(bytes: Uint8Array, at: number): number {
+  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16)
+  return (high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number)) >>> 0
+}

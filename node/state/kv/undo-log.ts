@@ -1,0 +1,120 @@
+/**
+ * What a map has changed since its last clone was made, so that the clone can rebuild the blocks that they shared. Random puts reach every
+ * block while a snapshot is written, but few of the items: copying the blocks would double the memory of the state. Pure.
+ *
+ * A record holds one item as it was before a change. The records of a block are a linked list, the newest first:
+ *   i32 chunk and u16 offset of the next record, u16 place in the block, u16 length of the item (0: absent),
+ *   u8 whether the change leaves an item there, item
+ */
+import type { Block, Content, Past } from './block.ts'
+import type { Clones } from './clones.ts'
+
+const CHUNK_BYTES = 64 * 1024
+const HEADER_BYTES = 4 + 2 + 2 + 2 + 1
+/** A block with more records than this is copied instead, so that a hot or large item does not fill the log. */
+const BLOCK_RECORD_BYTES_MAX = 8 * 1024
+const NONE = -1
+
+interface Chunk {
+  readonly bytes: Uint8Array
+  readonly view: DataView
+}
+
+export class UndoLog {
+  readonly #clones: Clones
+  /** By the block that the map changes. */
+  readonly #undos = new Map<Block, BlockUndo>()
+  readonly #chunks: Chunk[] = []
+  /** Of the last chunk. */
+  #usedBytes = CHUNK_BYTES
+
+  constructor(clones: Clones) {
+    this.#clones = clones
+  }
+
+  /** Returns a block with the memory of a shared one, for the map to change. The log is its owner. */
+  takeOver(shared: Block): Block {
+    const newer = shared.handOver(this)
+    const undo = new BlockUndo(newer, this.#chunks)
+    this.#undos.set(newer, undo)
+    shared.past = undo
+    return newer
+  }
+
+  /** The item at `at`, which has `before` bytes, is about to get `after` bytes (Block.resize). */
+  note(block: Block, at: number, before: number, after: number): void {
+    const undo = this.#undos.get(block)
+    if (undo === undefined || !undo.isOpen) return
+    const length = HEADER_BYTES + before
+    undo.recordBytes += length
+    if (undo.recordBytes > BLOCK_RECORD_BYTES_MAX) {
+      undo.copy = { bytes: this.#clones.copyOf(block.bytes), used: block.used, count: block.count }
+      undo.isOpen = false
+      return
+    }
+    if (this.#usedBytes + length > CHUNK_BYTES) this.#addChunk()
+    const { bytes, view } = this.#chunks.at(-1) as Chunk
+    const offset = this.#usedBytes
+    view.setInt32(offset, undo.chunk)
+    view.setUint16(offset + 4, undo.offset)
+    view.setUint16(offset + 6, at)
+    view.setUint16(offset + 8, before)
+    view.setUint8(offset + 10, after === 0 ? 0 : 1)
+    const start = block.startOf(at)
+    bytes.set(block.bytes.subarray(start, start + before), offset + HEADER_BYTES)
+    undo.chunk = this.#chunks.length - 1
+    undo.offset = offset
+    this.#usedBytes += length
+  }
+
+  /** The last clone is released. */
+  clear(): void {
+    this.#undos.clear()
+    this.#chunks.length = 0
+  }
+
+  #addChunk(): void {
+    const bytes = this.#clones.roomFor(CHUNK_BYTES)
+    this.#chunks.push({ bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) })
+    this.#usedBytes = 0
+  }
+}
+
+/** Leads from a block that the map changes back to the one that its clones hold. */
+class BlockUndo implements Past {
+  readonly #newer: Block
+  readonly #chunks: readonly Chunk[]
+  /** Each change of the newer block adds a record. */
+  isOpen = true
+  /** What the newer block held after the last record, if it has changed since. */
+  copy: Content | null = null
+  /** Of the newest record. */
+  chunk = NONE
+  offset = 0
+  recordBytes = 0
+
+  constructor(newer: Block, chunks: readonly Chunk[]) {
+    this.#newer = newer
+    this.#chunks = chunks
+  }
+
+  rebuild(into: Block): void {
+    // The newer block has a past of its own if the map was cloned again.
+    if (this.copy === null && this.#newer.past !== null) this.#newer.past.rebuild(into)
+    else into.load(this.copy ?? this.#newer)
+    for (let { chunk, offset } = this; chunk !== NONE; ) {
+      const { bytes, view } = this.#chunks[chunk] as Chunk
+      const at = view.getUint16(offset + 6)
+      const before = view.getUint16(offset + 8)
+      into.resize(at, view.getUint8(offset + 10) === 0 ? 0 : into.bytesOf(at), before)
+      const from = offset + HEADER_BYTES
+      into.bytes.set(bytes.subarray(from, from + before), into.startOf(at))
+      chunk = view.getInt32(offset)
+      offset = view.getUint16(offset + 4)
+    }
+  }
+
+  forget(): void {
+    this.isOpen = false
+  }
+}

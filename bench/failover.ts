@@ -1,21 +1,24 @@
 /**
- * How long clients wait when the leader dies: three real nodes of the built product with default settings, one writer in a loop, and
- * the gap between its last success before the blow and its first one after. `npm run bench:failover` after `npm run build`.
+ * How long clients wait when the leader dies: three real nodes of the built product, one writer in a loop through the library and one
+ * over HTTP at a follower, and for each the gap between its last success before the blow and its first one after.
+ * `npm run bench:failover` after `npm run build`.
  *
  *   --mode kill|stop|both   SIGKILL, SIGSTOP (continued afterwards), or both in turn (default)
  *   --trials 20             of each
+ *   --election 1000         the election timeout in ms; the heartbeat is a tenth of it
  *   --json                  one object instead of the table
  *   --trace                 what the nodes said during each gap, in ms since the blow
  *
  * The DHT is private: nothing leaves this machine.
  */
-import { connect } from '../client/node.ts'
+import { type Client, connect } from '../client/node.ts'
 import {
   agreed,
   cleanUp,
   type LogEvent,
   leaderOf,
   type NodeProcess,
+  put,
   startCluster,
 } from '../test/process/harness.ts'
 
@@ -23,6 +26,7 @@ type Mode = 'kill' | 'stop'
 
 interface Figures {
   readonly mode: Mode
+  readonly through: (typeof WAYS)[number]
   readonly trials: number
   readonly medianMs: number
   readonly p90Ms: number
@@ -32,6 +36,8 @@ interface Figures {
 
 /** Two changes of leader within ten seconds let the fast path rest; a bench of single deaths keeps them apart. */
 const APART_MS = 11_000
+const WAYS = ['library', 'http'] as const
+const WARM_UP_MS = 500
 const GAP_MS_MAX = 30_000
 const TRACED = new Set([
   ...['link.down', 'election.started', 'vote.granted', 'vote.refused', 'role.changed'],
@@ -79,28 +85,42 @@ class Writer {
   }
 }
 
-async function trial(nodes: NodeProcess[], writer: Writer, mode: Mode, trace: boolean) {
+async function gapOf(writer: Writer, blowMs: number): Promise<number> {
+  for (;;) {
+    const before = writer.lastMs
+    await Promise.race([writer.next(), sleep(GAP_MS_MAX)])
+    if (writer.lastMs === before) throw new Error(`no write was acknowledged in ${GAP_MS_MAX} ms`)
+    // What was on its way when the signal was sent may still be acknowledged.
+    if (writer.lastMs - blowMs > 10) return writer.lastMs - before
+  }
+}
+
+/** The gap of each of `WAYS`. */
+async function trial(nodes: NodeProcess[], client: Client, mode: Mode): Promise<number[]> {
   const leader = await leaderOf(nodes)
-  await writer.next()
+  const followers = nodes.filter((node) => node !== leader)
+  const url = await (followers[Math.floor(Math.random() * followers.length)] as NodeProcess).url()
+  const writers = [
+    new Writer((key, value) => client.put(key, value)),
+    new Writer(async (key, value) => {
+      const { status } = await put(url, key, value)
+      if (status !== 200) throw new Error(`status ${status}`)
+    }),
+  ]
+  const running = writers.map((writer) => writer.run())
+  // The blow falls at any moment between two ticks.
+  await sleep(WARM_UP_MS + Math.random() * 100)
   const seen = new Map(nodes.map((node) => [node, node.running.events.length]))
-  // The blow falls at any moment between two writes.
-  await sleep(Math.random() * 50)
   const blowWallMs = Date.now()
   leader.running.signal(mode === 'kill' ? 'SIGKILL' : 'SIGSTOP')
   const blowMs = performance.now()
-  // What was on its way when the signal was sent may still be acknowledged.
-  let before = writer.lastMs
-  let gapMs = 0
-  while (gapMs === 0) {
-    await Promise.race([writer.next(), sleep(GAP_MS_MAX)])
-    if (writer.lastMs === before) throw new Error(`no write was acknowledged in ${GAP_MS_MAX} ms`)
-    if (writer.lastMs - blowMs > 5) gapMs = writer.lastMs - before
-    before = writer.lastMs
-  }
-  if (trace) {
+  const gapsMs = await Promise.all(writers.map((writer) => gapOf(writer, blowMs)))
+  for (const writer of writers) writer.stop()
+  await Promise.all(running)
+  if (process.argv.includes('--trace')) {
     await sleep(200)
     for (const node of nodes) show(node, seen.get(node) ?? 0, blowWallMs)
-    console.error(`          ${gapMs.toFixed(1)} ms`)
+    console.error(`          ${gapsMs.map((ms) => ms.toFixed(1)).join(' and ')} ms`)
   }
   if (mode === 'stop') leader.running.signal('SIGCONT')
   else {
@@ -108,8 +128,8 @@ async function trial(nodes: NodeProcess[], writer: Writer, mode: Mode, trace: bo
     leader.restart()
   }
   await agreed(nodes)
-  await sleep(Math.max(0, APART_MS - (performance.now() - blowMs)))
-  return gapMs
+  if (mode === 'kill') await sleep(Math.max(0, APART_MS - (performance.now() - blowMs)))
+  return gapsMs
 }
 
 function show(node: NodeProcess, from: number, blowMs: number): void {
@@ -128,23 +148,21 @@ function show(node: NodeProcess, from: number, blowMs: number): void {
   }
 }
 
-async function measure(mode: Mode, trials: number, trace: boolean): Promise<Figures> {
-  const nodes = startCluster(3)
+async function measure(mode: Mode, trials: number): Promise<Figures[]> {
+  const args = ['--election', `${electionMs}ms`, '--heartbeat', `${Math.round(electionMs / 10)}ms`]
+  const nodes = startCluster(3, { args })
   try {
     await agreed(nodes)
-    const urls = await Promise.all(nodes.map((node) => node.url()))
-    const client = await connect(urls)
-    const writer = new Writer((key, value) => client.put(key, value))
-    const running = writer.run()
-    await sleep(2000)
-    const gapsMs: number[] = []
-    for (let i = 0; i < trials; i++) gapsMs.push(await trial(nodes, writer, mode, trace))
-    writer.stop()
-    await running
+    const client = await connect(await Promise.all(nodes.map((node) => node.url())))
+    const results: number[][] = []
+    for (let i = 0; i < trials; i++) results.push(await trial(nodes, client, mode))
     await client.close()
-    const sorted = [...gapsMs].sort((a, b) => a - b)
-    const at = (share: number) => sorted[Math.ceil(share * sorted.length) - 1] ?? 0
-    return { mode, trials, medianMs: at(0.5), p90Ms: at(0.9), maxMs: at(1), gapsMs }
+    return WAYS.map((through, way) => {
+      const gapsMs = results.map((gaps) => gaps[way] as number)
+      const sorted = [...gapsMs].sort((a, b) => a - b)
+      const at = (share: number) => sorted[Math.ceil(share * sorted.length) - 1] ?? 0
+      return { mode, through, trials, medianMs: at(0.5), p90Ms: at(0.9), maxMs: at(1), gapsMs }
+    })
   } finally {
     for (const node of nodes) await node.kill()
     await cleanUp()
@@ -158,15 +176,18 @@ function option(name: string): string | null {
 
 const mode = option('mode') ?? 'both'
 const trials = Number(option('trials') ?? 20)
+const electionMs = Number(option('election') ?? 1000)
 const modes: readonly Mode[] =
   mode === 'both' ? ['kill', 'stop'] : [mode === 'stop' ? mode : 'kill']
 const figures: Figures[] = []
-for (const one of modes) figures.push(await measure(one, trials, process.argv.includes('--trace')))
+for (const one of modes) figures.push(...(await measure(one, trials)))
 if (process.argv.includes('--json')) console.log(JSON.stringify({ failover: figures }))
 else {
-  console.log('leader   trials   median ms   p90 ms   max ms')
-  for (const { mode, trials, medianMs, p90Ms, maxMs } of figures) {
+  console.log('leader   through  trials   median ms   p90 ms   max ms')
+  for (const { mode, through, trials, medianMs, p90Ms, maxMs } of figures) {
     const row = [medianMs, p90Ms, maxMs].map((ms) => ms.toFixed(1).padStart(9)).join('')
-    console.log(`${mode.padEnd(9)}${String(trials).padStart(6)}${row}`)
+    console.log(`${mode.padEnd(9)}${through.padEnd(9)}${String(trials).padStart(6)}${row}`)
   }
 }
+// The timers that bound each gap would keep it running.
+process.exit()

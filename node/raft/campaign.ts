@@ -40,10 +40,15 @@ export interface Transitions {
   note(event: RaftEvent): void
 }
 
+export interface CampaignOptions extends FastPathOptions {
+  /** After a silent leader too, wait as long as `random` says instead of taking turns. For tests that choose each wait. */
+  readonly drawsEveryWait?: boolean
+}
+
 export class Campaign {
   readonly #core: CampaignView
   readonly #transitions: Transitions
-  readonly #options: FastPathOptions
+  readonly #options: CampaignOptions
   readonly #votes = new Map<PeerId, boolean>()
   readonly #timer: ElectionTimer
   readonly #fast: FastPath
@@ -56,7 +61,7 @@ export class Campaign {
   /** In this round another node answered that it still hears the leader. */
   #leaderReportedAlive = false
 
-  constructor(core: CampaignView, transitions: Transitions, options: FastPathOptions) {
+  constructor(core: CampaignView, transitions: Transitions, options: CampaignOptions) {
     this.#core = core
     this.#transitions = transitions
     this.#options = options
@@ -109,7 +114,20 @@ export class Campaign {
     if (this.#core.role === 'leader') return
     if (isDue) this.wake()
     this.#timer.elapsed++
+    if (this.#timer.elapsed === this.#options.electionTicks) this.#takePlace()
     if (this.#timer.expired) this.#timedOut()
+  }
+
+  /**
+   * The leader is silent. Its followers campaign in the order of their ids, and one with a better log goes ahead (rule 21). The order
+   * begins behind the leader's id, so that two nodes that often stall cannot keep passing the leadership to each other.
+   */
+  #takePlace(): void {
+    const { leader, self, tracker } = this.#core
+    if (leader === null || this.#options.drawsEveryWait) return
+    const ring = [...new Set([leader, self, ...tracker.voters])].sort()
+    const distance = (ring.indexOf(self) - ring.indexOf(leader) + ring.length) % ring.length
+    this.#timer.expireInTurn(distance - 1)
   }
 
   wake(): void {
@@ -369,7 +387,7 @@ export class Campaign {
   }
 }
 
-/** How long a follower waits for a leader (paper 5.2). Each wait is drawn anew, so that split votes are rare. */
+/** How long a follower waits for a leader (paper 5.2). Without a leader each wait is drawn anew, so that split votes are rare. */
 class ElectionTimer {
   readonly #electionTicks: number
   readonly #random: Random
@@ -390,6 +408,15 @@ class ElectionTimer {
   reset(alone: boolean): void {
     this.elapsed = 0
     this.#timeout = alone ? 1 : this.#electionTicks + this.#random.below(this.#electionTicks)
+  }
+
+  /**
+   * The first in turn waits a tenth of a timeout longer, since the others tick at other moments and must have given up the leader too.
+   * Each further one waits two tenths more.
+   */
+  expireInTurn(place: number): void {
+    const ticks = this.#electionTicks
+    this.#timeout = ticks + Math.min(Math.ceil(ticks / 10) * (1 + 2 * place), ticks - 1)
   }
 
   /** Keeps the timer expired, for a node that may not campaign. */

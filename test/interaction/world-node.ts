@@ -86,7 +86,13 @@ export class WorldNode {
     const life = this.#id * 10 + this.#life
     random.next = () => life
     random.below = (bound) => Math.min(this.timeoutTicks - raft.electionTicks, bound - 1)
-    const options = { ...raft, self: this.peer, ...startOf(this.disk), random }
+    const options = {
+      ...raft,
+      self: this.peer,
+      ...startOf(this.disk),
+      random,
+      drawsEveryWait: true,
+    }
     return kind === 'core' ? coreActor(options, this.#words) : replicaActor(options, lives)
   }
 }

@@ -183,4 +183,42 @@ failover(
   },
 )
 
+failover(
+  'after a silent leader the next voter leads one tick past the timeout of ten, or else the one behind it',
+  () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      for (const [silent, ticks, next] of [
+        [['n1'], 11, 'n2'],
+        [['n3'], 11, 'n4'],
+        [['n5'], 11, 'n1'],
+        [['n4', 'n5'], 13, 'n1'],
+      ] as const) {
+        const cluster = new Cluster({ size: 5, seed })
+        cluster.lead(silent[0])
+        for (const name of silent) cluster.crash(cluster.node(name))
+        cluster.tick(ticks - 1)
+        assert.is(cluster.leader, undefined)
+        cluster.tick(1)
+        assert.is(cluster.leader, cluster.node(next))
+      }
+    }
+  },
+)
+
+failover(
+  '21: when the first in turn lacks an entry, a node that has it leads without waiting for its turn',
+  () => {
+    const cluster = new Cluster({ size: 3 })
+    const leader = cluster.lead('n1')
+    cluster.cut.add('n1>n2')
+    leader.raft.propose('noop', new Uint8Array(0))
+    cluster.settle()
+    cluster.crash(leader)
+    cluster.tick(11)
+    assert.is(cluster.leader, undefined)
+    wakeAll(cluster)
+    assert.is(cluster.leader, cluster.node('n3'))
+  },
+)
+
 failover.run()

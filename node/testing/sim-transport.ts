@@ -61,7 +61,6 @@ export class SimTransport implements Transport {
   events: TransportEvents | null = null
   /** Machines that were never yet dialled to an end. */
   readonly undialled = new Set<number>()
-  readonly unreached = []
   readonly #network: SimNetwork
   readonly #wires = new Map<number, Wire>()
   readonly #byKey = new Map<string, Wire>()

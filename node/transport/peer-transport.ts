@@ -28,7 +28,6 @@ import type {
   RelayLoad,
   Transport,
   TransportEvents,
-  UnreachedNode,
 } from './transport.ts'
 import { UnreachedNodes } from './unreached.ts'
 
@@ -148,10 +147,6 @@ export class PeerTransport implements Transport {
   get pendingDials(): number {
     const untried = [...this.#keyed.values()].flatMap((dialer) => dialer.untried)
     return this.#dialer.pending + untried.filter((nodeKey) => !this.#isLinked(nodeKey)).length
-  }
-
-  get unreached(): readonly UnreachedNode[] {
-    return this.#unreached.list(this.#members, (nodeKey) => this.#isLinked(nodeKey))
   }
 
   get relaying(): RelayLoad {

@@ -23,14 +23,6 @@ export interface Link {
   readonly relayKey: string | null
 }
 
-/** A node that a member list, discovery or a neighbour has named, and to which no carrier gives a link. It may also be stopped. */
-export interface UnreachedNode {
-  readonly nodeKey: string
-  readonly isMember: boolean
-  /** Since it was first named, or since its last link ended. */
-  readonly forMs: number
-}
-
 /** Of this node as a relay. */
 export interface RelayLoad {
   /** Open now. */
@@ -110,7 +102,6 @@ export interface Transport {
   readonly pendingDials: number
   /** All links up now. */
   readonly links: readonly Link[]
-  readonly unreached: readonly UnreachedNode[]
   /** Absent in a transport that has no relay. */
   readonly relaying?: RelayLoad
   /**

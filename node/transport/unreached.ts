@@ -1,9 +1,8 @@
-/** For diagnosis: the nodes that this node has heard of and has no link to, over any carrier. It decides nothing. */
+/** Since when this node has had no link, over any carrier, to each node that it has heard of. */
 import type { Clock } from './clock.ts'
 import { dropOldest } from './link-table.ts'
-import type { UnreachedNode } from './transport.ts'
 
-/** A node that is no member, and that no source has named for this long, has left. */
+/** A node that no source has named for this long, has left. */
 const FORGET_MS = 120_000
 const NODES_MAX = 256
 
@@ -34,14 +33,5 @@ export class UnreachedNodes {
   forMs(nodeKey: string): number {
     const nowMs = this.#clock.nowMs()
     return nowMs - (this.#nodes.get(nodeKey)?.sinceMs ?? nowMs)
-  }
-
-  list(members: ReadonlySet<string>, isLinked: (nodeKey: string) => boolean): UnreachedNode[] {
-    const nowMs = this.#clock.nowMs()
-    return [...this.#nodes].flatMap(([nodeKey, { sinceMs, namedMs }]) => {
-      const isMember = members.has(nodeKey)
-      if (isLinked(nodeKey) || (!isMember && nowMs - namedMs >= FORGET_MS)) return []
-      return [{ nodeKey, isMember, forMs: nowMs - sinceMs }]
-    })
   }
 }

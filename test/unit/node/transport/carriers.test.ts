@@ -62,12 +62,11 @@ carriers('blank nodes that know no address of each other link through a common n
   dial(b, r)
   network.advance(10)
   assert.is(a.transport.pendingDials, 1, 'founding waits for the node that a neighbour has named')
-  assert.equal(a.transport.unreached, [{ nodeKey: b.nodeKey, isMember: false, forMs: 10 }])
   network.advance(SECOND)
   for (const link of [a.linkTo(b), b.linkTo(a)]) {
     assert.equal([link?.carrier, link?.relayKey], ['relayed', r.nodeKey])
   }
-  assert.equal([a.transport.pendingDials, a.transport.unreached], [0, []])
+  assert.is(a.transport.pendingDials, 0)
   assert.is(r.transport.relaying?.circuits, 1, 'of the two that both have opened')
   assert.is(a.losses + b.losses, 0)
   a.transport.send(b.identity, [founding('x')])

@@ -8,6 +8,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { Chain, type Link } from './requests/chain.ts'
 
 export interface ConnectionLimits {
   /** All connections together. */
@@ -49,6 +50,8 @@ interface Connection {
   stage: Stage
   /** It belongs to the transport, which closes it. */
   isPeer: boolean
+  /** Of Waiting, while that has not sorted it. */
+  unsorted: Link<Connection> | null
 }
 
 export class Connections {
@@ -91,6 +94,7 @@ export class Connections {
       ...{ raw, socket: raw, origin, endpoint },
       stage: 'silent',
       isPeer: false,
+      unsorted: null,
     }
     this.#all.add(connection)
     this.#bySocket.set(raw, connection)
@@ -222,31 +226,32 @@ export class Connections {
 
 /**
  * Connections that may be closed. The next one to close is the oldest connection of the origin with the most connections. Each operation
- * takes constant time.
+ * takes constant time on average.
  */
 class Waiting {
+  /** A busy connection comes and goes twice for each request, so connections are sorted by origin only when one must be closed. */
+  readonly #unsorted = new Chain<Connection>()
   readonly #byOrigin = new Map<string, Set<Connection>>()
   /** At place n the origins that have n connections. The last place is never empty. */
   readonly #originsBySize: Set<string>[] = []
   size = 0
 
   get first(): Connection | undefined {
+    for (const connection of this.#unsorted.members()) this.#sort(connection)
     const [origin] = this.#originsBySize.at(-1) ?? []
     const [oldest] = (origin === undefined ? undefined : this.#byOrigin.get(origin)) ?? []
     return oldest
   }
 
   add(connection: Connection): void {
-    const { origin } = connection
-    const connections = this.#byOrigin.get(origin) ?? new Set()
-    this.#byOrigin.set(origin, connections)
-    this.#originsBySize[connections.size]?.delete(origin)
-    connections.add(connection)
-    this.#place(origin, connections.size)
+    connection.unsorted = this.#unsorted.add(connection)
     this.size++
   }
 
+  /** Only for a connection that was added. */
   delete(connection: Connection): void {
+    this.size--
+    if (connection.unsorted !== null) return this.#unlink(connection)
     const { origin } = connection
     const connections = this.#byOrigin.get(origin)
     if (connections === undefined || !connections.has(connection)) return
@@ -254,8 +259,22 @@ class Waiting {
     connections.delete(connection)
     if (connections.size === 0) this.#byOrigin.delete(origin)
     else this.#place(origin, connections.size)
-    this.size--
     while (this.#originsBySize.at(-1)?.size === 0) this.#originsBySize.pop()
+  }
+
+  #unlink(connection: Connection): void {
+    if (connection.unsorted !== null) this.#unsorted.remove(connection.unsorted)
+    connection.unsorted = null
+  }
+
+  #sort(connection: Connection): void {
+    this.#unlink(connection)
+    const { origin } = connection
+    const connections = this.#byOrigin.get(origin) ?? new Set()
+    this.#byOrigin.set(origin, connections)
+    this.#originsBySize[connections.size]?.delete(origin)
+    connections.add(connection)
+    this.#place(origin, connections.size)
   }
 
   #place(origin: string, size: number): void {

@@ -3,7 +3,7 @@
  * the node. Only the kernel can tell that. The request itself can only speak against its caller: a web page in a local browser shows by
  * its Origin and Sec-Fetch-Site, a rebound DNS name by its Host, a proxy by its headers. Nothing here may look at the path or log a token.
  */
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
@@ -61,18 +61,26 @@ export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody 
 
 export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {
   const claimOf = createClaims(options)
+  /** Neither end of a connection changes its user. */
+  const ofSameUser = new WeakSet<Asking['socket']>()
   return async (request) => {
     const claim = claimOf(request)
     if (claim instanceof Refusal) return claim
     if (claim.proved) return claim.caller
-    if (await isSameUser(request.socket)) return { ...claim.caller, isSameUser: true }
-    return tokenNeeded('the caller is not known to run as the same user as the node')
+    const { socket } = request
+    if (!ofSameUser.has(socket)) {
+      if (!(await isSameUser(socket))) {
+        return tokenNeeded('the caller is not known to run as the same user as the node')
+      }
+      ofSameUser.add(socket)
+    }
+    return { role: claim.caller.role, origin: claim.caller.origin, isSameUser: true }
   }
 }
 
 export function createClaims(options: AccessOptions): (request: Asking) => Claim | Refusal {
   const find = createFindToken(options)
-  const hosts = new Set((options.hosts ?? []).map((host) => hostnameOf(host) ?? host))
+  const whyForeignPage = createWhyForeignPage(options.hosts ?? [])
 
   return (request) => {
     const origin = request.headers.origin ?? null
@@ -87,7 +95,7 @@ export function createClaims(options: AccessOptions): (request: Asking) => Claim
       ? 'this node demands one of every caller'
       : whyNotLocal(request)
     if (reason !== null) return tokenNeeded(reason)
-    const foreign = whyForeignPage(request, hosts)
+    const foreign = whyForeignPage(request)
     if (foreign !== null) return refuse('forbidden-origin', foreign)
     return { caller: { role: 'write', origin }, proved: false }
   }
@@ -153,13 +161,20 @@ function whyNotLocal(request: Asking): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
   // What nginx before 1.29.7 speaks by default, and hardly any client. A later nginx of the node's own user looks like any local program.
   if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
-  const isPassedOn = Object.keys(request.headers).some((name) =>
-    /^(forwarded|x-forwarded-.*|x-real-ip|via)$/.test(name),
+  return Object.keys(request.headers).some(isOfProxy) ? 'a proxy has passed the request on' : null
+}
+
+function isOfProxy(name: string): boolean {
+  return (
+    name === 'forwarded' ||
+    name === 'via' ||
+    name === 'x-real-ip' ||
+    name.startsWith('x-forwarded-')
   )
-  return isPassedOn ? 'a proxy has passed the request on' : null
 }
 
 export function isLoopbackAddress(address: string | undefined): boolean {
+  if (address === '127.0.0.1') return true
   return address !== undefined && /^(::ffff:)?127\.\d+\.\d+\.\d+$|^::1$/i.test(address)
 }
 
@@ -170,24 +185,33 @@ export function isLoopbackHost(hostname: string): boolean {
 
 const FOREIGN_PAGE = 'a web page of another origin may not call this node without a token'
 
-/** Why a request without a token is a web page's and not a program's, or null. */
-function whyForeignPage(request: Asking, hosts: ReadonlySet<string>): string | null {
+/** The function says why a request without a token is a web page's and not a program's, or null. */
+function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) => string | null {
+  const hosts = new Set(ownHosts.map((host) => hostnameOf(host) ?? host))
   const isOwn = (url: URL): boolean => isLoopbackHost(nameIn(url)) || hosts.has(nameIn(url))
-  const host = urlOfHost(request.headers.host ?? '')
-  if (host === null || !isOwn(host)) {
-    return 'the Host header names another machine: use localhost or 127.0.0.1, or send a token'
+  /** The last Host header that named this node. Parsing a URL costs more than all other checks together. */
+  let last: { readonly header: string; readonly url: URL } | null = null
+  return (request) => {
+    const header = request.headers.host ?? ''
+    if (header !== last?.header) {
+      const url = urlOfHost(header)
+      if (url === null || !isOwn(url)) {
+        return 'the Host header names another machine: use localhost or 127.0.0.1, or send a token'
+      }
+      last = { header, url }
+    }
+    // Sent by browsers only, also where they leave out the Origin. `none`: a person typed the address.
+    const from = request.headers['sec-fetch-site'] ?? 'none'
+    const { origin } = request.headers
+    if (from !== 'none' && from !== 'same-origin') return FOREIGN_PAGE
+    if (origin === undefined) return null
+    const page = urlOfOrigin(origin)
+    const encrypted = 'encrypted' in request.socket
+    if (page === null || !isOwn(page) || portOf(page) !== portOf(last.url, encrypted)) {
+      return FOREIGN_PAGE
+    }
+    return null
   }
-  // Sent by browsers only, also where they leave out the Origin. `none`: a person typed the address.
-  const from = request.headers['sec-fetch-site'] ?? 'none'
-  const { origin } = request.headers
-  if (from !== 'none' && from !== 'same-origin') return FOREIGN_PAGE
-  if (origin === undefined) return null
-  const page = urlOfOrigin(origin)
-  const encrypted = 'encrypted' in request.socket
-  if (page === null || !isOwn(page) || portOf(page) !== portOf(host, encrypted)) {
-    return FOREIGN_PAGE
-  }
-  return null
 }
 
 function hostnameOf(host: string): string | null {
@@ -221,5 +245,5 @@ function portOf(url: URL, encrypted = url.protocol === 'https:'): string {
 }
 
 function sha256(text: string): Buffer {
-  return createHash('sha256').update(text).digest()
+  return hash('sha256', text, 'buffer')
 }

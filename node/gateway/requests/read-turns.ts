@@ -6,6 +6,7 @@
  * Work that is too long for one turn, such as the JSON of a list, comes in slices. Such jobs run one after the other, so that only one
  * unfinished answer is in memory, and on a budget of their own, so that a small read never waits behind them.
  */
+import { Chain, type Link } from './chain.ts'
 
 export const READ_LIMITS = {
   /** Bytes of answers made in one turn: heartbeats wait no longer than this takes. */
@@ -40,7 +41,7 @@ export type Slices = Iterator<number, void>
 export class ReadTurns {
   readonly limits: ReadLimits
   readonly #now: () => number
-  readonly #readers = new Set<Reader>()
+  readonly #readers = new Chain<Reader>()
   /** Readers with reads that wait; the first reader is next. */
   readonly #queue = new Set<Reader>()
   /** The first one is under way. */
@@ -65,7 +66,7 @@ export class ReadTurns {
   /** A client, or one HTTP exchange. `cutOff` ends its connection; `end` must follow when the connection is gone. */
   open(cutOff: () => void): Reader {
     const reader = new Reader(this, cutOff, this.#now)
-    this.#readers.add(reader)
+    reader.link = this.#readers.add(reader)
     return reader
   }
 
@@ -109,7 +110,8 @@ export class ReadTurns {
   }
 
   forget(reader: Reader): void {
-    this.#readers.delete(reader)
+    if (reader.link !== null) this.#readers.remove(reader.link)
+    if (this.#queue.size + this.#sliced.size === 0) return
     this.#queue.delete(reader)
     this.#sliced.delete(reader)
     this.#countWaiting(reader, -reader.waitingBytes)
@@ -195,7 +197,7 @@ export class ReadTurns {
     this.#relief = setTimeout(() => {
       this.#relief = null
       const stuckSince = this.#now() - stuckMsMax
-      for (const reader of [...this.#readers]) {
+      for (const reader of this.#readers.members()) {
         if (this.#unreadBytes < unreadBytesMax / 2) break
         if (reader.unreadBytes > 0 && reader.tookMs <= stuckSince) reader.cutOff()
       }
@@ -211,10 +213,11 @@ export class Reader {
   readonly cutOff: () => void
   /** Of ReadTurns. */
   readonly waiting: Waiting[] = []
+  link: Link<Reader> | null = null
   waitingBytes = 0
   unreadBytes = 0
   /** When it last took something, or began to have something unread. */
-  tookMs: number
+  tookMs = 0
   #ended = false
   readonly #now: () => number
 
@@ -222,7 +225,6 @@ export class Reader {
     this.#turns = turns
     this.cutOff = cutOff
     this.#now = now
-    this.tookMs = now()
   }
 
   /**

@@ -5,6 +5,7 @@
  * Results that may be large go to a `print` function of the caller, which runs inside the read budget (read-turns.ts). WebSocket clients
  * send requests that are already encoded, in sessions of their own: they share the checks and the budget, and skip this interface.
  */
+import { encodeBriefly } from '../../../protocol/bytes.ts'
 import {
   type Consistency,
   decodeKvGot,
@@ -17,8 +18,6 @@ import {
   decodeRangeDeleteResult,
   decodeRangePage,
   decodeTransactionResult,
-  encodeKvOperation,
-  encodeKvQuery,
   encodeWideOperation,
   errorOfRefusal,
   type KeyRange,
@@ -40,6 +39,8 @@ import {
   type Transaction,
   type TransactionResult,
   type WideOperation,
+  writeKvOperation,
+  writeKvQuery,
 } from '../../../protocol/protocol.ts'
 import type { Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
@@ -116,7 +117,7 @@ export class Store {
 
   /** A put, or another operation on a single key. A condition that does not hold is the refusal `compare-failed`. */
   async writeKey(call: Call, operation: KvOperation): Promise<KvResult> {
-    const encoded = checkedOperation(() => encodeKvOperation(operation), this.limits)
+    const encoded = checkedOperation(() => encodeBriefly(writeKvOperation, operation), this.limits)
     const result = decodeKvResult(await this.#write(call, encoded))
     if (result.succeeded) return result
     const { revision, refused } = result
@@ -169,8 +170,8 @@ export class Store {
   /** The value is null when the key is absent. The item holds views: copy what must outlive this turn. */
   async get(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<KvItem | null>> {
     const read = await this.#prepareRead(call, { type: 'get', key }, consistency)
-    const given = await call.whenRoom('read', read, ({ value }) => value.length)
-    return { ...given, value: decodeKvGot(given.value) }
+    const { value, revision, lagMs } = await call.whenRoom('read', read, sizeOfRead)
+    return { value: decodeKvGot(value), revision, lagMs }
   }
 
   /** As `get`, at a past revision. */
@@ -180,7 +181,7 @@ export class Store {
     consistency: Consistency,
   ): Promise<Read<KvItem | null>> {
     const read = await this.#prepareRead(call, rangeOfKey(key, revision), consistency)
-    const given = await call.whenRoom('read', read, ({ value }) => value.length)
+    const given = await call.whenRoom('read', read, sizeOfRead)
     return { ...given, revision, value: listAt(revision, given.value).items[0] ?? null }
   }
 
@@ -276,7 +277,7 @@ export class Store {
     consistency: Consistency,
   ): Promise<() => Read<Uint8Array>> {
     requireSizes(query, this.limits)
-    return this.#prepareEncoded(call, encodeKvQuery(query), consistency)
+    return this.#prepareEncoded(call, encodeBriefly(writeKvQuery, query), consistency)
   }
 
   async #prepareEncoded(
@@ -323,6 +324,10 @@ export class Store {
     }
     await call.inSlices(slices())
   }
+}
+
+function sizeOfRead({ value }: Read<Uint8Array>): number {
+  return value.length
 }
 
 function listAt(revision: number, answer: Uint8Array): KvList {

@@ -39,6 +39,7 @@ import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
 import { LazyEtcd } from './etcd/lazy.ts'
 import { Exchange } from './http/exchange.ts'
+import { FastPath } from './http/fast-path.ts'
 import {
   headBytesMaxFor,
   refusalOfUnparsed,
@@ -46,7 +47,9 @@ import {
   useOriginForm,
 } from './http/incoming.ts'
 import type { FindDelegate } from './http/locks.ts'
+import { NodeWire } from './http/node-wire.ts'
 import { createDispatch, type Dispatch } from './http/routes.ts'
+import type { Wire } from './http/wire.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import { createPort, type PortTls, secureContextOf } from './port.ts'
 import {
@@ -130,6 +133,7 @@ export class Gateway {
   readonly #connections: Connections
   /** Clients that came over a link: their sockets are the transport's. */
   readonly #linked = new Set<WebSocketOverChannel>()
+  /** An entry stays until its connection closes: a Map that changed with each request would keep all exchanges alive for long. */
   readonly #pipelines = new Map<Duplex, Pipeline>()
   /** Connections that became WebSockets of clients, or speak HTTP/2. */
   readonly #upgraded = new WeakSet<Duplex>()
@@ -299,7 +303,8 @@ export class Gateway {
 
   /** True while an answer or a goodbye has still to leave through this socket. */
   #isBusy(socket: Duplex): boolean {
-    return this.#pipelines.has(socket) || this.#upgraded.has(socket) || socket.writableLength > 0
+    const isAnswering = (this.#pipelines.get(socket)?.length ?? 0) > 0
+    return isAnswering || this.#upgraded.has(socket) || socket.writableLength > 0
   }
 
   #createServer(): Server {
@@ -313,7 +318,10 @@ export class Gateway {
       noDelay: true,
       ...UPGRADE_SETTINGS,
     }
+    const requested = (wire: Wire): void => this.#requested(wire)
     const { listener: server, http } = createPort(settings, this.#options.tls ?? null, {
+      http1: (socket, handOver) =>
+        void new FastPath(socket, { keepAliveMs: limits.keepAliveMs, requested, handOver }),
       http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
@@ -323,8 +331,10 @@ export class Gateway {
       this.#connections.secured(socket)
       socket.on('close', () => this.#pipelines.delete(socket))
     })
-    const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
-      this.#requested(request, response)
+    const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
+      useOriginForm(request)
+      this.#requested(new NodeWire(request, response, limits.lingerMs))
+    }
     http.on('request', onRequest)
     // The client waits for `100 Continue` before it sends the body. The handler asks for the body once it has not refused the request.
     http.on('checkContinue', onRequest)
@@ -378,10 +388,9 @@ export class Gateway {
     socket.on('close', () => this.#pipelines.delete(socket))
   }
 
-  #requested(request: IncomingMessage, response: ServerResponse): void {
-    useOriginForm(request)
+  #requested(wire: Wire): void {
+    const { request } = wire
     const { socket } = request
-    const { lingerMs, pipelinedMax } = this.#limits
     this.#connections.asked(socket)
     const { traces } = this.#options
     const call = this.#store.begin({
@@ -389,29 +398,30 @@ export class Gateway {
       idempotencyKey: request.headers['idempotency-key']?.toString(),
       traced: traces && ((effect, ask) => traces.ofHttp(effect, request.headers, ask)),
     })
-    const exchange = new Exchange(request, response, { lingerMs, call })
+    const exchange = new Exchange(wire, call, this.#finished)
     const pipeline = this.#pipelines.get(socket) ?? []
-    if (pipeline.length >= pipelinedMax) {
+    if (pipeline.length >= this.#limits.pipelinedMax) {
       exchange.header({ connection: 'close' })
       exchange.refuse(refuse('overloaded', 'too many requests ahead of their answers'))
       return
     }
     this.#pipelines.set(socket, pipeline)
     pipeline.push(exchange)
-    response.on('close', () => this.#finished(socket, exchange))
     if (this.#closing !== null) exchange.interrupt()
     else if (pipeline.length === 1) void this.#dispatch(exchange)
   }
 
   /** Requests of one connection take effect in their order, so the next one starts only now. */
-  #finished(socket: Duplex, exchange: Exchange): void {
+  readonly #finished = (exchange: Exchange): void => {
+    const { socket } = exchange.request
     const pipeline = this.#pipelines.get(socket)
     const place = pipeline?.indexOf(exchange) ?? -1
     if (pipeline === undefined || place === -1) return
-    pipeline.splice(place, 1)
-    const [next] = pipeline
+    if (place === 0) pipeline.shift()
+    else pipeline.splice(place, 1)
+    const next = pipeline[0]
     if (next === undefined) {
-      this.#pipelines.delete(socket)
+      if (socket.destroyed) this.#pipelines.delete(socket)
       this.#connections.rest(socket)
       // A stream could not announce this in its headers.
       if (this.#closing !== null) socket.end(() => socket.destroy())

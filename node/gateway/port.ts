@@ -30,6 +30,8 @@ type Settings = ServerOptions &
   Readonly<Record<'headersTimeout' | 'requestTimeout' | 'keepAliveTimeout', number>>
 
 export interface PortEvents {
+  /** The socket is paused, and is resumed after this call. `serve` gives it to `Port.http`, now or between two requests. */
+  readonly http1: (socket: Socket, serve: (socket: Socket) => void) => void
   /** The socket is paused, and its next bytes are the preface. */
   readonly http2: (socket: Socket) => void
   /** A request of HTTP/1.1 is malformed or late. */
@@ -97,7 +99,7 @@ function sort(
     clearTimeout(timer)
     socket.off('data', onData).off('end', onEnd).pause().unshift(first)
     if (isHttp2) return to.http2(socket)
-    to.serveHttp1(socket)
+    to.http1(socket, to.serveHttp1)
     socket.resume()
   }
   socket

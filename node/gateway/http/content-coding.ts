@@ -21,7 +21,9 @@ interface Decoded {
 
 /** In lower case; empty for a body that is sent as it is. */
 export function codingOf(headers: IncomingHttpHeaders): string {
-  const names = (headers['content-encoding'] ?? '').toLowerCase().split(/\s*,\s*/)
+  const header = headers['content-encoding']
+  if (header === undefined) return ''
+  const names = header.toLowerCase().split(/\s*,\s*/)
   return names.filter((name) => name !== '' && name !== 'identity').join(', ')
 }
 

@@ -11,6 +11,7 @@ const GUARD_HEADERS = [
   ...['If-Match', 'If-None-Match', 'If-Unmodified-Since', 'If-Modified-Since', 'If-Range', 'If'],
   ...['Content-Range', 'Range', 'Idempotency-Key', 'X-HTTP-Method-Override'],
 ].map((name) => ({ name, field: name.toLowerCase() }))
+const GUARD_FIELDS = new Set(GUARD_HEADERS.map(({ field }) => field))
 
 /** What some clients send when they are given no body. */
 const EMPTY_BODY = /^\s*(\{\s*\}|null)?\s*$/
@@ -21,19 +22,23 @@ export function declaredNames(operation: Operation, where: 'query' | 'header'): 
   return parameters.filter((one) => one.in === where).map(({ name }) => String(name))
 }
 
-/** Rejects with a Refusal. */
-export async function requireDeclared(exchange: Exchange, operation: Operation): Promise<void> {
+/** Of the query and the headers. Throws a Refusal. */
+export function requireDeclared(exchange: Exchange, operation: Operation): void {
   for (const name of exchange.target.query.keys()) {
     requireAmong('the query', name, declaredNames(operation, 'query'))
   }
   const { headers } = exchange.request
+  if (!Object.keys(headers).some((field) => GUARD_FIELDS.has(field))) return
   for (const { name, field } of GUARD_HEADERS) {
     if (headers[field] === undefined) continue
     // If-Match replaces it (RFC 9110, 13.1.4).
     if (name === 'If-Unmodified-Since' && headers['if-match'] !== undefined) continue
     requireAmong('the headers', name, declaredNames(operation, 'header'))
   }
-  if (operation.body !== undefined || !exchange.hasBody) return
+}
+
+/** For a route that declares no body. Rejects with a Refusal. */
+export async function requireEmptyBody(exchange: Exchange): Promise<void> {
   const body = await exchange.body('the body', UNDECLARED_BODY_BYTES_MAX)
   if (EMPTY_BODY.test(Buffer.from(body).toString())) return
   throw refuse('bad-request', 'this request takes no body')

@@ -35,9 +35,10 @@ export async function writeKey(
     : null
   // A number from `echo` or a file ends with a line break.
   const value = body !== null && type === 'increment' ? trimmed(body) : body
-  const attributes = type === 'put' ? attributesOf(exchange) : {}
-  const carried = value === null ? {} : { value, ...attributes }
-  const operation = { type, key, condition, ...carried } as KvOperation
+  const operation = (
+    value === null ? { type, key, condition } : { type, key, condition, value }
+  ) as KvOperation
+  if (type === 'put') Object.assign(operation, attributesOf(exchange))
   const { revision, existed, count } = await ('revisions' in guard
     ? writeKeyAt(store, exchange.call, operation, guard)
     : store.writeKey(exchange.call, operation))
@@ -60,16 +61,25 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
   exchange.header({ etag: etagOf(got.revision) })
   if (status === 412) throw refuse('compare-failed', 'the key is not at the revision of If-Match')
   if (status === 304) return exchange.reply({ status })
-  const headers = { ...SANDBOX, 'content-type': contentTypeOf(got.mediaType) }
+  const headers = {
+    'content-security-policy': SANDBOX,
+    'content-type': contentTypeOf(got.mediaType),
+  }
   // A copy, because the answer may wait for a slow client.
-  exchange.reply({ status, headers, body: got.value.slice() })
+  const { buffer, byteOffset, length } = got.value
+  if (length > JOINED_BYTES_MAX) return exchange.reply({ status, headers, body: got.value.slice() })
+  const body = Buffer.from(buffer, byteOffset, length).toString('latin1')
+  exchange.reply({ status, headers, body, encoding: 'latin1' })
 }
+
+/** Node joins a string with the head and writes both at once, which costs less than a buffer of its own for a small value. */
+const JOINED_BYTES_MAX = 4096
 
 /**
  * A writer chooses both the value and its type. As a page of this origin, HTML or SVG could use what a browser has stored for the node's own
  * pages. So a browser runs no script in it, loads nothing for it, and gives it an origin of its own.
  */
-const SANDBOX = { 'content-security-policy': "sandbox; default-src 'none'" }
+const SANDBOX = "sandbox; default-src 'none'"
 
 /**
  * `curl --data` calls every value a form, which says nothing about it. The parts of a multipart value could bring headers of their own,
@@ -84,7 +94,8 @@ function contentTypeOf(mediaType: string): string {
 function attributesOf({ request, target }: Exchange): Attributes {
   const mediaType = request.headers['content-type'] ?? ''
   const ttlMs = numberOf(target, 'ttlMs')
-  return { mediaType, lease: numberOf(target, 'lease') ?? 0, ...(ttlMs !== null && { ttlMs }) }
+  const lease = numberOf(target, 'lease') ?? 0
+  return ttlMs === null ? { mediaType, lease } : { mediaType, lease, ttlMs }
 }
 
 export async function getTtl(store: Store, exchange: Exchange): Promise<void> {

@@ -11,10 +11,13 @@ export interface Target {
   readonly query: ReadonlyMap<string, Uint8Array>
 }
 
+export const NO_QUERY: Target['query'] = new Map()
+
 /** Of a target such as `http://host:7700/v1/kv`. Null for any other form, and with a user name, which could hide the host. */
 export function splitAuthority(
   url: string,
 ): { readonly authority: string; readonly rest: string } | null {
+  if (url.startsWith('/')) return null
   const [start, authority] = /^https?:\/\/([^/?#@]+)(?=[/?]|$)/i.exec(url) ?? []
   if (start === undefined || authority === undefined) return null
   const rest = url.slice(start.length)
@@ -26,7 +29,7 @@ export function parseTarget(url: string): Target {
   if (!url.startsWith('/'))
     throw refuse('bad-request', 'the request target is a path or an http URL')
   const mark = url.indexOf('?')
-  if (mark === -1) return { path: url, query: new Map() }
+  if (mark === -1) return { path: url, query: NO_QUERY }
   const query = new Map<string, Uint8Array>()
   for (const pair of url.slice(mark + 1).split('&')) {
     if (pair === '') continue
@@ -61,7 +64,8 @@ export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array 
     }
     bytes[length++] = code
   }
-  return bytes.subarray(0, length)
+  // The first view of a small array moves it out of the engine's heap, which costs more than all of the above.
+  return length === bytes.length ? bytes : bytes.slice(0, length)
 }
 
 /** A parameter as text, or null when it is absent. Only for parameters whose values are ASCII words and numbers. */

@@ -1,5 +1,4 @@
 /** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/reference/http.md). */
-import type { IncomingMessage } from 'node:http'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
 import { type Access, refusalWithout } from '../access/access.ts'
@@ -19,7 +18,7 @@ import { sendBackup } from './backup.ts'
 import { corsHeaders } from './browsers.ts'
 import { unknownCoding } from './content-coding.ts'
 import { sendDashboard } from './dashboard.ts'
-import { requireDeclared } from './declared-inputs.ts'
+import { requireDeclared, requireEmptyBody } from './declared-inputs.ts'
 import type { Exchange, Method } from './exchange.ts'
 import { KEY_PATH, KEY_ROUTE } from './kv.ts'
 import type { FindDelegate } from './locks.ts'
@@ -29,6 +28,7 @@ import { parseTarget } from './request-target.ts'
 import type { StoreRoute } from './route-parts.ts'
 import { STORE_ROUTES } from './store-routes.ts'
 import { sendTicket, TICKET_PATH, type TicketParts, ticketHolderOf } from './watch-tickets.ts'
+import type { RequestHead } from './wire.ts'
 
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']
 
@@ -55,7 +55,7 @@ export interface RouteParts extends AdminParts, TicketParts {
   readonly keyValue: boolean
   readonly etcd: LazyEtcd | null
   /** The caller may do what it asks for. False: there are too many clients. */
-  readonly admit: (request: IncomingMessage, priority: Priority) => boolean
+  readonly admit: (request: RequestHead, priority: Priority) => boolean
   readonly failed: (error: unknown) => void
 }
 
@@ -71,14 +71,15 @@ const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=ut
 
 /** The returned function answers every exchange and never rejects. */
 export function createDispatch(parts: RouteParts): Dispatch {
-  const routes = new Map<string, DeclaredRoute>()
+  /** By path, then by method. */
+  const routes = new Map<string, Map<string, DeclaredRoute>>()
   const operations = operationsWith(parts.limits)
   const rows: RouteRow[] = []
   const add = (methods: readonly Method[], path: string, route: Route): void => {
     const operation = operations[`${methods[0]} ${path}`]
     if (operation === undefined) throw new Error(`bug: ${methods[0]} ${path} is not described`)
     for (const method of methods) {
-      routes.set(`${method} ${path}`, { ...route, operation })
+      routes.set(path, (routes.get(path) ?? new Map()).set(method, { ...route, operation }))
       rows.push({ method, path, role: route.role })
     }
   }
@@ -129,10 +130,10 @@ export function createDispatch(parts: RouteParts): Dispatch {
   add(['PUT'], '/v1/config', verb('config.set'))
 
   const find: FindRoute = (method, path) => {
-    if (path.startsWith(KEY_PATH)) return routes.get(`${method} ${KEY_ROUTE}`) ?? null
+    if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null
     // Only keys are percent-encoded. Behind any other path a fragment is ignored.
     if (path.includes('%')) return null
-    return routes.get(`${method} ${path.split('#', 1)[0]}`) ?? null
+    return routes.get(path.split('#', 1)[0] ?? '')?.get(method) ?? null
   }
 
   return async (exchange) => {
@@ -179,11 +180,12 @@ async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange):
   if (forbidden !== null) throw new Refusal(forbidden)
   const wrongCluster = checkCluster(parts.service, request.headers['raft-cluster-id'])
   if (wrongCluster !== null) throw wrongCluster
-  if (method === 'GET' || method === 'HEAD') return route.run(exchange)
+  if (method === 'GET' || method === 'HEAD') return await route.run(exchange)
   const undecodable = exchange.hasBody ? unknownCoding(request.headers) : null
   if (undecodable !== null) return exchange.refuse(...undecodable)
-  await requireDeclared(exchange, route.operation)
-  return route.run(exchange)
+  requireDeclared(exchange, route.operation)
+  if (route.operation.body === undefined && exchange.hasBody) await requireEmptyBody(exchange)
+  await route.run(exchange)
 }
 
 function answerUnrouted(find: FindRoute, exchange: Exchange): void {

@@ -13,8 +13,9 @@ import { refuse } from '../requests/refusal.ts'
 import type { Store } from '../requests/store.ts'
 import type { Watch, WatchRequest } from '../requests/watch.ts'
 import { EVENT_STREAM_HEADERS, errorEvent, RETRY_MS } from './browsers.ts'
-import type { Exchange, StreamSource } from './exchange.ts'
+import type { Exchange } from './exchange.ts'
 import { flagOf, wordOf } from './request-target.ts'
+import type { StreamSource } from './wire.ts'
 
 /** Changes as the text of the stream, or why it ends. */
 type Given = Uint8Array | ErrorBody

@@ -218,7 +218,6 @@ class Member {
       hint: () => {},
       keep: () => {},
       pendingDials: 0,
-      unreached: [],
       links: [],
       send: (_peer, frames) => {
         for (const frame of frames) if (frame.type === 'raft') this.sent.push(frame.message.type)

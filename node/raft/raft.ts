@@ -6,7 +6,7 @@
  * Only becomeFollower, becomePreCandidate, becomeCandidate and becomeLeader change the role.
  */
 import { invariant, unreachable } from './assert.ts'
-import { Campaign, type Transitions } from './campaign.ts'
+import { Campaign, type CampaignOptions, type Transitions } from './campaign.ts'
 import type { ConfChange } from './change.ts'
 import { InvariantChecker } from './checks.ts'
 import { Durability } from './durability.ts'
@@ -30,7 +30,7 @@ import type { Entry, EntryId, EntryKind, HardState, Index, PeerId, Role, Term } 
 import { isTermTooHigh } from './voting.ts'
 
 /** Times are ticks, sizes are payload bytes; the defaults and their reasons are in config.ts. */
-export interface RaftOptions extends LeadershipOptions {
+export interface RaftOptions extends LeadershipOptions, CampaignOptions {
   readonly self: PeerId
   /** The length of a tick in real time: the fast path counts in ms. */
   readonly tickMs: number

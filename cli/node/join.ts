@@ -34,6 +34,7 @@ import { openClient } from '../connect/with-client.ts'
 import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'
 import { surviveExhaustion } from './exhaustion.ts'
+import { widenHeapUnderLoad } from './heap-room.ts'
 import { JoinStory } from './join-story.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
@@ -125,6 +126,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const functionFlags = options.functions ? serveFlags(options) : []
   surviveExhaustion(log)
   boundYoungGeneration()
+  widenHeapUnderLoad()
   if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
   const ending = new Ending(log)
   if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {

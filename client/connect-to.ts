@@ -6,6 +6,7 @@ import { hostname } from 'node:os'
 import { WebSocket } from 'ws'
 import { loadNativeCode } from '../protocol/native-code.ts'
 import { ANY, checkOptions, oneOf, type Rules, TEXT } from '../protocol/options/check.ts'
+import { useBinaryFrames } from '../protocol/secure/binary-frames.ts'
 import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 import { openTls } from '../protocol/secure/node-tls.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
@@ -113,6 +114,9 @@ async function readCron(expression: string): Promise<Ticks> {
  */
 const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
 
+/** The default of `ws`. */
+const WS_PAYLOAD_BYTES_MAX = 100 * 1024 * 1024
+
 function openerWith(trust: TlsTrust): OpenSocket {
   const Usual = webSocketWith(trust)
   return (url, protocols, fingerprint) => {
@@ -126,9 +130,11 @@ function webSocketWith(trust: TlsTrust) {
   return class extends WebSocket {
     constructor(url: string, protocols: string[] = []) {
       const encryption = url.startsWith('wss:') ? { createConnection } : {}
-      const mask = NEEDS_NO_MASK.test(url) ? { generateMask: () => {} } : {}
+      const needsMask = !NEEDS_NO_MASK.test(url)
+      const mask = needsMask ? {} : { generateMask: () => {} }
       // Small frames, compressed one by one, cost more than they save.
       super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask })
+      this.once('open', () => useBinaryFrames(this, { bytesMax: WS_PAYLOAD_BYTES_MAX, needsMask }))
     }
   }
 }

@@ -127,7 +127,7 @@ export class ByteWriter {
     this.#bytes = NOTHING
     this.#length = 0
     if (written.length > BRIEF_BYTES_MAX) return written
-    if (block.length + written.length > BLOCK_BYTES) block = new ByteWriter(BLOCK_BYTES)
+    roomBytes = written.length
     const copy = encodeBriefly(writeRaw, written)
     keepSpare(bytes)
     return copy
@@ -166,10 +166,12 @@ export function setU32(bytes: Uint8Array, at: number, value: number): void {
 }
 
 const BLOCK_BYTES = 16 * 1024
-/** Most requests fit into what is left of a block below this. */
-const BLOCK_FULL_BYTES = BLOCK_BYTES - 1024
+/** Most requests fit into this. */
+const ROOM_BYTES_MIN = 1024
 const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
+/** For another encoding like the last one: a block that grows is copied. */
+let roomBytes = ROOM_BYTES_MIN
 
 /**
  * Encodes what is small and soon let go, such as a request. Such encodings lie side by side in one block, because an array of its own costs
@@ -179,9 +181,10 @@ export function encodeBriefly<T>(
   write: (writer: ByteWriter, value: T) => void,
   value: T,
 ): Uint8Array {
-  if (block.length > BLOCK_FULL_BYTES) block = new ByteWriter(BLOCK_BYTES)
+  if (block.length + roomBytes > BLOCK_BYTES) block = new ByteWriter(BLOCK_BYTES)
   const start = block.length
   write(block, value)
+  roomBytes = Math.min(Math.max(ROOM_BYTES_MIN, block.length - start), BLOCK_BYTES)
   return block.since(start)
 }
 

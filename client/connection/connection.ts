@@ -32,7 +32,8 @@ export interface Socket {
       }) => void)
     | null
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null
-  send(frame: Uint8Array): void
+  /** `copied`, only on the fast path of `ws`: the bytes have left, and may change. */
+  send(frame: Uint8Array): unknown
   close(code?: number, reason?: string): void
   /** Only in `ws`. */
   terminate?(): void
@@ -80,6 +81,9 @@ const OWN_ID = 1
 const CLOSE_TOO_BIG = 1009
 /** "Try again later": how a node at its limit of clients refuses where no HTTP status can be seen. */
 const CLOSE_TRY_LATER = 1013
+
+/** The buffer of a frame that has left, for the next one of any connection. */
+let spareFrame: Uint8Array | null = null
 
 /** What a node said of itself when the connection opened. */
 export type Introduction = Readonly<ReturnType<typeof readIntroduction>>
@@ -250,7 +254,10 @@ export class Connection {
   }
 
   #write(write: (frame: ByteWriter, requestId: number) => void, requestId: number): number {
-    this.#frame ??= new ByteWriter(FRAME_BYTES)
+    if (this.#frame === null) {
+      this.#frame = new ByteWriter(spareFrame ?? new Uint8Array(FRAME_BYTES))
+      spareFrame = null
+    }
     const before = this.#frame.length
     write(this.#frame, requestId)
     return this.#frame.length - before
@@ -268,7 +275,8 @@ export class Connection {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
     this.#frame = null
-    this.#socket.send(frame.finish())
+    const hasLeft = this.#socket.send(frame.since(0)) === 'copied'
+    if (hasLeft && frame.room.length <= 2 * FRAME_BYTES_MAX) spareFrame = frame.room
     return true
   }
 
@@ -294,8 +302,7 @@ export class Connection {
     this.heardMs = performance.now()
     let answers: Answer[]
     try {
-      if (!(data instanceof ArrayBuffer)) throw new MalformedError('a text message')
-      answers = readAnswers(new Uint8Array(data))
+      answers = readAnswers(bytesIn(data))
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
       this.#end(notReached(`${this.url} does not speak this protocol: ${error.message}`))
@@ -469,6 +476,13 @@ export class Connection {
     this.#timer = null
     this.#isPatient = false
   }
+}
+
+/** Not as a Buffer, whose `slice` does not copy. */
+function bytesIn(data: unknown): Uint8Array {
+  if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
+  if (data instanceof ArrayBuffer) return new Uint8Array(data)
+  throw new MalformedError('a text message')
 }
 
 /** A request for `post`. */

@@ -174,8 +174,8 @@ export class BinaryFrames {
 }
 
 /**
- * Puts the messages of an open WebSocket on the fast path. They arrive as Buffers, and the callback of `send` may come before it returns.
- * `needsMask`: this client's messages still leave through `ws`.
+ * Puts the messages of an open WebSocket on the fast path. They arrive as Buffers. If the system takes a message at once, `send` calls back
+ * and returns `copied`. `needsMask`: this client's messages still leave through `ws`.
  */
 export function useBinaryFrames(
   webSocket: WebSocket,
@@ -184,9 +184,11 @@ export function useBinaryFrames(
   const frames = BinaryFrames.of(webSocket, { bytesMax, isByteStream: false })
   if (frames === null || needsMask) return
   const sendByWs = webSocket.send.bind(webSocket)
-  const send = (bytes: Uint8Array, options: object, sent?: () => void): void => {
-    if (webSocket.readyState !== webSocket.OPEN) sendByWs(bytes, options, sent)
-    else if (frames.send(bytes, sent)) sent?.()
+  const send = (bytes: Uint8Array, options: object, sent?: () => void): unknown => {
+    if (webSocket.readyState !== webSocket.OPEN) return sendByWs(bytes, options, sent)
+    if (!frames.send(bytes, sent)) return undefined
+    sent?.()
+    return 'copied'
   }
   Object.assign(webSocket, { send })
 }

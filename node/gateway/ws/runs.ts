@@ -151,19 +151,21 @@ export class Runs {
     const { service } = this.#parts
     run.views = []
     run.decoded = []
+    // A view keeps all bytes in memory that came with it.
+    const { buffer } = views[0] as Uint8Array
+    const fillsFrame = buffer.byteLength <= 2 * sizeBytes
     if (type === 'command') {
-      // A view keeps all bytes in memory that came with it.
-      const fillsFrame = (views[0] as Uint8Array).buffer.byteLength <= 2 * sizeBytes
       const commands = fillsFrame ? views : copiesIn(new Uint8Array(sizeBytes), views)
       const all = { commands, decoded: fillsFrame ? decoded : undefined, timeoutMs }
       run.cancel = service.requestAll(all, (at, answer) => this.#settle(run, at, answer))
       return
     }
-    const bytes = new Uint8Array(sizeBytes)
-    const queries = copiesIn(bytes, views)
-    const query = { type: 'query', query: bytes, consistency: type, timeoutMs } as const
-    const request = { ...query, isDeferred: true, reads: run.left }
-    run.cancel = service.request(request, (answer) => this.#read(run, queries, answer))
+    const query = fillsFrame ? new Uint8Array(buffer) : new Uint8Array(sizeBytes)
+    const queries = fillsFrame ? views : copiesIn(query, views)
+    run.cancel = service.request(
+      { type: 'query', query, consistency: type, timeoutMs, isDeferred: true, reads: run.left },
+      (answer) => this.#read(run, queries, answer),
+    )
   }
 
   /** Answers the reads of a run, each when there is room for its answer. */

@@ -49,7 +49,7 @@ async function filled(keys: number) {
     Math.max(...servers.map((pid) => memoryMb(pid, which)))
   const serversCpuMs = () => servers.reduce((sum, pid) => sum + cpuMs(pid), 0)
 
-  await cluster.fill({ ...load, clients: 256 }, 0)
+  await cluster.fill(load, 0)
   await eventually('the end of a snapshot', async () => !(await hasSnapshot()), SNAPSHOT_MS_MAX)
   snapshots.clear()
   let usedCpuMs = 0
@@ -64,6 +64,9 @@ async function filled(keys: number) {
         if (result === null || result.errors.length > 0) throw new Error(`${result?.errors}`)
         rates.push(result.perSecond)
         rssMb.push(largestMb('now'))
+        console.error(
+          `${keys} keys: ${Math.round(result.perSecond)}/s, ${Math.round(largestMb('now'))} MB`,
+        )
       } while (await hasSnapshot())
       usedCpuMs += serversCpuMs()
     },

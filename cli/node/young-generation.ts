@@ -1,5 +1,5 @@
 /**
- * Bounds the young generation of V8 in the process of a node. Under load Node 24 grows it to 128 MiB, four times as much as Node 20, and
+ * Bounds the young generation of V8 in the process of a node, and keeps new objects in it. Under load Node 24 grows it to 128 MiB, four times as much as Node 20, and
  * keeps the dead buffers that it refers to for as much longer. `--max-semi-space-size` counts only when the process starts, and a
  * command cannot choose its flags. But V8 reads the growth factor each time it grows.
  */
@@ -9,10 +9,14 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 /** It has two semi-spaces of this size. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
 
-/** Leaves it to an operator who has given V8 a size, and to other runtimes. */
+/** Leaves the size to an operator who has given V8 one. */
 export function boundYoungGeneration(): void {
+  if ('Bun' in globalThis || 'Deno' in globalThis) return
+  // Commands live long while a log is replayed or a burst waits. V8 would conclude that all of them do, and allocate them in the old
+  // generation from then on, where they keep their buffers until a full collection.
+  setFlagsFromString('--no-allocation-site-pretenuring')
   const flags = [...process.execArgv, process.env.NODE_OPTIONS].join(' ')
-  if ('Bun' in globalThis || 'Deno' in globalThis || /semi[-_]space/.test(flags)) return
+  if (/semi[-_]space/.test(flags)) return
   let mayGrow = true
   // It grows only in a collection, and shrinks again when the node is idle.
   new PerformanceObserver(() => {

@@ -39,6 +39,10 @@ export function readSnapshot(
     open.read(at, wanted, (error, bytes) => {
       if (!isWanted) return
       if (error !== null || bytes === null) return end(error, null)
+      const next = at + bytes.length
+      // The disk reads on while these bytes are verified.
+      const isAhead = bytes.length > 0 && next < sizeBytes
+      if (isAhead) read(open, next)
       hash.update(bytes)
       const fault =
         bytes.length === 0
@@ -50,7 +54,7 @@ export function readSnapshot(
       if (fault !== null) return end(corrupt(path, fault), null)
       const { meta, isWhole } = reading
       if (isWhole && meta !== null) return end(null, { meta, checksum: hash.digest('hex') })
-      read(open, at + bytes.length)
+      if (!isAhead) read(open, next)
     })
   }
   try {

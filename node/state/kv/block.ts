@@ -15,14 +15,14 @@ import { keyAt, keyBytesOf, PackedItem } from './packed-item.ts'
 export const BLOCK_BYTES_MAX = 16 * 1024
 export const DIRECTORY_ENTRY_BYTES = 2
 /** Room comes in steps: growing by each item's size would copy the block at each write. */
-const STEP_BYTES = 1024
+const STEP_BYTES = 512
 const CACHE_LINE_BYTES = 64
 /** Behind these the CPU reads ahead by itself. */
 const TOUCHED_BYTES = 6 * CACHE_LINE_BYTES
 const NOTHING = new Uint8Array(0)
 /** By size: arrays that blocks have outgrown, for other blocks. A new one costs more than the insert that needs it. */
 const SPARES = Array.from({ length: BLOCK_BYTES_MAX / STEP_BYTES }, (): Uint8Array[] => [])
-const SPARES_MAX = 8
+const SPARES_MAX = 4
 
 /** What a block knows of its content once it has handed its memory to a newer one (undo-log.ts). */
 export interface Past {
@@ -127,11 +127,7 @@ export class Block {
     const start = this.startOf(at)
     const added = before === 0 ? 1 : after === 0 ? -1 : 0
     const needed = this.neededBytes + after - before + added * DIRECTORY_ENTRY_BYTES
-    if (needed > this.bytes.length) {
-      // Keys that come in order fill a block at its end, and each smaller array would be garbage at once.
-      const isFilling = at > 0 && at === count
-      this.#moveTo(roomFor(isFilling ? Math.min(2 * needed, BLOCK_BYTES_MAX) : needed))
-    }
+    if (needed > this.bytes.length) this.#moveTo(roomFor(needed))
     if (start + before < used) this.bytes.copyWithin(start + after, start + before, used)
     if (added > 0) {
       for (let i = count; i > at; i--) this.#setStart(i, this.startOf(i - 1) + after)

@@ -129,6 +129,7 @@ fast('answers with the bytes of node:http', async () => {
 fast('requests that come during a write wait for it, on either path', async () => {
   const { service, port } = await openLab()
   const wire = new Wire(port)
+  wire.socket.setNoDelay()
   await ask(wire, requestOf('PUT /v1/kv/a', [], 'first'))
   const read = requestOf('GET /v1/kv/a')
   for (const [value, behind] of Object.entries({ second: read, third: read + read })) {

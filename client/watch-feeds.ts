@@ -1,8 +1,9 @@
 /**
- * Shares requests among the equal watches of a client. A feed is one request to a node, and its answers form a linked list of batches that
- * each watch walks at its own pace. The list ends with the request, so a watch that is not read keeps no more than that, and delays no other.
- * A watch at the end of a list joins a feed that stands at the same place, or opens one.
+ * Shares requests among the equal watches of a client. A feed is one request to a node, and hands each answer to all its subscribers. A
+ * watch joins a feed at its own place, or opens one, only when it has taken all earlier answers. So a watch that is not read keeps the answers
+ * to one request at most, and delays no other.
  */
+import { LeaderLostError, RaftError } from '../protocol/errors.ts'
 import {
   type Changes,
   costOfPush,
@@ -15,8 +16,11 @@ import {
 import type { StreamRequest } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
 import { aborted } from './coordination/retry.ts'
+import type { Consumer } from './pull-loop.ts'
 import { NOT_NEEDED, onAbort } from './signals.ts'
 
+/** Between two attempts after a failure; the calls themselves wait and repeat too. */
+const PAUSE_MS = 250
 /** An answer comes every few seconds, so only an outage takes this long. */
 export const ANSWER_MS_MAX = 30_000
 /** Of one request. A watch that is not read keeps this much, and the last answer. */
@@ -26,24 +30,32 @@ const NO_EVENTS: readonly KvEvent[] = []
 /** The open feeds of each client, by what they watch. The oldest is first, so watches gather there. */
 const FEEDS = new WeakMap<Dispatcher, Map<string, Set<Feed>>>()
 
-/** An answer, and the place after it. Watches share the events: a caller must get copies. */
-export interface Batch extends WatchPlace {
-  /** Whole revisions only. */
-  readonly events: readonly KvEvent[]
+/** The place after the last answer. */
+export interface Position extends WatchPlace {
   /** Events of revision `from`, which has further ones. */
   readonly held: readonly KvEvent[]
-  next: Batch | null
 }
 
-export function batchAt({ from, skip }: WatchPlace, held = NO_EVENTS): Batch {
-  return { from, skip, events: NO_EVENTS, held, next: null }
+export function positionAt({ from, skip }: WatchPlace): Position {
+  return { from, skip, held: NO_EVENTS }
 }
 
-export function batchAfter(before: Batch, { from, skip, events }: Changes): Batch {
-  const all = before.held.length === 0 ? events : [...before.held, ...events]
+/** The events of the revisions that this answer completes, and the position after it. */
+export function advance(
+  { held }: Position,
+  { from, skip, events }: Changes,
+): readonly [whole: readonly KvEvent[], after: Position] {
+  const all = held.length === 0 ? events : [...held, ...events]
   const cut = all.findIndex(({ item }) => item.revision >= from)
-  if (cut < 0) return { from, skip, events: all, held: NO_EVENTS, next: null }
-  return { from, skip, events: all.slice(0, cut), held: all.slice(cut), next: null }
+  if (cut < 0) return [all, { from, skip, held: NO_EVENTS }]
+  return [all.slice(0, cut), { from, skip, held: all.slice(cut) }]
+}
+
+/** Throws a lasting error again. An outage may last: the history goes on where the cursor stands. */
+export async function pauseAfter(error: unknown): Promise<void> {
+  if (!(error instanceof RaftError) || !error.retriable) throw error
+  if (error instanceof LeaderLostError) throw error
+  await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
 }
 
 /** One watch's way through the feeds. */
@@ -52,46 +64,69 @@ export class Subscriber {
   readonly #watch: WatchCursor
   readonly #name: string
   readonly #signal: AbortSignal | undefined
+  readonly #consumer: Consumer
   readonly #feeds: Map<string, Set<Feed>>
-  #taken: Batch
+  #position: Position
+  /** The events of the oldest answer that was not taken whole, and those of later answers. */
+  #events = NO_EVENTS
+  #next = 0
+  readonly #later: (readonly KvEvent[])[] = []
   #feed: Feed | null = null
   #unlisten = (): void => {}
-  /** These two end `wait`, if it is under way. */
-  wake = (): void => {}
-  fail = (_error: unknown): void => {}
-  readonly #startWaiting = (wake: () => void, fail: (error: unknown) => void): void => {
-    this.wake = wake
-    this.fail = fail
-  }
+  #isWaiting = false
 
   constructor(
     dispatcher: Dispatcher,
     watch: WatchCursor,
-    taken: Batch,
+    start: Position,
     signal: AbortSignal | undefined,
+    consumer: Consumer,
   ) {
+    this.#consumer = consumer
     this.#dispatcher = dispatcher
     this.#watch = watch
     this.#name = `${watch.isKey} ${watch.hasPrevious} ${watch.target.join()}`
     this.#signal = signal
-    this.#taken = taken
+    this.#position = start
     this.#feeds = FEEDS.get(dispatcher) ?? new Map()
     FEEDS.set(dispatcher, this.#feeds)
   }
 
-  /** The next changes that have arrived, whole revisions only. Null: call `wait`. */
-  take(): readonly KvEvent[] | null {
-    if (this.#signal?.aborted) throw aborted(this.#signal)
-    const { next } = this.#taken
-    if (next === null) return null
-    this.#taken = next
-    return next.events
+  /** The next change. Equal watches share it, so a caller must get a copy. Null: the consumer is told when to ask again. */
+  take(): KvEvent | null {
+    // An abort makes it leave its feed, and cuts no revision in two.
+    if (this.#feed === null && this.#next === 0 && this.#signal?.aborted)
+      throw aborted(this.#signal)
+    const event = this.#events[this.#next]
+    if (event === undefined) {
+      if (this.#feed?.isAlone !== true) this.#join(this.#find() ?? this.#open())
+      this.#isWaiting = true
+      return null
+    }
+    if (++this.#next === this.#events.length) {
+      this.#events = this.#later.shift() ?? NO_EVENTS
+      this.#next = 0
+    }
+    return event
   }
 
-  /** Resolves when it is time for `take`. Fails as the request does, and may then be called again. */
-  wait(): Promise<void> {
-    if (this.#feed?.isAlone !== true) this.#join(this.#find() ?? this.#open())
-    return new Promise(this.#startWaiting)
+  /** Whether `take` has a further event of this revision. */
+  hasMoreOf(revision: number): boolean {
+    return this.#events[this.#next]?.item.revision === revision
+  }
+
+  receive(events: readonly KvEvent[], position: Position): void {
+    this.#position = position
+    if (this.#events.length === 0) this.#events = events
+    else if (events.length > 0) this.#later.push(events)
+    this.#wake()
+  }
+
+  /** A watch that does not wait finds out by a request of its own. */
+  fail(error: unknown): void {
+    if (!this.#isWaiting) return
+    this.#isWaiting = false
+    pauseAfter(error).then(this.#consumer.wake, this.#consumer.fail)
   }
 
   /** Idempotent. The last one to leave a feed cancels its request. */
@@ -99,22 +134,27 @@ export class Subscriber {
     this.#unlisten()
     this.#feed?.remove(this)
     this.#feed = null
-    this.wake()
+    this.#wake()
+  }
+
+  #wake(): void {
+    if (!this.#isWaiting) return
+    this.#isWaiting = false
+    this.#consumer.wake()
   }
 
   #join(feed: Feed): void {
     if (feed === this.#feed) return
     this.leave()
     this.#feed = feed
-    this.#taken = feed.last
     feed.subscribers.add(this)
     this.#unlisten = onAbort(this.#signal, () => this.leave())
   }
 
   #find(): Feed | null {
-    const { from, skip, held } = this.#taken
+    const { from, skip, held } = this.#position
     for (const feed of this.#feeds.get(this.#name) ?? []) {
-      const { last } = feed
+      const last = feed.position
       // A watch that resumed inside a revision holds fewer of its events than one that read it from the start.
       if (last.from === from && last.skip === skip && last.held.length === held.length) return feed
     }
@@ -124,10 +164,8 @@ export class Subscriber {
   #open(): Feed {
     const [feeds, name] = [this.#feeds, this.#name]
     const equal = feeds.get(name) ?? new Set()
-    // A list of its own: through `#taken` a watch that is not read would keep all later batches.
-    const start = batchAt(this.#taken, this.#taken.held)
     feeds.set(name, equal)
-    return new Feed(this.#dispatcher, this.#watch, start, equal, () => feeds.delete(name))
+    return new Feed(this.#dispatcher, this.#watch, this.#position, equal, () => feeds.delete(name))
   }
 }
 
@@ -135,7 +173,7 @@ class Feed implements StreamRequest {
   readonly type = 'stream'
   creditBytes = CREDIT_BYTES
   readonly subscribers = new Set<Subscriber>()
-  last: Batch
+  position: Position
   readonly #watch: WatchCursor
   readonly #stop = new AbortController()
   readonly #equal: Set<Feed>
@@ -145,18 +183,18 @@ class Feed implements StreamRequest {
   constructor(
     dispatcher: Dispatcher,
     watch: WatchCursor,
-    start: Batch,
+    start: Position,
     equal: Set<Feed>,
     emptied: () => void,
   ) {
-    this.last = start
+    this.position = start
     this.#watch = watch
     this.#equal = equal.add(this)
     this.#emptied = emptied
     const options = { signal: this.#stop.signal, timeoutMs: ANSWER_MS_MAX }
     dispatcher
       .call(this, options, ({ body }) => {
-        this.#append(body)
+        this.#hand(body)
         this.#end()
       })
       .catch((error) => {
@@ -170,13 +208,12 @@ class Feed implements StreamRequest {
   }
 
   get cursor(): WatchCursor {
-    return cursorAt(this.#watch, this.last)
+    return cursorAt(this.#watch, this.position)
   }
 
   pushed(body: Uint8Array): void {
     this.creditBytes = Math.max(0, this.creditBytes - costOfPush(body))
-    this.#append(body)
-    for (const subscriber of this.subscribers) subscriber.wake()
+    this.#hand(body)
   }
 
   remove(subscriber: Subscriber): void {
@@ -186,12 +223,12 @@ class Feed implements StreamRequest {
     this.#stop.abort(NOT_NEEDED)
   }
 
-  #append(body: Uint8Array): void {
+  #hand(body: Uint8Array): void {
     // Events are views, which must not keep a large frame of other answers in memory.
     const own = 2 * body.length < body.buffer.byteLength ? body.slice() : body
-    const batch = batchAfter(this.last, decodeChanges(own))
-    this.last.next = batch
-    this.last = batch
+    const [events, position] = advance(this.position, decodeChanges(own))
+    this.position = position
+    for (const subscriber of this.subscribers) subscriber.receive(events, position)
   }
 
   #end(): void {

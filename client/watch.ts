@@ -4,7 +4,6 @@
  * loop holds up nothing, and its memory is bounded.
  */
 import { compareBytes } from '../protocol/bytes.ts'
-import { LeaderLostError, RaftError } from '../protocol/errors.ts'
 import { type BytesLike, bytesOf, copyOf } from '../protocol/kv/transaction.ts'
 import {
   type Changes,
@@ -25,7 +24,15 @@ import {
 } from '../protocol/protocol.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
-import { ANSWER_MS_MAX, type Batch, batchAfter, batchAt, Subscriber } from './watch-feeds.ts'
+import { type Consumer, type Producer, pullLoop } from './pull-loop.ts'
+import {
+  ANSWER_MS_MAX,
+  advance,
+  type Position,
+  pauseAfter,
+  positionAt,
+  Subscriber,
+} from './watch-feeds.ts'
 
 /** All keys that begin with this, or one key. */
 export type WatchTarget = BytesLike | { readonly key: BytesLike }
@@ -58,61 +65,76 @@ export interface WatchEvent extends KvItem {
   readonly cursor: string | null
 }
 
-/** Between two attempts after a failure; the calls themselves wait and repeat too. */
-const PAUSE_MS = 250
 const PAGE = 1000
+/** The fields of a WatchEvent, in their order. */
+const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
+  type: null,
+  key: null,
+  value: null,
+  revision: null,
+  createRevision: null,
+  version: null,
+  lease: null,
+  mediaType: null,
+  previous: null,
+  isInitial: null,
+  cursor: null,
+}
 
 /**
  * Without `from` it fails when it cannot begin within the client's time. With `from`, and once it has begun, only a lasting error ends it:
  * `compacted`, `aborted`, `unauthorised`; or `no-leader`, when the only node that the client reaches is cut off from a working majority.
  */
-export async function* watchKeys(
+export function watchKeys(
   dispatcher: Dispatcher,
   target: WatchTarget,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent, never, undefined> {
-  const { from = 0, initial = false, previous = false, signal } = options
-  const start = placeOf(from)
-  if (initial && start.from > 0)
-    throw new TypeError('a watch begins with `initial` or `from`, not both')
-  const isKey = typeof target === 'object' && 'key' in target
-  const bytes = bytesOf(isKey ? target.key : target).slice()
-  const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
-  await source.begin(start)
-  options.onStart?.()
-  if (initial) {
-    const items = await source.present()
-    const cursor = textOfPlace({ from: source.revision, skip: 0 })
-    for (const item of items)
-      yield eventOf('put', item, null, true, item === items.at(-1) ? cursor : null)
+  return pullLoop(async (consumer) => {
+    const { from = 0, initial = false, previous = false, signal } = options
+    const start = placeOf(from)
+    if (initial && start.from > 0)
+      throw new TypeError('a watch begins with `initial` or `from`, not both')
+    const isKey = typeof target === 'object' && 'key' in target
+    const bytes = bytesOf(isKey ? target.key : target).slice()
+    const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
+    await source.begin(start)
+    options.onStart?.()
+    const items = initial ? await source.present() : []
+    return new Events(items, source.place, source.subscribe(consumer))
+  })
+}
+
+/** Makes the events of one watch: the present values, then copies of the changes that it shares with equal watches. */
+class Events implements Producer<WatchEvent> {
+  /** Those that were not taken, the next one last. */
+  readonly #items: KvItem[]
+  readonly #subscriber: Subscriber
+  #place: WatchPlace
+
+  constructor(items: KvItem[], place: WatchPlace, subscriber: Subscriber) {
+    this.#items = items.reverse()
+    this.#place = place
+    this.#subscriber = subscriber
   }
-  const subscriber = source.subscribe()
-  try {
-    for (let place = start; ; ) {
-      const events = subscriber.take()
-      if (events === null) {
-        // Not through `persist`: with many watches, each further promise is a large part of an event's cost.
-        try {
-          await subscriber.wait()
-        } catch (error) {
-          await pauseAfter(error)
-        }
-        continue
-      }
-      let next = 0
-      for (const { type, item, previous: before } of events) {
-        place = placeAfter(place, item.revision, events[++next]?.item.revision !== item.revision)
-        yield eventOf(
-          type,
-          copyOf(item),
-          before === null ? null : copyOf(before),
-          false,
-          textOfPlace(place),
-        )
-      }
+
+  take(): WatchEvent | null {
+    const present = this.#items.pop()
+    if (present !== undefined) {
+      const cursor = this.#items.length === 0 ? textOfPlace(this.#place) : null
+      return eventOf('put', present, null, true, cursor)
     }
-  } finally {
-    subscriber.leave()
+    const change = this.#subscriber.take()
+    if (change === null) return null
+    const { type, item, previous } = change
+    const isLast = !this.#subscriber.hasMoreOf(item.revision)
+    this.#place = placeAfter(this.#place, item.revision, isLast)
+    const before = previous === null ? null : copyOf(previous)
+    return eventOf(type, copyOf(item), before, false, textOfPlace(this.#place))
+  }
+
+  end(): void {
+    this.#subscriber.leave()
   }
 }
 
@@ -132,6 +154,9 @@ function eventOf(
 ): WatchEvent {
   const { key, value, revision, createRevision, version, lease, mediaType } = item
   return {
+    // A loop keeps its event until the next one. V8 would allocate a plain literal in the old generation, and its bytes would wait for a
+    // full collection. It does not do that with a clone.
+    ...BLANK_EVENT,
     type,
     key,
     value,
@@ -151,7 +176,7 @@ class Source {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
   readonly #cursor: WatchCursor
-  #taken: Batch
+  #position: Position
 
   constructor(
     dispatcher: Dispatcher,
@@ -161,35 +186,37 @@ class Source {
     this.#dispatcher = dispatcher
     this.#signal = signal
     this.#cursor = { ...watch, from: 0, skip: 0, isBrief: false }
-    this.#taken = batchAt(this.#cursor)
+    this.#position = positionAt(this.#cursor)
   }
 
-  /** The first revision whose changes were not taken. */
-  get revision(): number {
-    return this.#taken.from
+  /** Of the first change that the watch will give. Held events are not given yet. */
+  get place(): WatchPlace {
+    const { from, skip, held } = this.#position
+    return { from, skip: skip - held.length }
   }
 
   async begin({ from, skip }: WatchPlace): Promise<void> {
-    this.#taken = batchAt({ from: from > 0 ? from : await this.#nextRevision(), skip })
+    this.#position = positionAt({ from: from > 0 ? from : await this.#nextRevision(), skip })
   }
 
-  subscribe(): Subscriber {
-    return new Subscriber(this.#dispatcher, this.#cursor, this.#taken, this.#signal)
+  subscribe(consumer: Consumer): Subscriber {
+    return new Subscriber(this.#dispatcher, this.#cursor, this.#position, this.#signal, consumer)
   }
 
   /**
    * The items as of the revision at which the changes will go on. Writes go on while the client reads page after page. So it then applies the
    * changes of that time from the history.
    */
-  async present(): Promise<readonly KvItem[]> {
+  async present(): Promise<KvItem[]> {
     const items = new Map<string, KvItem>()
     for await (const item of this.#items()) items.set(String(item.key), item)
     const end = await this.#nextRevision()
-    while (this.#taken.from < end) {
-      const cursor = cursorAt({ ...this.#cursor, isBrief: true }, this.#taken)
+    while (this.#position.from < end) {
+      const cursor = cursorAt({ ...this.#cursor, isBrief: true }, this.#position)
       const changes = await persist(() => this.#changes(cursor, ANSWER_MS_MAX))
-      this.#taken = batchAfter(this.#taken, changes)
-      for (const { type, item } of this.#taken.events) {
+      const [events, position] = advance(this.#position, changes)
+      this.#position = position
+      for (const { type, item } of events) {
         if (type === 'put') items.set(String(item.key), copyOf(item))
         else items.delete(String(item.key))
       }
@@ -241,11 +268,4 @@ async function persist<T>(ask: () => Promise<T>): Promise<T> {
       await pauseAfter(error)
     }
   }
-}
-
-/** Throws a lasting error again. An outage may last: the history goes on where the cursor stands. */
-async function pauseAfter(error: unknown): Promise<void> {
-  if (!(error instanceof RaftError) || !error.retriable) throw error
-  if (error instanceof LeaderLostError) throw error
-  await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
 }

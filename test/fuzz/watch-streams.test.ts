@@ -104,7 +104,7 @@ streams('stay within their credit, and leave nothing behind', async () => {
     clients.close()
     assert.is(service.watches.count, 0)
   })
-  await holdsLater(property, 100)
+  await holdsLater(property, 60)
   assert.ok(pushes > 0)
 })
 

@@ -43,9 +43,9 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a watch that was pushed changes repeats its request from the first cursor',
     file: 'client/watch-feeds.ts',
-    find: '    return cursorAt(this.#watch, this.last)\n',
+    find: '    return cursorAt(this.#watch, this.position)\n',
     replace:
-      '    return ((this as { first?: WatchCursor }).first ??= cursorAt(this.#watch, this.last))\n',
+      '    return ((this as { first?: WatchCursor }).first ??= cursorAt(this.#watch, this.position))\n',
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
@@ -62,8 +62,8 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'equal watches get the same bytes',
     file: 'client/watch.ts',
-    find: '          copyOf(item),\n',
-    replace: '          item,\n',
+    find: 'eventOf(type, copyOf(item), ',
+    replace: 'eventOf(type, item, ',
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',

@@ -2,8 +2,9 @@
  * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given: with the WebSocket of the package `ws` (Node
  * 20 has no global one), and with links for clients that know the topic. It must never read the environment.
  */
+import type { ClientRequest } from 'node:http'
 import { hostname } from 'node:os'
-import { WebSocket } from 'ws'
+import { type ClientOptions, WebSocket } from 'ws'
 import { loadNativeCode } from '../protocol/native-code.ts'
 import { ANY, checkOptions, oneOf, type Rules, TEXT } from '../protocol/options/check.ts'
 import { useBinaryFrames } from '../protocol/secure/binary-frames.ts'
@@ -118,14 +119,28 @@ const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
 const WS_PAYLOAD_BYTES_MAX = 100 * 1024 * 1024
 
 function openerWith(trust: TlsTrust): OpenSocket {
-  const Usual = webSocketWith(trust)
-  return (url, protocols, fingerprint) => {
-    const Class = fingerprint === undefined ? Usual : webSocketWith({ fingerprints: [fingerprint] })
-    return new Class(url, protocols) as unknown as Socket
+  return (url, protocols, shown) => {
+    const fingerprint = shown?.fingerprint
+    const known = fingerprint === undefined ? trust : { fingerprints: [fingerprint] }
+    // Under TLS the certificate shows who listens. Bun and Deno do not tell when they are connected.
+    const mayAsk = url.startsWith('ws:') && !('Bun' in globalThis || 'Deno' in globalThis)
+    const more = shown && mayAsk ? { finishRequest: sendingIf(shown.isStillThere) } : {}
+    return new (webSocketWith(known, more))(url, protocols) as unknown as Socket
   }
 }
 
-function webSocketWith(trust: TlsTrust) {
+/** Holds the handshake back until the socket is connected, and `isWanted` agrees. */
+function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) => void {
+  return (request) => {
+    const decide = async (): Promise<void> => {
+      if (await isWanted()) request.end()
+      else request.destroy(new Error('no node of this user listens there'))
+    }
+    request.once('socket', (socket) => socket.once('connect', decide))
+  }
+}
+
+function webSocketWith(trust: TlsTrust, more: ClientOptions = {}) {
   const createConnection = openTls(trust) as never
   return class extends WebSocket {
     constructor(url: string, protocols: string[] = []) {
@@ -133,7 +148,7 @@ function webSocketWith(trust: TlsTrust) {
       const needsMask = !NEEDS_NO_MASK.test(url)
       const mask = needsMask ? {} : { generateMask: () => {} }
       // Small frames, compressed one by one, cost more than they save.
-      super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask })
+      super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask, ...more })
       this.once('open', () => useBinaryFrames(this, { bytesMax: WS_PAYLOAD_BYTES_MAX, needsMask }))
     }
   }

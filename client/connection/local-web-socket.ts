@@ -20,8 +20,14 @@ export interface LocalAccess {
   readonly onlyWithPass: readonly string[]
 }
 
-/** `fingerprint`: of one more certificate that counts. */
-export type OpenSocket = (url: string, protocols: string[], fingerprint?: string) => Socket
+export interface Shown {
+  /** Of one more certificate that counts. */
+  readonly fingerprint: string | undefined
+  /** Ask it between connecting and sending the token: the node may have ended since the pass was looked up. */
+  readonly isStillThere: () => Promise<boolean>
+}
+
+export type OpenSocket = (url: string, protocols: string[], shown?: Shown) => Socket
 
 type ErrorEvent = Parameters<NonNullable<Socket['onerror']>>[0]
 
@@ -93,9 +99,9 @@ class LocalWebSocket implements Socket {
     const pass = await access.passAt(url)
     if (pass !== null && !this.#isClosed) {
       const others = protocols.filter((one) => !one.startsWith(TOKEN_SUBPROTOCOL_PREFIX))
-      this.#use(
-        open(pass.url, [...others, TOKEN_SUBPROTOCOL_PREFIX + pass.token], pass.fingerprint),
-      )
+      const isStillThere = async () => (await access.passAt(url))?.token === pass.token
+      const shown = { fingerprint: pass.fingerprint, isStillThere }
+      this.#use(open(pass.url, [...others, TOKEN_SUBPROTOCOL_PREFIX + pass.token], shown))
       return
     }
     this.onerror?.(failure)

@@ -8,6 +8,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { connectTo } from '../../../client/connect-to.ts'
+import { clientUrl } from '../../../client/connection/addresses.ts'
 import { takeDirectory } from '../../../node/storage/directory.ts'
 import { nodeDisk } from '../../../node/storage/node-disk.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../../support/network/certificate.ts'
@@ -169,6 +171,15 @@ onMac("no token goes to another address, or to a program on a dead node's port",
   await lock.release()
   const shown = [...heir.offers, ...other.offers].join()
   assert.not(shown.includes(adminToken) || shown.includes(writeToken), shown)
+})
+
+test('no token goes to a program that takes the port between the look-up and the dial', async () => {
+  const heir = await startStranger()
+  const url = clientUrl(heir.url)
+  const passes = [{ url, token: 'secret', fingerprint: undefined }]
+  const local = { onlyWithPass: [url], passAt: async () => passes.pop() ?? null }
+  const outcome = await connectTo(url, { timeoutMs: 500 }, local).catch((error) => error.code)
+  assert.equal([outcome, passes, heir.offers], ['unreachable', [], []])
 })
 
 test.run()

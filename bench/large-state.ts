@@ -18,6 +18,7 @@ import { cpuMs, memoryMb } from './machine.ts'
 
 const FEW_KEYS = 100_000
 const ROUND = { warmUpMs: 0, measureMs: 2000 }
+const WARM_UP_MS = 6000
 const SNAPSHOT_MS_MAX = 120_000
 
 process.env.RAFT_P2P_DHT = 'private'
@@ -50,6 +51,7 @@ async function filled(keys: number) {
   const serversCpuMs = () => servers.reduce((sum, pid) => sum + cpuMs(pid), 0)
 
   await cluster.fill(load, 0)
+  await cluster.measure({ ...load, measureMs: WARM_UP_MS }, () => {})
   await eventually('the end of a snapshot', async () => !(await hasSnapshot()), SNAPSHOT_MS_MAX)
   snapshots.clear()
   let usedCpuMs = 0

@@ -42,7 +42,7 @@ interface Block {
 }
 
 /** The item that a change replaces. */
-type Previous = Pick<PackedItem, 'bytes' | 'lanes' | 'writeTo'>
+type Previous = Pick<PackedItem, 'bytes' | 'lanesIn' | 'writeTo'>
 
 /** One event as it lies in the history: views, valid until the next change. */
 export interface Change {
@@ -142,14 +142,12 @@ export class History {
     const open = this.#open
     const itemStart = writeEventHead(open.u32(bytes - 4), type)
     writeItem(open, item)
+    previous?.writeTo(open)
     if (this.#viewed?.room !== open.room)
       this.#viewed = { room: open.room, view: viewOf(open.room) }
     const lanes = hashViewed(this.#viewed.view, itemStart, itemStart + itemBytes)
     this.#count(lanes)
-    if (previous !== null) {
-      previous.writeTo(open)
-      this.#count(previous.lanes)
-    }
+    if (previous !== null) this.#count(previous.lanesIn(this.#viewed.view, itemStart + itemBytes))
     this.#lastRevision = item.revision
     this.#bytes += bytes
     if (this.#bytes > this.#bytesMax) this.#forget()

@@ -48,7 +48,7 @@ import { runWide } from './wide-operations.ts'
 
 const NOTHING = new Uint8Array(0)
 /** Fewer keys stay in the CPU's cache. */
-const PREFETCH_KEYS_MIN = 50_000
+const PREFETCH_KEYS_MIN = 200_000
 const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {

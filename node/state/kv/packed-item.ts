@@ -1,13 +1,14 @@
 /**
- * An item in memory. It is the encoding that clients get (writeItem in protocol/kv/items.ts) with its hash, and with a shorter header: most
- * of the eight 32-bit words of its four numbers are zero, and are left out. Its block knows where it ends. Pure.
+ * An item in memory. It is the encoding that clients get (writeItem in protocol/kv/items.ts) with a shorter header: most of the eight 32-bit
+ * words of its four numbers are zero, and are left out. Its block knows where it ends. Only a large item keeps its hash. Pure.
  *
- *   i32 lane a, i32 lane b, u32 length of the key, u8 length of the media type, u8 with a bit for each word that is not zero,
- *   these words, key, media type, value
+ *   u8 with a bit for each word that is not zero, u8 length of the media type, u8 length of the key or LARGE,
+ *   behind LARGE: u32 length of the key, i32 lane a, i32 lane b
+ *   the words that are not zero, key, media type, value
  */
-import { type ByteWriter, setU32 } from '../../../protocol/bytes.ts'
+import { ByteWriter, setU32 } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KvItem } from '../../../protocol/protocol.ts'
-import type { Lanes } from '../hash.ts'
+import { hashViewed, type Lanes, viewOf } from '../hash.ts'
 
 /** An item as clients get it, where it lies among other bytes, and its hash. A view of each item would cost as much as hashing it. */
 export interface Encoded {
@@ -17,10 +18,14 @@ export interface Encoded {
   readonly lanes: Lanes
 }
 
-const KEY_LENGTH_AT = 8
-const MEDIA_LENGTH_AT = 12
-const MASK_AT = 13
-const WORDS_AT = 14
+const MEDIA_LENGTH_AT = 1
+const KEY_LENGTH_AT = 2
+const SMALL_HEADER_BYTES = 3
+const LANES_AT = SMALL_HEADER_BYTES + 4
+const LARGE_HEADER_BYTES = LANES_AT + 8
+const LARGE = 255
+/** Up to this size, hashing an item again when it is replaced costs little, and its hash would be a noticeable part of its memory. */
+const SMALL_BYTES_MAX = 512
 const WORDS = 8
 /** Where the lengths stand in an encoded item. */
 const ENCODED_MEDIA_LENGTH_AT = 4 * WORDS
@@ -38,6 +43,7 @@ export class PackedItem implements KvItem {
   readonly #bytes: Uint8Array
   readonly #start: number
   readonly #end: number
+  #lanes: Lanes | null = null
 
   constructor(bytes: Uint8Array, start: number, end: number) {
     this.#bytes = bytes
@@ -76,8 +82,19 @@ export class PackedItem implements KvItem {
   }
 
   get lanes(): Lanes {
-    const a = readU32(this.#bytes, this.#start) | 0
-    return { a, b: readU32(this.#bytes, this.#start + 4) | 0 }
+    if (this.#lanes !== null) return this.#lanes
+    const writer = new ByteWriter()
+    this.writeTo(writer)
+    return this.lanesIn(viewOf(writer.room), 0)
+  }
+
+  /** The same in less time, for a caller that has had it written to `start`. */
+  lanesIn(view: DataView, start: number): Lanes {
+    const at = this.#start + LANES_AT
+    this.#lanes = isLargeAt(this.#bytes, this.#start)
+      ? { a: readU32(this.#bytes, at) | 0, b: readU32(this.#bytes, at + 4) | 0 }
+      : hashViewed(view, start, start + this.bytes)
+    return this.#lanes
   }
 
   /** Of its encoding. */
@@ -88,17 +105,17 @@ export class PackedItem implements KvItem {
   /** As writeItem, in less time. */
   writeTo(writer: ByteWriter): void {
     const bytes = this.#bytes
-    const mask = bytes[this.#start + MASK_AT] as number
+    const mask = bytes[this.#start] as number
     const header = writer.length
     const body = keyAt(bytes, this.#start)
     const { room } = writer.raw(EMPTY_HEADER).raw(bytes.subarray(body, this.#end))
-    for (let word = 0, at = this.#start + WORDS_AT; at < body; word++) {
+    for (let word = 0, at = wordsAt(bytes, this.#start); at < body; word++) {
       if ((mask & (1 << word)) === 0) continue
       copyWord(bytes, at, room, header + 4 * word)
       at += 4
     }
     room[header + ENCODED_MEDIA_LENGTH_AT] = this.#mediaBytes
-    copyWord(bytes, this.#start + KEY_LENGTH_AT, room, header + ENCODED_KEY_LENGTH_AT)
+    setU32(room, header + ENCODED_KEY_LENGTH_AT, keyBytesOf(bytes, this.#start))
     setU32(room, header + ENCODED_VALUE_LENGTH_AT, this.#end - this.#mediaAt - this.#mediaBytes)
   }
 
@@ -118,10 +135,10 @@ export class PackedItem implements KvItem {
   }
 
   #word(word: number): number {
-    const mask = this.#bytes[this.#start + MASK_AT] as number
+    const mask = this.#bytes[this.#start] as number
     if ((mask & (1 << word)) === 0) return 0
     const before = WORD_BYTES[mask & ((1 << word) - 1)] as number
-    return readU32(this.#bytes, this.#start + WORDS_AT + before)
+    return readU32(this.#bytes, wordsAt(this.#bytes, this.#start) + before)
   }
 }
 
@@ -134,18 +151,23 @@ export function maskOf({ bytes, start }: Encoded): number {
   return mask
 }
 
-export function packedBytesOf({ start, end }: Encoded, mask: number): number {
-  return WORDS_AT + (WORD_BYTES[mask] as number) + end - start - ITEM_HEADER_BYTES
+export function packedBytesOf(made: Encoded, mask: number): number {
+  const headerBytes = isLarge(made) ? LARGE_HEADER_BYTES : SMALL_HEADER_BYTES
+  return headerBytes + (WORD_BYTES[mask] as number) + made.end - made.start - ITEM_HEADER_BYTES
 }
 
 export function pack(made: Encoded, mask: number, into: Uint8Array, position: number): void {
   const { bytes, start, end, lanes } = made
-  setU32(into, position, lanes.a)
-  setU32(into, position + 4, lanes.b)
-  copyWord(bytes, start + ENCODED_KEY_LENGTH_AT, into, position + KEY_LENGTH_AT)
+  const keyBytes = readU32(bytes, start + ENCODED_KEY_LENGTH_AT)
+  into[position] = mask
   into[position + MEDIA_LENGTH_AT] = bytes[start + ENCODED_MEDIA_LENGTH_AT] as number
-  into[position + MASK_AT] = mask
-  let at = position + WORDS_AT
+  if (isLarge(made)) {
+    into[position + KEY_LENGTH_AT] = LARGE
+    setU32(into, position + SMALL_HEADER_BYTES, keyBytes)
+    setU32(into, position + LANES_AT, lanes.a)
+    setU32(into, position + LANES_AT + 4, lanes.b)
+  } else into[position + KEY_LENGTH_AT] = keyBytes
+  let at = wordsAt(into, position)
   for (let word = 0; mask >>> word !== 0; word++) {
     if ((mask & (1 << word)) === 0) continue
     copyWord(bytes, start + 4 * word, into, at)
@@ -174,11 +196,24 @@ export function compareEncoded(bytes: Uint8Array, first: number, second: number)
 
 /** Where the key of the packed item at `start` begins. */
 export function keyAt(bytes: Uint8Array, start: number): number {
-  return start + WORDS_AT + (WORD_BYTES[bytes[start + MASK_AT] as number] as number)
+  return wordsAt(bytes, start) + (WORD_BYTES[bytes[start] as number] as number)
 }
 
 export function keyBytesOf(bytes: Uint8Array, start: number): number {
-  return readU32(bytes, start + KEY_LENGTH_AT)
+  const length = bytes[start + KEY_LENGTH_AT] as number
+  return length === LARGE ? readU32(bytes, start + SMALL_HEADER_BYTES) : length
+}
+
+function wordsAt(bytes: Uint8Array, start: number): number {
+  return start + (isLargeAt(bytes, start) ? LARGE_HEADER_BYTES : SMALL_HEADER_BYTES)
+}
+
+function isLargeAt(bytes: Uint8Array, start: number): boolean {
+  return bytes[start + KEY_LENGTH_AT] === LARGE
+}
+
+function isLarge({ bytes, start, end }: Encoded): boolean {
+  return end - start > SMALL_BYTES_MAX || readU32(bytes, start + ENCODED_KEY_LENGTH_AT) >= LARGE
 }
 
 function copyWord(from: Uint8Array, start: number, into: Uint8Array, at: number): void {

@@ -11,7 +11,8 @@
 import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange } from '../../../protocol/protocol.ts'
 import { hashBytes, type Lanes, MultisetHash } from '../hash.ts'
-import { createOrderedMap, type OrderedMap } from '../ordered-map.ts'
+import { createSortedMap, type SortedMap } from '../ordered-map.ts'
+import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { BLOCK_BYTES_MAX, Block, DIRECTORY_ENTRY_BYTES } from './block.ts'
 import { Clones } from './clones.ts'
 import { KeyPlaces } from './key-places.ts'
@@ -29,8 +30,9 @@ import { UndoLog } from './undo-log.ts'
 const BLOCK_BYTES_MIN = BLOCK_BYTES_MAX / 4
 /** A block that has shrunk keeps its memory until it has so many times what it needs. */
 const ROOM_TIMES_MAX = 2
-const LOWEST = new Uint8Array(0)
-/** Of a place in `KeyPlaces`: the place in the block. The other bits are the number of the block. No block has 2^10 items. */
+const LOWEST = ''
+const NOTHING = new Uint8Array(0)
+/** Of a place in `KeyPlaces`: the place in the block. The other bits are the number of the block. */
 const PLACE_BITS = 10
 const PLACE_MASK = (1 << PLACE_BITS) - 1
 const NO_BLOCK = new Block({})
@@ -48,8 +50,8 @@ export interface Place {
 }
 
 export class PackedItems {
-  /** By the low key of a block: its number. */
-  readonly #order: OrderedMap<number>
+  /** By the low key of a block: its number. As a text, a key takes a fifth of the memory. */
+  readonly #order: SortedMap<string, number>
   /** By number. Number 0 is no block, so that a key that was never seen is not found there. */
   readonly #blocks: Block[]
   /** Numbers that blocks have given back. */
@@ -65,12 +67,12 @@ export class PackedItems {
   #size: number
   #contentBytes: number
   /** Reused by look-ups, which would otherwise allocate a pair each. */
-  readonly #found: [Uint8Array, number] = [LOWEST, 0]
+  readonly #found: [string, number] = [LOWEST, 0]
   /** Never read. Without it the compiler would drop the reads of `prefetch`. */
   readonly #prefetched = [0]
 
   constructor(from?: PackedItems) {
-    this.#order = from === undefined ? createOrderedMap() : from.#order.clone()
+    this.#order = from === undefined ? createSortedMap() : from.#order.clone()
     this.#blocks = from === undefined ? [NO_BLOCK] : from.#blocks.slice()
     this.#free = from === undefined ? [] : from.#free.slice()
     this.#hash = new MultisetHash(from === undefined ? undefined : from.#hash.lanes)
@@ -135,7 +137,8 @@ export class PackedItems {
       for (let at = 0; at < count; at++) {
         const { key } = block.itemAt(at)
         const follows = last === null || compareBytes(last, key) < 0
-        if (!follows || compareBytes(low, key) > 0) throw new Error('bug: items out of place')
+        if (!follows || compareBytes(unpackBytes(low), key) > 0)
+          throw new Error('bug: items out of place')
         last = key
       }
     }
@@ -217,7 +220,7 @@ export class PackedItems {
     if (block.count > 0 && block.neededBytes + bytes + DIRECTORY_ENTRY_BYTES > BLOCK_BYTES_MAX) {
       block.trim(1)
       block = new Block(this.#undo, bytes < BLOCK_BYTES_MIN ? BLOCK_BYTES_MAX : 0)
-      this.#add(keyOfEncoded(made.bytes, made.start), block)
+      this.#add(packBytes(keyOfEncoded(made.bytes, made.start)), block)
     }
     const start = block.used
     block.resize(block.count, 0, bytes)
@@ -246,7 +249,7 @@ export class PackedItems {
   }
 
   /** In order, from the first key that is not below `from`. Nothing may change the map until the end. */
-  *entries(from: Uint8Array = LOWEST): Generator<PackedItem> {
+  *entries(from: Uint8Array = NOTHING): Generator<PackedItem> {
     let at = this.#blockOf(this.#numberOf(from)).placeOf(from)
     for (const [, number] of this.#order.entries(this.#found[0])) {
       const block = this.#blockOf(number)
@@ -294,7 +297,7 @@ export class PackedItems {
 
   /** Of the block that holds the key, or would. Its low key is in `#found`. */
   #numberOf(key: Uint8Array): number {
-    const pair = this.#order.getPairOrNextLower(key, this.#found)
+    const pair = this.#order.getPairOrNextLower(packBytes(key), this.#found)
     if (pair === undefined) throw new Error('bug: no block holds this key')
     return pair[1]
   }
@@ -326,14 +329,14 @@ export class PackedItems {
   }
 
   /** Returns its number. */
-  #add(low: Uint8Array, block: Block): number {
+  #add(low: string, block: Block): number {
     const number = this.#free.pop() ?? this.#blocks.length
     this.#blocks[number] = block
     this.#order.set(low, number)
     return number
   }
 
-  #remove(low: Uint8Array, number: number): void {
+  #remove(low: string, number: number): void {
     this.#order.delete(low)
     this.#blocks[number] = NO_BLOCK
     this.#free.push(number)
@@ -344,28 +347,28 @@ export class PackedItems {
     const block = this.#blockOf(number)
     const { count, used } = block
     // So blocks end up full, not half full, when keys come in order.
-    if (at === count) return void this.#add(key.slice(), new Block(this.#undo))
+    if (at === count) return void this.#add(packBytes(key), new Block(this.#undo))
     let cut = Math.min(1, count - 1)
     while (cut < count - 1 && block.startOf(cut) < used / 2) cut++
     this.#blocks[number] = Block.of(this.#undo, block, 0, cut)
     const right = Block.of(this.#undo, block, cut)
-    const rightNumber = this.#add(block.itemAt(cut).key.slice(), right)
+    const rightNumber = this.#add(packBytes(block.itemAt(cut).key), right)
     for (let i = 0; i < right.count; i++) this.#note(right.hashOfKeyAt(i), rightNumber, i)
   }
 
   #note(keyHash: number, number: number, at: number): void {
-    this.#places.note(keyHash, (number << PLACE_BITS) | at, this.#size)
+    this.#places.note(keyHash, (number << PLACE_BITS) | (at & PLACE_MASK), this.#size)
   }
 
   /** Tries both neighbours: keys are often deleted in order, and then only one of the two is small. */
-  #merge(low: Uint8Array, number: number): void {
+  #merge(low: string, number: number): void {
     const next = this.#order.nextHigherPair(low)
     if (next !== undefined && this.#join(number, next)) return
     const previous = this.#order.nextLowerPair(low)
     if (previous !== undefined) this.#join(previous[1], [low, number])
   }
 
-  #join(number: number, [rightLow, rightNumber]: [Uint8Array, number]): boolean {
+  #join(number: number, [rightLow, rightNumber]: [string, number]): boolean {
     const left = this.#blockOf(number)
     const right = this.#blockOf(rightNumber)
     // Room is left, so that the next write does not split again.

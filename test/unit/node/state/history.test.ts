@@ -25,7 +25,11 @@ function put(history: History, key: string, revision: number, bytes = 100): void
   if (revision > 1) writeItem(previous, item(key, revision - 1, bytes))
   const encoded = previous.finish()
   const lanes = hashBytes(encoded, 0, encoded.length)
-  const before = { bytes: encoded.length, lanes, writeTo: (to: ByteWriter) => void to.raw(encoded) }
+  const before = {
+    bytes: encoded.length,
+    lanesIn: () => lanes,
+    writeTo: (to: ByteWriter) => void to.raw(encoded),
+  }
   history.append('put', item(key, revision, bytes), revision > 1 ? before : null)
 }
 

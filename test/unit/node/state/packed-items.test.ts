@@ -139,7 +139,7 @@ function filled(count: number, bytes: number, keys: (i: number) => number): Pack
 }
 
 packed('ascending keys fill their blocks, and any order fills them by half at least', () => {
-  const needed = 20_000 * (49 + 4 + 100)
+  const needed = 20_000 * (17 + 4 + 100)
   assert.ok(filled(20_000, 100, (i) => i).roomBytes < needed * 1.15)
   assert.ok(filled(20_000, 100, (i) => Math.imul(i, 0x9e3779b1) >>> 0).roomBytes < needed * 2)
 })
@@ -155,7 +155,7 @@ packed('deleting gives memory back, whatever remains', () => {
     else items.delete(items.find(key))
   }
   assert.is(items.size, left)
-  assert.ok(items.roomBytes < left * 153 * 6, `${items.roomBytes} bytes for ${left} items`)
+  assert.ok(items.roomBytes < left * 121 * 6, `${items.roomBytes} bytes for ${left} items`)
 })
 
 packed('a large value that is replaced by a small one gives its room back', () => {
@@ -172,8 +172,8 @@ packed('every number comes back, whichever of its words are zero', () => {
     fc.maxSafeNat(),
   )
   const item = fc.record({
-    key: fc.uint8Array(),
-    value: fc.uint8Array(),
+    key: fc.constantFrom(0, 1, 254, 255, 256, 700).map((length) => new Uint8Array(length).fill(7)),
+    value: fc.uint8Array({ maxLength: 600, size: 'max' }),
     mediaType: fc.constantFrom('', 'text/plain'),
     revision: number,
     createRevision: number,
@@ -185,14 +185,15 @@ packed('every number comes back, whichever of its words are zero', () => {
       const [wanted, written] = [new ByteWriter(), new ByteWriter()]
       writeItem(wanted, given)
       const items = new PackedItems()
-      items.append({ bytes: wanted.room, start: 0, end: wanted.length, lanes: { a: -1, b: 2 } })
+      const lanes = hashBytes(wanted.room, 0, wanted.length)
+      items.append({ bytes: wanted.room, start: 0, end: wanted.length, lanes })
       const found = items.find(given.key).item
       assert.ok(found)
       for (const name of Object.keys(given) as (keyof typeof given)[]) {
         assert.equal(found[name], given[name], name)
       }
       found.writeTo(written)
-      assert.equal([found.bytes, found.lanes], [wanted.length, { a: -1, b: 2 }])
+      assert.equal([found.bytes, found.lanes], [wanted.length, lanes])
       assert.equal(written.finish(), wanted.finish())
     }),
   )

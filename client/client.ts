@@ -50,7 +50,6 @@ import {
   decodeRangeDeleteResult,
   decodeTransactionResult,
   decodeTurn,
-  encodeWideOperation,
   errorBody,
   errorOfRefusal,
   KV_OPERATION_TYPES,
@@ -72,6 +71,7 @@ import {
   type WideOperation,
   writeKvOperation,
   writeKvQuery,
+  writeWideOperation,
 } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import { bareToken } from '../protocol/text/token.ts'
@@ -797,7 +797,8 @@ export class Client implements OperationMethods {
     manner: { readonly isPatient?: true } = {},
   ): Promise<Result> {
     this.#needKeys()
-    const request = { type: 'write', operation: encodeWideOperation(operation), ...manner } as const
+    const encoded = encodeBriefly(writeWideOperation, operation)
+    const request = { type: 'write', operation: encoded, ...manner } as const
     return this.#dispatcher.call(request, options, ({ body }) => {
       const result = decode(body)
       if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))

@@ -2,7 +2,14 @@
  * The operations on several keys or none: for each its type, its parts, its encoding and its result. An operation begins with its code
  * (operation-table.ts). A transaction holds operations and queries in their own encodings, so what reads either scope is here too. Pure.
  */
-import { ByteReader, ByteWriter, compareBytes, MalformedError, orNull } from '../bytes.ts'
+import {
+  ByteReader,
+  ByteWriter,
+  compareBytes,
+  equalBytes,
+  MalformedError,
+  orNull,
+} from '../bytes.ts'
 import { type ClaimOperation, checkedQueue, LEASE_DIGITS_MAX } from './claims.ts'
 import {
   type Comparison,
@@ -15,10 +22,10 @@ import { KEY_TTL_LEVEL } from './expiry.ts'
 import { type KeyRange, keyAfter, type Part } from './keys.ts'
 import {
   decodeKvOperation,
-  encodeKvOperation,
   isPutWithTtl,
   type KvOperation,
   partsOfKvOperation,
+  writeKvOperation,
 } from './kv-operations.ts'
 import {
   hasWideCode,
@@ -103,11 +110,15 @@ export function partsOf(operation: Operation | KvQuery): Part[] {
 }
 
 export function encodeWideOperation(operation: WideOperation): Uint8Array {
-  const writer = new ByteWriter(256).u8(OPERATIONS[operation.type].code)
+  return writeWideOperation(new ByteWriter(256), operation).finish()
+}
+
+export function writeWideOperation(writer: ByteWriter, operation: WideOperation): ByteWriter {
+  writer.u8(OPERATIONS[operation.type].code)
   switch (operation.type) {
     case 'deleteRange':
       writer.bytes(operation.from).u8(operation.to === null ? 0 : 1)
-      return writer.raw(operation.to ?? NOTHING).finish()
+      return writer.raw(operation.to ?? NOTHING)
     case 'transaction':
       writer.u16(operation.if.length)
       for (const comparison of operation.if) writeComparison(writer, comparison)
@@ -115,15 +126,15 @@ export function encodeWideOperation(operation: WideOperation): Uint8Array {
         writer.u16(steps.length)
         for (const step of steps) writeStep(writer, step)
       }
-      return writer.finish()
+      return writer
     case 'grantLease':
-      return writer.u32(operation.ttlMs).finish()
+      return writer.u32(operation.ttlMs)
     case 'keepLease':
     case 'revokeLease':
-      return writer.u64(operation.lease).finish()
+      return writer.u64(operation.lease)
     case 'claim':
       writer.u32(operation.ttlMs).u32(operation.places)
-      return writer.bytes(operation.queue).raw(operation.value).finish()
+      return writer.bytes(operation.queue).raw(operation.value)
   }
 }
 
@@ -224,6 +235,7 @@ function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
 const OPERATION_STEP = 0
 const WIDE_STEP = 1
 const QUERY_STEP = 2
+const PAIRED_STEPS_MAX = 6
 
 function writeStep(writer: ByteWriter, step: TransactionStep): void {
   switch (step.type) {
@@ -232,8 +244,11 @@ function writeStep(writer: ByteWriter, step: TransactionStep): void {
       return void writer.u8(QUERY_STEP).bytes(encodeKvQuery(step))
     case 'deleteRange':
       return void writer.u8(WIDE_STEP).bytes(encodeWideOperation(step))
-    default:
-      return void writer.u8(OPERATION_STEP).bytes(encodeKvOperation(step))
+    default: {
+      const start = writer.u8(OPERATION_STEP).u32(0).length
+      writeKvOperation(writer, step)
+      writer.patchU32(start - 4, writer.length - start)
+    }
   }
 }
 
@@ -256,6 +271,7 @@ function readStep(reader: ByteReader): TransactionStep {
 
 /** The steps, if no two of them write the same key. Otherwise "the value at this revision" would have two meanings. */
 function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
+  if (areFewAndApart(steps)) return steps
   const written: KeyRange[] = []
   for (const step of steps) {
     if (isQuery(step)) continue
@@ -272,6 +288,19 @@ function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
     }
   }
   return steps
+}
+
+/** Most transactions: comparing each pair of keys then costs less than sorting ranges. */
+function areFewAndApart(steps: readonly TransactionStep[]): boolean {
+  if (steps.length > PAIRED_STEPS_MAX) return false
+  for (let at = 0; at < steps.length; at++) {
+    const step = steps[at] as TransactionStep
+    if (!('condition' in step)) return false
+    for (let before = 0; before < at; before++) {
+      if (equalBytes(step.key, (steps[before] as KvOperation).key)) return false
+    }
+  }
+  return true
 }
 
 // --- results --------------------------------------------------------------------------------------------------------

@@ -388,7 +388,7 @@ export class Replica {
   drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
     this.#dispatch()
-    this.#writes.propose()
+    this.#writes.endTurn()
     const ready = this.#raft.ready()
     for (const { to, message } of ready.messages) this.#out.send(to, { type: 'raft', message })
     this.#applyCommitted(ready.committed[0], hasTime)

@@ -48,6 +48,8 @@ export class WriteIntake {
   readonly #proposals = new Proposals<Requester>()
   /** Until this log time, the time entry in front of the gathered writes serves further ones. */
   #stampedUntilMs = 0
+  /** Of the last entry that was proposed at the end of a turn. */
+  #proposedIndex = 0
   readonly quota: StateQuota
 
   constructor(parts: WriteIntakeParts) {
@@ -69,7 +71,7 @@ export class WriteIntake {
     return { code: 'unsupported', message: 'not every member runs a version that knows this write' }
   }
 
-  /** Null: the command enters the log at the end of this turn, and the requester is answered when it is applied. */
+  /** Null: the command enters the log at the end of a turn, and the requester is answered when it is applied. */
   gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
     const proposals = this.#proposals
     if (proposals.join(bytes, command, requester)) return null
@@ -95,6 +97,21 @@ export class WriteIntake {
     if (!clock.stamp()) return false
     this.#stampedUntilMs = estimateMs + STAMP_AGE_MS_MAX
     return true
+  }
+
+  /**
+   * Proposes the gathered writes, unless the entry before them is neither saved nor committed. The disks are busy with that one, so these
+   * writes lose little by waiting for either, and share an Append with the next ones. They never wait behind another kind of entry.
+   */
+  endTurn(): void {
+    const { log } = this.#parts.raft
+    const isUnderWay = Math.max(log.stableIndex, log.commitIndex) < this.#proposedIndex
+    const hasWrites = this.#proposals.gatheredBytes > 0
+    if (hasWrites && isUnderWay && log.lastIndex === this.#proposedIndex) {
+      return mark('writes: they wait for the entry before them')
+    }
+    this.propose()
+    if (hasWrites) this.#proposedIndex = log.lastIndex
   }
 
   /** Makes one entry of all writes since the last call. */

@@ -276,6 +276,7 @@ export function loadState(
     }
   }
   return storage.load(info, {
+    borrows: true,
     piece: (bytes) => attempt(() => restorer.write(bytes)),
     done: (error) => {
       if (error !== null) return done(error)

@@ -370,7 +370,7 @@ export class AppliedState {
           throw new MalformedError('a piece is out of order')
         }
         at = part
-        const rest = piece.subarray(1)
+        const rest = part === MACHINE && machine.borrows ? piece.subarray(1) : piece.slice(1)
         const joiner = joiners[part - 1]
         if (part === MACHINE) machineBytes += rest.length
         if (part === META) meta = decodeMeta(rest)

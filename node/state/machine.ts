@@ -104,6 +104,8 @@ export interface StateMachine {
 
 /** Takes the pieces in order, each as it was given. Both methods throw MalformedError on damaged or hostile pieces; drop the restorer then. */
 export interface Restorer {
+  /** @internal It is known to keep no piece. Any other restorer gets copies, in case it does. */
+  readonly borrows?: boolean
   /** The piece is not kept: its buffer may be used again. */
   write(piece: Uint8Array): void
   /** The machine, with the state, hash and behaviour of the one that the pieces were made from. */

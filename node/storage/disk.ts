@@ -30,11 +30,12 @@ export interface DiskFile {
 
 /** A file open for reading. It can be read until `close`, even after the file was removed. */
 export interface DiskReader {
-  /** In the background; fewer bytes at the end of the file, none behind it. The buffer is the caller's own. */
+  /** In the background; fewer bytes at the end of the file, none behind it. The buffer is the caller's own: a new one, or `into` if that is long enough. */
   read(
     position: number,
     length: number,
     done: (error: StorageError | null, bytes: Uint8Array | null) => void,
+    into?: Uint8Array,
   ): void
   /** Idempotent; a read under way ends. */
   close(): void

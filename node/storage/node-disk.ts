@@ -211,10 +211,11 @@ function openReader(fd: number, target: string): DiskReader {
     if (!isOpen && reading === 0) fs.close(fd, () => {})
   }
   return {
-    read(position, length, done) {
+    read(position, length, done, into) {
       if (!isOpen) throw new Error('bug: read after close')
       reading++
-      const bytes = new Uint8Array(length)
+      const fits = into !== undefined && into.length >= length
+      const bytes = fits ? into.subarray(0, length) : new Uint8Array(length)
       readAll(fd, bytes, 0, position, (failure, end) => {
         ended()
         if (failure) done(storageError('read', target, failure), null)

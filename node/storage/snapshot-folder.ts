@@ -127,6 +127,7 @@ class Folder implements SnapshotStorage {
   load(info: SnapshotInfo, sink: SnapshotSink): () => void {
     const path = this.#pathOf(info)
     return readSnapshot(this.#disk, path, {
+      borrows: sink.borrows,
       piece: (bytes) => sink.piece(bytes),
       done: (error, content) => {
         const isAnother = content !== null && content.checksum !== info.checksum

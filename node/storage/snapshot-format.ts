@@ -164,10 +164,13 @@ export class SnapshotReading {
   #pieces = 0
   #meta: SnapshotMeta | null = null
   #isWhole = false
+  /** Where a piece that spans chunks is put together; null: each has an array of its own. */
+  #room: Uint8Array | null
 
-  /** `sizeBytes`: of the file. */
-  constructor(sizeBytes: number) {
+  /** `sizeBytes`: of the file. `areBorrowed`: a piece is valid only while it is handed over. */
+  constructor(sizeBytes: number, areBorrowed = false) {
     this.#sizeBytes = sizeBytes
+    this.#room = areBorrowed ? EMPTY : null
   }
 
   /** Null until the header was read. */
@@ -197,7 +200,7 @@ export class SnapshotReading {
     if (wanted > 1 && wanted < bytes.length) {
       return this.push(bytes.subarray(0, wanted), piece) ?? this.push(bytes.subarray(wanted), piece)
     }
-    this.#rest = this.#rest.length === 0 ? bytes : joined(this.#rest, bytes)
+    this.#rest = this.#rest.length === 0 ? bytes : this.#joined(this.#rest, bytes)
     if (this.#sizeBytes < SNAPSHOT_BYTES_MIN) return `the file has only ${this.#sizeBytes} bytes`
     if (this.#at + this.#rest.length > this.#sizeBytes) return 'something follows its end'
     for (;;) {
@@ -207,6 +210,16 @@ export class SnapshotReading {
       this.#rest = this.#rest.subarray(taken)
       this.#at += taken
     }
+  }
+
+  #joined(first: Uint8Array, second: Uint8Array): Uint8Array {
+    const length = first.length + second.length
+    const room = this.#room
+    const all = room !== null && room.length >= length ? room : new Uint8Array(length)
+    if (room !== null) this.#room = all
+    all.set(first)
+    all.set(second, first.length)
+    return all.subarray(0, length)
   }
 
   /** How many bytes of `#rest` were read; 0 when more are needed. */
@@ -258,13 +271,6 @@ export class SnapshotReading {
     this.#isWhole = true
     return left
   }
-}
-
-function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
-  const all = new Uint8Array(first.length + second.length)
-  all.set(first)
-  all.set(second, first.length)
-  return all
 }
 
 function viewOf(bytes: Uint8Array): DataView {

@@ -20,6 +20,8 @@ export function readSnapshot(
   disk: Disk,
   path: string,
   sink: {
+    /** As SnapshotSink. */
+    readonly borrows?: boolean | undefined
     piece(bytes: Uint8Array): void
     done(error: StorageError | null, content: SnapshotContent | null): void
   },
@@ -32,13 +34,15 @@ export function readSnapshot(
     sink.done(error, content)
   }
   const sizeBytes = disk.stat(path)?.sizeBytes ?? 0
-  const reading = new SnapshotReading(sizeBytes)
+  const reading = new SnapshotReading(sizeBytes, sink.borrows)
+  const buffers: Uint8Array[] = []
   const hash = createHash('sha256')
   const read = (open: DiskReader, at: number): void => {
     const wanted = Math.min(Math.max(SLICE_BYTES, reading.wantedBytes), PIECE_BYTES_MAX)
-    open.read(at, wanted, (error, bytes) => {
+    const arrived = (error: StorageError | null, bytes: Uint8Array | null): void => {
       if (!isWanted) return
       if (error !== null || bytes === null) return end(error, null)
+      if (sink.borrows) buffers.push(bytes)
       const next = at + bytes.length
       // The disk reads on while these bytes are verified.
       const isAhead = bytes.length > 0 && next < sizeBytes
@@ -55,7 +59,9 @@ export function readSnapshot(
       const { meta, isWhole } = reading
       if (isWhole && meta !== null) return end(null, { meta, checksum: hash.digest('hex') })
       if (!isAhead) read(open, next)
-    })
+    }
+    // The last slice is being verified, and the one before may hold the start of its first piece.
+    open.read(at, wanted, arrived, buffers.length > 2 ? buffers.shift() : undefined)
   }
   try {
     reader = disk.reader(path)

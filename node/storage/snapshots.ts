@@ -52,7 +52,7 @@ export interface SnapshotStorage {
   /**
    * Reads the state back and verifies it: `piece` for each piece in order, then `done` once. What the pieces said may be believed
    * only after `done(null)`; `corrupt-snapshot` or `io` otherwise. Other work has its turn between reads. The bytes may be
-   * kept. Returns a function that cancels: nothing is called after it.
+   * kept, unless the sink `borrows`. Returns a function that cancels: nothing is called after it.
    */
   load(info: SnapshotInfo, sink: SnapshotSink): () => void
   /** The raw bytes of the file, for sending; throws `io` when it is gone. They can be read until `close`, also when `keepOnly` has removed the file. */
@@ -64,6 +64,8 @@ export interface SnapshotStorage {
 }
 
 export interface SnapshotSink {
+  /** It keeps no piece, so their memory is used again. New buffers would be as much garbage as the file has bytes. */
+  readonly borrows?: boolean | undefined
   piece(bytes: Uint8Array): void
   done(error: StorageError | null): void
 }

@@ -109,6 +109,25 @@ const hexOf = (pieces: readonly Uint8Array[]): string[] =>
 function contract(name: string, makePlace: () => Place) {
   const contracted = suite(`snapshot storage: ${name}`)
 
+  contracted('a writer may use one array for all pieces, and a sink may borrow them', async () => {
+    const storage = makePlace().open()
+    const writer = storage.write(meta(5))
+    const room = new Uint8Array(300_000)
+    const wanted: string[] = []
+    for (let i = 1; i <= 50; i++) {
+      const one = room.subarray(0, i === 30 ? room.length : 1 + ((i * 7919) % 65_536)).fill(i)
+      wanted.push(...hexOf([one]))
+      assert.is(await appended(writer, one), null)
+    }
+    const info = await new Promise<SnapshotInfo | null>((end) => writer.finish((_, of) => end(of)))
+    assert.ok(info)
+    const seen: string[] = []
+    const error = await new Promise((done) => {
+      storage.load(info, { borrows: true, piece: (one) => seen.push(...hexOf([one])), done })
+    })
+    assert.equal([error, seen], [null, wanted])
+  })
+
   contracted('is empty at first', () => {
     const storage = makePlace().open()
     assert.is(storage.newest, null)

@@ -22,7 +22,7 @@ const TOUCHED_BYTES = 6 * CACHE_LINE_BYTES
 const NOTHING = new Uint8Array(0)
 /** By size: arrays that blocks have outgrown, for other blocks. A new one costs more than the insert that needs it. */
 const SPARES = Array.from({ length: BLOCK_BYTES_MAX / STEP_BYTES }, (): Uint8Array[] => [])
-const SPARES_MAX = 4
+const SPARES_MAX = 8
 
 /** What a block knows of its content once it has handed its memory to a newer one (undo-log.ts). */
 export interface Past {
@@ -187,8 +187,7 @@ export class Block {
     const { bytes, used, count } = this
     this.bytes = sparesOf(roomBytes)?.pop() ?? new Uint8Array(roomBytes)
     if (count > 0) this.load({ bytes, used, count }, roomBytes)
-    const spares = sparesOf(bytes.length)
-    if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)
+    spare(bytes)
   }
 
   #setStart(at: number, start: number): void {
@@ -210,6 +209,12 @@ export class Block {
     }
     return length - key.length
   }
+}
+
+/** No block uses this array any more. */
+export function spare(bytes: Uint8Array): void {
+  const spares = sparesOf(bytes.length)
+  if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)
 }
 
 /** Undefined for the room of a large item, and for none. */

@@ -241,7 +241,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   /** Makes a new machine; this one is not touched. */
-  restorer(): { write(piece: Uint8Array): void; finish(): KvMachine } {
+  restorer(): { borrows?: boolean; write(piece: Uint8Array): void; finish(): KvMachine } {
     return KvMachine.#reader({ isKept: true })
   }
 
@@ -254,6 +254,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     const machine = new KvMachine()
     const { write, finish } = pieceWriter(machine.#keyspace, options)
     return {
+      borrows: true,
       write,
       finish: () => {
         finish()

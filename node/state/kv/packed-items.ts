@@ -13,7 +13,7 @@ import { ITEM_HEADER_BYTES, type KeyRange } from '../../../protocol/protocol.ts'
 import { hashBytes, type Lanes, MultisetHash } from '../hash.ts'
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
-import { BLOCK_BYTES_MAX, Block, DIRECTORY_ENTRY_BYTES } from './block.ts'
+import { BLOCK_BYTES_MAX, Block, DIRECTORY_ENTRY_BYTES, spare } from './block.ts'
 import { Clones } from './clones.ts'
 import { KeyPlaces } from './key-places.ts'
 import {
@@ -190,7 +190,7 @@ export class PackedItems {
     const hasOthers = present.count > (item === null ? 0 : 1)
     if (hasOthers && present.neededBytes + growth > BLOCK_BYTES_MAX) {
       this.#split(place)
-      return this.set(this.find(place.key), made)
+      return this.set(this.find(keyOfEncoded(made.bytes, made.start)), made)
     }
     if (item === null) this.#note(place.hash, number, at)
     else this.#discount(item)
@@ -354,6 +354,7 @@ export class PackedItems {
     const right = Block.of(this.#undo, block, cut)
     const rightNumber = this.#add(packBytes(block.itemAt(cut).key), right)
     for (let i = 0; i < right.count; i++) this.#note(right.hashOfKeyAt(i), rightNumber, i)
+    if (this.#clones.isEmpty) spare(block.bytes)
   }
 
   #note(keyHash: number, number: number, at: number): void {

@@ -44,7 +44,10 @@ const stream: fc.Arbitrary<Stream> = fc.record({
 })
 const unwatch = fc.record({ type: fc.constant('unwatch' as const), requestId: ids })
 const put = fc.record({ type: fc.constant('put' as const), bytes: fc.constantFrom(0, 9, 150_000) })
-const steps = fc.array(fc.oneof(stream, stream, unwatch, put, put, put), { size: 'medium' })
+const steps = fc.array(fc.oneof(stream, stream, unwatch, put, put, put), {
+  minLength: 40,
+  maxLength: 60,
+})
 
 class Socket extends EventEmitter {
   readonly bufferedAmount = 0

@@ -147,7 +147,7 @@ ws('an opening that surely came to nothing does not count', async () => {
 ws(
   'the reads of a frame share one request, and all answers of a turn leave in one frame',
   async () => {
-    const lab = await openLab()
+    const lab = await openLab({ limits: { turnMsMax: 60_000 } })
     const client = await new TestClient(lab).open()
     await eventually('the leader', () => client.leaders().length === 1)
     lab.service.holding = true

@@ -29,6 +29,7 @@ import {
   MALFORMED_RESULT,
   mayTakeLong,
   needsLogTime,
+  OPERATIONS,
   type Turn,
   type TurnRequest,
 } from '../../../protocol/protocol.ts'
@@ -48,7 +49,7 @@ import { runWide } from './wide-operations.ts'
 
 const NOTHING = new Uint8Array(0)
 /** Fewer keys stay in the CPU's cache. */
-const PREFETCH_KEYS_MIN = 200_000
+const PREFETCH_KEYS_MIN = 20_000
 const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {
@@ -264,9 +265,12 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 }
 
-/** Of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts). Of any other, a number without a meaning. */
+/**
+ * Of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts), or of a transaction's first comparison. Of
+ * any other, a number without a meaning.
+ */
 function hashOfPlainKey(operation: Uint8Array): number {
-  const keyAt = 1 + 1 + 4
+  const keyAt = operation[0] === OPERATIONS.transaction.code ? 1 + 2 + 2 + 4 : 1 + 1 + 4
   const end = keyAt + (operation[keyAt - 1] ?? 0)
   return operation[1] === 0 && end <= operation.length ? hashBytes(operation, keyAt, end).a : 0
 }

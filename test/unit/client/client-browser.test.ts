@@ -52,7 +52,7 @@ browser('the node entry adds ws, and loads no other package before a topic is gi
   const outside = [...importsOf('client/node.ts', STATIC_IMPORT).values()]
     .flat()
     .filter((name) => !name.startsWith('.') && !name.startsWith('node:'))
-  assert.equal(outside, ['ws'])
+  assert.equal([...new Set(outside)], ['ws'])
 })
 
 browser('it compiles with the types of a browser alone', () => {

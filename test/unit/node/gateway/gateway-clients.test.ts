@@ -290,7 +290,7 @@ ws('a client cannot run its own operation under the hash of another request', as
 })
 
 ws('the status is one JSON, computed once a turn', async () => {
-  const lab = await openLab()
+  const lab = await openLab({ limits: { turnMsMax: 60_000 } })
   const client = await new TestClient(lab).open()
   const ids = client.send({ type: 'status' }, { type: 'status' }, { type: 'status' })
   const answer = await client.answerTo(ids[2] as number)

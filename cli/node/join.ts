@@ -39,7 +39,7 @@ import { JoinStory } from './join-story.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
 import { idleIfLeft, markWhenLeft } from './stay-left.ts'
-import { boundYoungGeneration } from './young-generation.ts'
+import { tuneYoungGeneration } from './young-generation.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
 const SHELL_CALL_MS = 10_000
@@ -125,7 +125,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const { options, parsed, log, story } = prepared
   const functionFlags = options.functions ? serveFlags(options) : []
   surviveExhaustion(log)
-  boundYoungGeneration()
+  tuneYoungGeneration()
   widenHeapUnderLoad()
   if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
   const ending = new Ending(log)

@@ -10,7 +10,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
 
 /** Leaves the size to an operator who has given V8 one. */
-export function boundYoungGeneration(): void {
+export function tuneYoungGeneration(): void {
   if ('Bun' in globalThis || 'Deno' in globalThis) return
   // Commands live long while a log is replayed or a burst waits. V8 would conclude that all of them do, and allocate them in the old
   // generation from then on, where they keep their buffers until a full collection.

@@ -393,7 +393,11 @@ function writeCommand(writer: ByteWriter, command: Command): void {
 
 /** `sessionKey` and `operation` are views of the input. Throws MalformedError. */
 export function decodeCommand(bytes: Uint8Array): Command {
-  const reader = new ByteReader(bytes)
+  return commandFrom(new ByteReader(bytes))
+}
+
+/** As `decodeCommand`, of all that is left. */
+export function commandFrom(reader: ByteReader): Command {
   const version = reader.u8()
   if (version !== PROTOCOL_VERSION) throw new MalformedError(`unknown command version ${version}`)
   const kind = COMMAND_KINDS.get(reader.u8())

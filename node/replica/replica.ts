@@ -592,8 +592,18 @@ export class Replica {
     if (request.type !== 'query') return
     const read = (query = request.query): ServiceAnswer => this.#read(query)
     const index = this.#raft.log.appliedIndex
-    const answer = request.isDeferred ? { ok: true as const, index, body: NOTHING, read } : read()
-    this.#answers.finish(pending, answer)
+    if (!request.isDeferred) return this.#answers.finish(pending, read())
+    this.#answers.finish(pending, {
+      ok: true,
+      index,
+      body: NOTHING,
+      read,
+      prefetch: this.#prefetch,
+    })
+  }
+
+  readonly #prefetch = (queries: readonly Uint8Array[]): void => {
+    this.#applied.prefetchQueries(queries)
   }
 
   #read(query: Uint8Array): ServiceAnswer {

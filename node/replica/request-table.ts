@@ -35,6 +35,8 @@ export type ServiceAnswer =
       readonly body: Uint8Array
       /** Only for a deferred query: asks the state machine as it is at the time of the call. `query`: in place of that of the request. */
       readonly read?: (query?: Uint8Array) => ServiceAnswer
+      /** Beside `read`: these queries may be asked next. */
+      readonly prefetch?: (queries: readonly Uint8Array[]) => void
     }
   | { readonly ok: false; readonly error: ErrorBody }
 

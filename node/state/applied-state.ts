@@ -15,7 +15,7 @@ import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import { mark } from '../raft/marks.ts'
 import { type Checked, hex, integer, listOf, objectOf, optional } from '../raft/shapes.ts'
 import type { Entry, Index } from '../raft/types.ts'
-import { readRun } from './command-run.ts'
+import { RunReader } from './command-run.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
 import { LEASES_MAX } from './kv/leases.ts'
 import { decodeLogTime } from './log-clock.ts'
@@ -85,9 +85,10 @@ const NOTHING = new Uint8Array(0)
 /** Of the answers to one entry. Behind so many bytes the large ones are left out. */
 const OUTCOMES_BYTES_MAX = 16 * 1024 * 1024
 const SMALL_OUTCOME_BYTES = 1024
-/** An entry with fewer commands has too few cache misses to overlap. */
+/** Fewer commands or queries have too few cache misses to overlap. */
 const PREFETCHED_MIN = 4
-const NO_COMMANDS: readonly Command[] = []
+/** The data of more commands would push each other out of the CPU's cache. */
+const GROUP_SIZE = 32
 const LOG_TIME = Uint8Array.of(0x74)
 
 /** What is hashed. */
@@ -243,12 +244,7 @@ export class AppliedState {
    * memory, the last ones get none either, and a repeat of such a command may get its answer. `decoded`: the commands of this entry, if the caller knows them.
    */
   apply(entry: Entry, decoded?: readonly Command[]): readonly Uint8Array[] {
-    const commands = decoded ?? (entry.kind === 'command' ? readCommands(entry) : NO_COMMANDS)
-    this.#outcomeBytes = 0
-    if (commands.length >= PREFETCHED_MIN) {
-      this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
-    }
-    const outcomes = commands.map((command) => this.#applyCommand(command))
+    const outcomes = entry.kind === 'command' ? this.#applyRun(entry.payload, decoded) : []
     if (entry.kind === 'time') this.#advance(entry)
     if (entry.kind === 'configuration') {
       const { settings, featureLevel = 1 } = decodeConfigurationRecord(entry.payload) ?? {}
@@ -291,6 +287,11 @@ export class AppliedState {
   /** `logTimeMs`: the node's estimate of the present, for what remains of a time. Throws MalformedError. */
   query(query: Uint8Array, logTimeMs = this.#logTimeMs): Uint8Array {
     return this.#machine.query(query, logTimeMs)
+  }
+
+  /** These queries may be asked next. */
+  prefetchQueries(queries: readonly Uint8Array[]): void {
+    if (queries.length >= PREFETCHED_MIN) this.#machine.prefetchQueries?.(queries)
   }
 
   /** 16 hex digits over all parts. */
@@ -393,6 +394,22 @@ export class AppliedState {
     }
   }
 
+  /** In groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
+  #applyRun(payload: Uint8Array, decoded: readonly Command[] | undefined): Uint8Array[] {
+    const run = new RunReader(payload)
+    const outcomes: Uint8Array[] = []
+    this.#outcomeBytes = 0
+    for (;;) {
+      const from = outcomes.length
+      const commands = decoded?.slice(from, from + GROUP_SIZE) ?? run.commands(GROUP_SIZE)
+      if (commands.length >= PREFETCHED_MIN) {
+        this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
+      }
+      for (const command of commands) outcomes.push(this.#applyCommand(command))
+      if (commands.length < GROUP_SIZE) return outcomes
+    }
+  }
+
   #applyCommand(command: Command | null): Uint8Array {
     const outcome = this.#outcomeOf(command)
     this.#outcomeBytes += outcome.length
@@ -445,10 +462,6 @@ export class AppliedState {
     this.#sessions.advance(timeMs, this.#sessionTtlMs)
     this.#keys.advance(timeMs, this.#keyTtlMs)
   }
-}
-
-function readCommands({ payload }: Entry): (Command | null)[] {
-  return readRun(payload).map(readCommand)
 }
 
 /** Null when the bytes are no command. */

@@ -28,6 +28,8 @@ export interface StateMachine {
   apply(operation: Uint8Array): Uint8Array
   /** @internal These operations may be applied next. It changes nothing: the machine may load their data into the CPU's cache. */
   prefetch?(operations: readonly Uint8Array[]): void
+  /** @internal The same for queries. */
+  prefetchQueries?(queries: readonly Uint8Array[]): void
   /**
    * Leaves out the next `count` numbers that the machine would give out, such as revisions. Another copy of this state may have given
    * them out already (reseed.ts). A counter that is below `floor` may continue from there instead: the floor rises with the wall clock.

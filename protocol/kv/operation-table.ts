@@ -93,9 +93,9 @@ export const OPERATION_BY_CODE = namesByCode(OPERATIONS)
 export const QUERY_BY_CODE = namesByCode(QUERIES)
 
 const ROWS = { ...OPERATIONS, ...QUERIES }
-const ROW_BY_CODE = new Map<number | undefined, OperationRow>(
-  Object.values(OPERATIONS).map((row) => [row.code, row]),
-)
+const ROW_BY_CODE = Array.from({ length: 256 }, (_, code): OperationRow | undefined => {
+  return Object.values(OPERATIONS).find((row) => row.code === code)
+})
 
 export const STEP_TYPES = (Object.keys(ROWS) as (keyof typeof ROWS)[]).filter(isStepType)
 
@@ -109,7 +109,7 @@ export function levelOfStep(type: StepType): number {
 
 /** Undefined when no operation has this code. */
 export function rowOfCode(code: number | undefined): OperationRow | undefined {
-  return ROW_BY_CODE.get(code)
+  return code === undefined ? undefined : ROW_BY_CODE[code]
 }
 
 export function typesOfScope<Scope extends OperationRow['scope']>(

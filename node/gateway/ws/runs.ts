@@ -50,6 +50,8 @@ interface Run {
 const ANSWERED = -1
 /** A larger request goes alone: one that waits keeps the memory of its whole run. */
 const RUN_BYTES_MAX = 8 * 1024
+/** The data of more reads would push each other out of the CPU's cache. */
+const PREFETCHED = 32
 
 function newRun(type: Run['type'], timeoutMs: number): Run {
   return {
@@ -173,6 +175,7 @@ export class Runs {
     this.#countInService(-run.left)
     const read = given.ok ? given.read : undefined
     for (const [at, query] of queries.entries()) {
+      if (given.ok && at % PREFETCHED === 0) given.prefetch?.(queries.slice(at, at + PREFETCHED))
       if (read === undefined) {
         this.#settle(run, at, given)
         continue

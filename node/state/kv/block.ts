@@ -81,12 +81,19 @@ export class Block {
     for (let at = 0; at < this.count; at++) this.itemAt(at).writeTo(writer)
   }
 
-  /** Reads what a change of the item at `start` reads first, and returns a number that depends on it. */
+  /** Brings the start of an item into the CPU's cache, and returns a number that depends on it. */
   touch(start: number): number {
+    return start < this.bytes.length ? (this.bytes[start] as number) : 0
+  }
+
+  /** The same for the cache lines that follow. */
+  touchBehind(start: number): number {
     const { bytes } = this
     const end = Math.min(start + TOUCHED_BYTES, bytes.length)
     let sum = 0
-    for (let at = start; at < end; at += CACHE_LINE_BYTES) sum += bytes[at] as number
+    for (let at = start + CACHE_LINE_BYTES; at < end; at += CACHE_LINE_BYTES) {
+      sum += bytes[at] as number
+    }
     return sum
   }
 

@@ -24,6 +24,14 @@ export class KeyPlaces {
     return place === 0 && this.#before !== NONE ? placeIn(this.#before, hash) : place
   }
 
+  /** Reads its bucket without a branch, and returns a number that depends on it. */
+  touch(hash: number): number {
+    const table = this.#table
+    const start = bucketOf(table, hash)
+    // The bucket may lie in two lines of the CPU's cache.
+    return (table[start] as number) ^ (table[start + BUCKET_WORDS - 1] as number)
+  }
+
   /** `keys`: how many there are in all. */
   note(hash: number, place: number, keys: number): void {
     const buckets = this.#table.length / BUCKET_WORDS
@@ -48,9 +56,13 @@ export class KeyPlaces {
   }
 }
 
+function bucketOf(table: Int32Array, hash: number): number {
+  return Math.imul(hash, BUCKET_WORDS) & (table.length - 1)
+}
+
 /** The pair with this hash, or else an empty one, or else the one to give up. */
 function pairOf(table: Int32Array, hash: number): number {
-  const start = Math.imul(hash, BUCKET_WORDS) & (table.length - 1)
+  const start = bucketOf(table, hash)
   for (let at = start; at < start + BUCKET_WORDS; at += 2) {
     if (table[at] === hash || table[at + 1] === 0) return at
   }

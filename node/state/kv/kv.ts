@@ -30,6 +30,7 @@ import {
   mayTakeLong,
   needsLogTime,
   OPERATIONS,
+  QUERIES,
   type Turn,
   type TurnRequest,
 } from '../../../protocol/protocol.ts'
@@ -158,6 +159,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.items.prefetch(operations.map(hashOfPlainKey))
   }
 
+  prefetchQueries(queries: readonly Uint8Array[]): void {
+    if (this.size < PREFETCH_KEYS_MIN) return
+    this.#keyspace.items.prefetch(queries.map(hashOfGetKey))
+  }
+
   /** Null for every other operation, and for a malformed one. */
   #etcdRequestIn(operation: Uint8Array): EtcdRequest | null {
     if (operation[0] !== ETCD_CODE || this.#keyspace.level < ETCD_LEVEL) return null
@@ -273,4 +279,9 @@ function hashOfPlainKey(operation: Uint8Array): number {
   const keyAt = operation[0] === OPERATIONS.transaction.code ? 1 + 2 + 2 + 4 : 1 + 1 + 4
   const end = keyAt + (operation[keyAt - 1] ?? 0)
   return operation[1] === 0 && end <= operation.length ? hashBytes(operation, keyAt, end).a : 0
+}
+
+/** Of any other query than a get, a number without a meaning. */
+function hashOfGetKey(query: Uint8Array): number {
+  return query[0] === QUERIES.get.code ? hashBytes(query, 1, query.length).a : 0
 }

@@ -171,11 +171,19 @@ export class PackedItems {
    * misses, one after the other. Here each step is a short loop over all keys, whose misses overlap.
    */
   prefetch(hashes: readonly number[]): void {
+    let sum = 0
+    for (const hash of hashes) sum ^= this.#places.touch(hash)
     const places = hashes.map((hash) => this.#places.get(hash))
     const blocks = places.map((place) => this.#blocks[place >>> PLACE_BITS] as Block)
+    for (const { count } of blocks) sum ^= count
+    for (const { bytes } of blocks) sum ^= bytes.length
     const starts = blocks.map((block, i) => block.startOf((places[i] as number) & PLACE_MASK))
-    let sum = 0
-    for (let i = 0; i < blocks.length; i++) sum += (blocks[i] as Block).touch(starts[i] as number)
+    for (let i = 0; i < blocks.length; i++) sum ^= (blocks[i] as Block).touch(starts[i] as number)
+    for (let i = 0; i < blocks.length; i++) {
+      sum ^= (blocks[i] as Block).touchBehind(starts[i] as number)
+    }
+    // A view of the item reads the object of its buffer.
+    for (const { bytes } of blocks) sum ^= bytes.buffer.byteLength
     this.#prefetched[0] = sum
   }
 

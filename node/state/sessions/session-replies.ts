@@ -7,12 +7,15 @@ import { type KeptReply, keepReply } from './kept-reply.ts'
 export class SessionReplies {
   readonly #sequences: number[]
   readonly #replies: KeptReply[]
+  /** Of the replies, which have left the CPU's cache by the time they are forgotten. */
+  readonly #lengths: number[]
   /** No sequence above it was ever added, so that a new write needs no search. */
   #highest: number
 
   constructor(from?: SessionReplies) {
     this.#sequences = from === undefined ? [] : from.#sequences.slice()
     this.#replies = from === undefined ? [] : from.#replies.slice()
+    this.#lengths = from === undefined ? [] : from.#lengths.slice()
     this.#highest = from === undefined ? -1 : from.#highest
   }
 
@@ -23,6 +26,11 @@ export class SessionReplies {
   /** Infinity when there is no reply. */
   get firstSequence(): number {
     return this.size === 0 ? Number.POSITIVE_INFINITY : (this.#sequences[0] as number)
+  }
+
+  /** Only while there is a reply. */
+  get firstLength(): number {
+    return this.#lengths[0] as number
   }
 
   get(sequence: number): KeptReply | undefined {
@@ -38,11 +46,13 @@ export class SessionReplies {
   add(sequence: number, reply: KeptReply): void {
     this.#sequences.push(sequence)
     this.#replies.push(reply)
+    this.#lengths.push(reply.length)
     this.#highest = Math.max(this.#highest, sequence)
   }
 
   takeFirst(): KeptReply {
     this.#sequences.shift()
+    this.#lengths.shift()
     return this.#replies.shift() as KeptReply
   }
 

@@ -268,13 +268,13 @@ export class Sessions {
   }
 
   #forgetFirst(id: number, session: Session): void {
-    const sequence = session.replies.firstSequence
+    const { firstSequence: sequence, firstLength } = session.replies
     const reply = session.replies.takeFirst()
     if (session.hashedReplies > 0) {
       session.hashedReplies--
       this.#hash.remove(hashOfReply(id, sequence, reply))
     }
-    this.#countReply(session, reply.length, -1)
+    this.#countReply(session, firstLength, -1)
   }
 
   /**

@@ -165,7 +165,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Uint8Array[]>({
     name: 'the commands of one entry',
-    covers: ['node/state/command-run.ts#readRun'],
+    covers: ['node/state/command-run.ts#readRun', 'node/state/command-run.ts#RunReader'],
     kind: 'bytes',
     values: fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 6 }),
     encode: encodeRun,

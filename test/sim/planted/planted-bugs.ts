@@ -299,20 +299,20 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'the machine is not deterministic',
     file: 'node/state/applied-state.ts',
-    find: '    const outcomes = commands.map((command) => this.#applyCommand(command))\n',
+    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
     replace:
-      '    const outcomes = commands.map((command) => {\n' +
-      '      return Math.random() < 0.001 ? NOTHING : this.#applyCommand(command)\n    })\n',
+      '      for (const command of commands) {\n' +
+      '        outcomes.push(Math.random() < 0.001 ? NOTHING : this.#applyCommand(command))\n      }\n',
     breaks: 'rule 13',
   },
   {
     name: 'only half of the commands of an entry run',
     file: 'node/state/applied-state.ts',
-    find: '    const outcomes = commands.map((command) => this.#applyCommand(command))\n',
+    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
     replace:
-      '    const outcomes = commands.map((command, at) => {\n' +
+      '      for (const [at, command] of commands.entries()) {\n' +
       // The others get the answer of the first.
-      '      return this.#applyCommand((2 * at > commands.length ? commands[0] : command) ?? null)\n    })\n',
+      '        outcomes.push(this.#applyCommand((2 * at > commands.length ? commands[0] : command) ?? null))\n      }\n',
     breaks: 'rule 13',
   },
   {
@@ -326,22 +326,22 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'two writes in one entry share a revision',
     file: 'node/state/applied-state.ts',
-    find: '    const outcomes = commands.map((command) => this.#applyCommand(command))\n',
+    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
     replace:
-      '    const outcomes = commands.map((command, at) => {\n' +
-      '      if (at > 0) this.#machine.skip?.(-1)\n      return this.#applyCommand(command)\n    })\n',
+      '      for (const [at, command] of commands.entries()) {\n' +
+      '        if (at > 0) this.#machine.skip?.(-1)\n        outcomes.push(this.#applyCommand(command))\n      }\n',
     breaks: 'rule 14',
     check: 'answers',
   },
   {
     name: 'two sessions that are opened in one entry share an id',
     file: 'node/state/applied-state.ts',
-    find: '    const outcomes = commands.map((command) => this.#applyCommand(command))\n',
+    find: '      for (const command of commands) outcomes.push(this.#applyCommand(command))\n',
     replace:
       '    const opens = (at: number): boolean => commands[at]?.kind === "openSession"\n' +
-      '    const outcomes = commands.map((command, at) => {\n' +
+      '      for (const [at, command] of commands.entries()) {\n' +
       '      if (opens(at) && opens(at - 1)) this.#sessions.skip(-1)\n' +
-      '      return this.#applyCommand(command)\n    })\n',
+      '        outcomes.push(this.#applyCommand(command))\n      }\n',
     breaks: 'rule 10',
   },
   {

@@ -2,11 +2,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ReplicaOptions } from '../../../../node/replica/replica.ts'
-import type { ServiceAnswer } from '../../../../node/replica/request-table.ts'
+import type { ServiceAnswer, ServiceRequest } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
 import { encodeRun, RUN_BYTES_MAX, readRun } from '../../../../node/state/command-run.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import {
+  decodeCommand,
   decodeKvResult,
   decodeOutcome,
   encodeCommand,
@@ -234,5 +235,35 @@ runs('one forwarded write is refused, and those beside it run', () => {
     ],
   )
 })
+
+runs(
+  'a long entry applies as its commands would one by one, wherever it ends or is malformed',
+  () => {
+    const bytesOf = (request: ServiceRequest) =>
+      request.type === 'command' ? request.command : NOTHING
+    const applyAll = (entries: Uint8Array[][], { tail = NOTHING, isDecoded = false } = {}) => {
+      const options = { machine: new KvMachine(), hashEveryEntries: 1000, hashesKept: 1 }
+      const state = new AppliedState(options)
+      const outcomes = [[bytesOf(openSession())], ...entries].flatMap((commands, at) => {
+        const payload = Uint8Array.from([...encodeRun(commands), ...tail])
+        const entry = { kind: 'command', term: 1, index: at + 1, payload } as const
+        return state.apply(entry, isDecoded ? commands.map(decodeCommand) : undefined)
+      })
+      return { outcomes, hash: state.hash(), revision: state.changes?.revision }
+    }
+    for (const count of [31, 32, 33, 64, 65, 100]) {
+      const commands = Array.from({ length: count }, (_, at) =>
+        bytesOf(put({ session: 1, sequence: at + 1, firstOutstanding: 1 }, `k${at % 7}`, `v${at}`)),
+      )
+      const expected = applyAll(commands.map((command) => [command]))
+      assert.is(expected.revision, count)
+      assert.equal(applyAll([commands]), expected)
+      assert.equal(applyAll([commands], { isDecoded: true }), expected)
+      assert.equal(applyAll([commands], { tail: Uint8Array.of(0, 0, 0, 9, 1) }), expected)
+      const damaged = commands.with(Math.min(31, count - 1), Uint8Array.of(9))
+      assert.equal(applyAll([damaged]), applyAll(damaged.map((command) => [command])))
+    }
+  },
+)
 
 runs.run()

@@ -26,6 +26,8 @@ const SPARE_BYTES_MAX = 64 * 1024
 const SPARES_MAX = 128
 /** The engine keeps a smaller array inside its object, where it costs less than a copy from a spare. */
 const OWN_BUFFER_BYTES_MIN = 64
+/** Up to here a loop copies in less time than it takes to call `set`. */
+const LOOPED_BYTES_MAX = 16
 
 /** Buffers of finished writers, for the next ones: allocating a buffer costs more than filling it. */
 const spares: Uint8Array[] = []
@@ -84,7 +86,9 @@ export class ByteWriter {
   /** Bytes as they are, without a length. */
   raw(bytes: Uint8Array): this {
     const at = this.#reserve(bytes.length)
-    this.#bytes.set(bytes, at)
+    const room = this.#bytes
+    if (bytes.length > LOOPED_BYTES_MAX) room.set(bytes, at)
+    else for (let i = 0; i < bytes.length; i++) room[at + i] = bytes[i] as number
     return this
   }
 
@@ -118,6 +122,13 @@ export class ByteWriter {
     if (length === bytes.length) return bytes
     keepSpare(bytes)
     return bytes.slice(0, length)
+  }
+
+  /** Nobody needs what was written, nor a view of it. The writer is empty again. */
+  release(): void {
+    keepSpare(this.#bytes)
+    this.#bytes = NOTHING
+    this.#length = 0
   }
 
   /** As `finish`, for what is soon let go, such as a frame: a view that may keep more memory than it shows (`encodeBriefly`). */

@@ -24,7 +24,7 @@ class Wire extends Socket {
   readonly written: Buffer[] = []
   override _read(): void {}
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    this.written.push(chunk)
+    this.written.push(Buffer.from(chunk))
     done()
   }
   override _writev(chunks: { chunk: Buffer }[], done: () => void): void {
@@ -132,7 +132,7 @@ for (const fast of ['client', 'server']) {
     useBinaryFrames(near, { bytesMax })
     far.on('message', (data) => far.send(data))
     // The largest does not fit into the socket, so the one behind it waits too.
-    const messages = [0, 125, 126, 4000, 4001, 65_535, 65_536, bytesMax, 7].map(patterned)
+    const messages = [0, 125, 126, 16_384, 16_385, 65_535, 65_536, bytesMax, 7].map(patterned)
     const echoes: Buffer[] = []
     const echoed = new Promise<void>((resolve) => {
       near.on('message', (data: Buffer) => echoes.push(data) === messages.length && resolve())
@@ -145,5 +145,32 @@ for (const fast of ['client', 'server']) {
     server.close()
   })
 }
+
+test('a frame that waits in a full socket keeps its bytes while other sockets send', async () => {
+  const server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
+  await once(server, 'listening')
+  const open = async () => {
+    const far = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    const [[near]] = await Promise.all([once(server, 'connection'), once(far, 'open')])
+    useBinaryFrames(near, { bytesMax: BYTES_MAX })
+    return { near, far }
+  }
+  const [slow, other] = [await open(), await open()]
+  const sent: Buffer[] = []
+  for (let waiting = 0; waiting < 3; ) {
+    sent.push(Buffer.alloc(9000, String(sent.length)))
+    if (slow.near.send(sent.at(-1), {}) !== 'copied') waiting++
+  }
+  const taken = other.near.send(Buffer.alloc(9000, 'x'), {})
+  const got: Buffer[] = []
+  await new Promise((resolve) => {
+    slow.far.on('error', resolve)
+    slow.far.on('message', (data: Buffer) => got.push(data) === sent.length && resolve(null))
+  })
+  for (const { far } of [slow, other]) far.terminate()
+  server.close()
+  assert.is(taken, 'copied')
+  assert.ok(Buffer.concat(got).equals(Buffer.concat(sent)))
+})
 
 test.run()

@@ -240,6 +240,12 @@ export interface Snapshot extends SnapshotInfo {
 /** Made once: a function for each call would keep its key and value until the answer. */
 const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(type)]))
 
+const GOT = {
+  text: gotOf(({ value }) => textOf(value)),
+  bytes: gotOf(({ value }) => value.slice()),
+  item: gotOf(copyOf),
+}
+
 /** Every operation of the key-value machine has a method of its name; that of a transaction is `txn`. */
 type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown> &
   Record<Exclude<OperationType, 'transaction'> | 'txn', (...given: never[]) => unknown>
@@ -589,17 +595,17 @@ export class Client implements OperationMethods {
 
   /** The value as text (UTF-8), or null when the key is absent. */
   get(key: BytesLike, options: GetOptions = {}): Promise<string | null> {
-    return this.#get('get', key, options, ({ value }) => textOf(value))
+    return this.#get('get', key, options, GOT.text)
   }
 
   /** The value, or null when the key is absent. */
   getBytes(key: BytesLike, options: GetOptions = {}): Promise<Uint8Array | null> {
-    return this.#get('getBytes', key, options, ({ value }) => value.slice())
+    return this.#get('getBytes', key, options, GOT.bytes)
   }
 
   /** The key with its value and revision, or null when it is absent. */
   getItem(key: BytesLike, options: GetOptions = {}): Promise<KvItem | null> {
-    return this.#get('getItem', key, options, copyOf)
+    return this.#get('getItem', key, options, GOT.item)
   }
 
   /**
@@ -834,12 +840,7 @@ export class Client implements OperationMethods {
     return this.#dispatcher.call({ type: 'query', query, consistency }, options, read)
   }
 
-  #get<T>(
-    method: Method,
-    key: BytesLike,
-    options: GetOptions,
-    read: (item: KvItem) => T,
-  ): Promise<T | null> {
+  #get<T>(method: Method, key: BytesLike, options: GetOptions, got: Got<T>): Promise<T | null> {
     try {
       checkMethod(method, options)
       this.#needKeys()
@@ -849,10 +850,7 @@ export class Client implements OperationMethods {
         writeKvQuery,
         revision === 0 ? get : rangeOfKey(get.key, revision),
       )
-      return this.#query(query, options, ({ body }) => {
-        const item = revision === 0 ? decodeKvGot(body) : (pageAt(revision, body).items[0] ?? null)
-        return item === null ? null : read(item)
-      })
+      return this.#query(query, options, revision === 0 ? got.now : got.at(revision))
     } catch (error) {
       return Promise.reject(error)
     }
@@ -864,6 +862,20 @@ function readerOf(type: KeyStep[0]) {
     const result = decodeKvResult(body)
     if (result.succeeded) return writtenBy(type, result)
     throw new RaftError(errorOfRefusal(result.refused ?? 'malformed'))
+  }
+}
+
+/** Reads the answer to a get. */
+interface Got<T> {
+  readonly now: (answer: CallResult) => T | null
+  at(revision: number): (answer: CallResult) => T | null
+}
+
+function gotOf<T>(read: (item: KvItem) => T): Got<T> {
+  const orNull = (item: KvItem | null): T | null => (item === null ? null : read(item))
+  return {
+    now: ({ body }) => orNull(decodeKvGot(body)),
+    at: (revision) => (answer) => orNull(pageAt(revision, answer.body).items[0] ?? null),
   }
 }
 

@@ -9,7 +9,7 @@ import { loadNativeCode } from '../protocol/native-code.ts'
 import { ANY, checkOptions, oneOf, type Rules, TEXT } from '../protocol/options/check.ts'
 import { useBinaryFrames } from '../protocol/secure/binary-frames.ts'
 import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
-import { openTls } from '../protocol/secure/node-tls.ts'
+import { type OpenTls, openTls } from '../protocol/secure/node-tls.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import {
   Client,
@@ -125,7 +125,7 @@ function openerWith(trust: TlsTrust): OpenSocket {
     // Under TLS the certificate shows who listens. Bun and Deno do not tell when they are connected.
     const mayAsk = url.startsWith('ws:') && !('Bun' in globalThis || 'Deno' in globalThis)
     const more = shown && mayAsk ? { finishRequest: sendingIf(shown.isStillThere) } : {}
-    return new (webSocketWith(known, more))(url, protocols) as unknown as Socket
+    return new NodeWebSocket(openTls(known), more, url, protocols) as unknown as Socket
   }
 }
 
@@ -140,16 +140,18 @@ function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) =
   }
 }
 
-function webSocketWith(trust: TlsTrust, more: ClientOptions = {}) {
-  const createConnection = openTls(trust) as never
-  return class extends WebSocket {
-    constructor(url: string, protocols: string[] = []) {
-      const encryption = url.startsWith('wss:') ? { createConnection } : {}
-      const needsMask = !NEEDS_NO_MASK.test(url)
-      const mask = needsMask ? {} : { generateMask: () => {} }
-      // Small frames, compressed one by one, cost more than they save.
-      super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask, ...more })
-      this.once('open', () => useBinaryFrames(this, { bytesMax: WS_PAYLOAD_BYTES_MAX, needsMask }))
-    }
+function webSocketWith(trust: TlsTrust): WebSocketConstructor {
+  return NodeWebSocket.bind(null, openTls(trust), {})
+}
+
+/** One class for all connections: with one for each, the engine could not optimise the code that they share. */
+class NodeWebSocket extends WebSocket {
+  constructor(open: OpenTls, more: ClientOptions, url: string, protocols: string[] = []) {
+    const encryption = url.startsWith('wss:') ? { createConnection: open as never } : {}
+    const needsMask = !NEEDS_NO_MASK.test(url)
+    const mask = needsMask ? {} : { generateMask: () => {} }
+    // Small frames, compressed one by one, cost more than they save.
+    super(url, protocols, { perMessageDeflate: false, ...encryption, ...mask, ...more })
+    this.once('open', () => useBinaryFrames(this, { bytesMax: WS_PAYLOAD_BYTES_MAX, needsMask }))
   }
 }

@@ -34,11 +34,7 @@ type ErrorEvent = Parameters<NonNullable<Socket['onerror']>>[0]
 const CLOSE_ABNORMAL = 1006
 
 export function localWebSocket(open: OpenSocket, access: LocalAccess): WebSocketConstructor {
-  return class extends LocalWebSocket {
-    constructor(url: string, protocols: string[] = []) {
-      super({ url, protocols, open, access })
-    }
-  }
+  return LocalWebSocket.bind(null, open, access)
 }
 
 interface Dial {
@@ -59,9 +55,8 @@ class LocalWebSocket implements Socket {
   #socket: Socket | null = null
   #isClosed = false
 
-  constructor(dial: Dial) {
-    this.#dial = dial
-    const { url, protocols, open, access } = dial
+  constructor(open: OpenSocket, access: LocalAccess, url: string, protocols: string[] = []) {
+    this.#dial = { url, protocols, open, access }
     if (access.onlyWithPass.includes(url)) {
       void this.#showPass({ message: 'no node of this user listens there' })
       return

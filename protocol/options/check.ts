@@ -96,7 +96,7 @@ export function checkFields(where: string, fields: unknown, rules: AnyRules): vo
 }
 
 function inspect(where: string, options: object, rules: AnyRules, isStrict: boolean): void {
-  if ('lease' in rules && 'ttlMs' in rules) warnOfTwoLifetimes(where, options)
+  if ('lease' in options && 'lease' in rules && 'ttlMs' in rules) warnOfTwoLifetimes(where, options)
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name]
     if (value === undefined) continue

@@ -34,12 +34,11 @@ import { openClient } from '../connect/with-client.ts'
 import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'
 import { surviveExhaustion } from './exhaustion.ts'
-import { widenHeapUnderLoad } from './heap-room.ts'
 import { JoinStory } from './join-story.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
 import { idleIfLeft, markWhenLeft } from './stay-left.ts'
-import { tuneYoungGeneration } from './young-generation.ts'
+import { tuneV8 } from './v8-flags.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
 const SHELL_CALL_MS = 10_000
@@ -125,8 +124,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const { options, parsed, log, story } = prepared
   const functionFlags = options.functions ? serveFlags(options) : []
   surviveExhaustion(log)
-  tuneYoungGeneration()
-  widenHeapUnderLoad()
+  tuneV8()
   if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
   const ending = new Ending(log)
   if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {

@@ -1,0 +1,88 @@
+/** The V8 flags of `join`: when they are set, and that this version of Node knows and follows them. */
+import { spawnSync } from 'node:child_process'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { V8Flags } from '../../../cli/node/v8-flags.ts'
+import { ROOT } from '../harness.ts'
+
+const MIB = 1024 * 1024
+
+function lab(given = '') {
+  const set: string[] = []
+  return { flags: new V8Flags(given, (flag) => set.push(flag)), set }
+}
+
+function setAll(flags: V8Flags): void {
+  flags.start()
+  flags.collected(16 * MIB)
+  flags.collectedFully(0, 20 * MIB)
+  flags.collectedFully(100, 20 * MIB)
+}
+
+function run(program: string) {
+  const module = pathToFileURL(join(ROOT, 'cli/node/v8-flags.ts')).href
+  const source = `import { tuneV8, V8Flags } from '${module}'\n${program}`
+  const args = ['--import', 'tsx', '--input-type=module', '--eval', source]
+  const env = { ...process.env, NODE_OPTIONS: '' }
+  return spawnSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' })
+}
+
+test('the young generation stops growing at its bound, and may grow again after it has shrunk', () => {
+  const { flags, set } = lab()
+  for (const mib of [1, 8, 16, 16, 1]) flags.collected(mib * MIB)
+  assert.equal(set, ['--semi-space-growth-factor=1', '--semi-space-growth-factor=2'])
+})
+
+test('the heap gets more room only while it is small and full collections are frequent', () => {
+  const { flags, set } = lab()
+  for (const atMs of [0, 5000]) flags.collectedFully(atMs, 20 * MIB)
+  flags.collectedFully(5100, 100 * MIB)
+  assert.equal(set, [])
+  for (const atMs of [5200, 5300, 9000]) flags.collectedFully(atMs, 20 * MIB)
+  assert.equal(set, ['--heap-growing-percent=300', '--heap-growing-percent=0'])
+})
+
+test('what an operator has set stays', () => {
+  const all = lab()
+  setAll(all.flags)
+  assert.ok(all.set.length >= 4)
+  for (const flag of all.set) {
+    const { flags, set } = lab(flag.replace(/(?<=\w)-/g, '_'))
+    setAll(flags)
+    assert.equal(
+      set,
+      all.set.filter((other) => other !== flag),
+    )
+  }
+  const sized = lab('--max-semi-space-size=64')
+  sized.flags.collected(64 * MIB)
+  assert.equal(sized.set, [])
+})
+
+test('this version of V8 knows every flag', () => {
+  const { status, stdout, stderr } = run(`const MIB = ${MIB}; (${setAll})(new V8Flags(''))`)
+  assert.equal({ status, stdout, stderr }, { status: 0, stdout: '', stderr: '' })
+})
+
+test('objects that survive do not grow the young generation beyond 32 MiB', () => {
+  const { stdout, stderr } = run(`
+    import { getHeapSpaceStatistics } from 'node:v8'
+    tuneV8()
+    const kept = []
+    let largest = 0
+    for (let turn = 0; turn < 1500; turn++) {
+      kept[turn % 500] = Array.from({ length: 3000 }, (_, at) => ({ at }))
+      await new Promise(setImmediate)
+      const space = getHeapSpaceStatistics().find((one) => one.space_name === 'new_space')
+      largest = Math.max(largest, space.space_size)
+    }
+    console.log(String(largest))
+  `)
+  assert.is(stderr, '')
+  const mib = Number(stdout) / MIB
+  assert.ok(mib >= 16 && mib <= 33, `${mib} MiB`)
+})
+
+test.run()

@@ -1,5 +1,5 @@
 /** The version of this package, as in package.json (a test compares them): reading a file for it would need a path. */
-export const VERSION = '0.1.0'
+export const VERSION = '0.2.0'
 
 /** The runtime and its version, as the status shows it. */
 export function runtimeName(): string {

@@ -161,12 +161,8 @@ function isFittingKey(bytes: number, limits: SizeLimits): boolean {
 }
 
 export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): void {
-  // The two most frequent requests of the WebSocket path skip the list of parts, which would be allocated for each of them.
+  // The most frequent read skips the list of parts, which would be allocated for each one.
   if (request.type === 'get') return requireKey(request.key, limits)
-  if (request.type === 'put' && request.condition.type === 'none') {
-    requireKey(request.key, limits)
-    return requireValue(request.value, limits)
-  }
   if (request.type === 'transaction') requireSteps([request.if, request.do, request.else], limits)
   for (const part of partsOf(request)) {
     switch (part.kind) {

@@ -39,7 +39,6 @@ import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
 import { LazyEtcd } from './etcd/lazy.ts'
 import { Exchange } from './http/exchange.ts'
-import { FastPath } from './http/fast-path.ts'
 import {
   headBytesMaxFor,
   refusalOfUnparsed,
@@ -47,9 +46,8 @@ import {
   useOriginForm,
 } from './http/incoming.ts'
 import type { FindDelegate } from './http/locks.ts'
-import { NodeWire } from './http/node-wire.ts'
 import { createDispatch, type Dispatch } from './http/routes.ts'
-import type { Wire } from './http/wire.ts'
+import { Wire } from './http/wire.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import { createPort, type PortTls, secureContextOf } from './port.ts'
 import {
@@ -316,12 +314,11 @@ export class Gateway {
       connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headerTimeoutMs),
       maxHeaderSize: headBytesMaxFor(limits.keyBytesMax),
       noDelay: true,
+      // Since Node 24.12 a request without a body skips the events of a stream.
+      optimizeEmptyRequests: true,
       ...UPGRADE_SETTINGS,
     }
-    const requested = (wire: Wire): void => this.#requested(wire)
     const { listener: server, http } = createPort(settings, this.#options.tls ?? null, {
-      http1: (socket, handOver) =>
-        void new FastPath(socket, { keepAliveMs: limits.keepAliveMs, requested, handOver }),
       http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
@@ -333,7 +330,7 @@ export class Gateway {
     })
     const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
       useOriginForm(request)
-      this.#requested(new NodeWire(request, response, limits.lingerMs))
+      this.#requested(new Wire(request, response, limits.lingerMs))
     }
     http.on('request', onRequest)
     // The client waits for `100 Continue` before it sends the body. The handler asks for the body once it has not refused the request.

@@ -30,8 +30,6 @@ type Settings = ServerOptions &
   Readonly<Record<'headersTimeout' | 'requestTimeout' | 'keepAliveTimeout', number>>
 
 export interface PortEvents {
-  /** The socket is paused, and is resumed after this call. `serve` gives it to `Port.http`, now or between two requests. */
-  readonly http1: (socket: Socket, serve: (socket: Socket) => void) => void
   /** The socket is paused, and its next bytes are the preface. */
   readonly http2: (socket: Socket) => void
   /** A request of HTTP/1.1 is malformed or late. */
@@ -99,14 +97,25 @@ function sort(
     clearTimeout(timer)
     socket.off('data', onData).off('end', onEnd).pause().unshift(first)
     if (isHttp2) return to.http2(socket)
-    to.http1(socket, to.serveHttp1)
-    socket.resume()
+    setImmediate(handOver, socket, to.serveHttp1)
   }
   socket
     .on('data', onData)
     .on('end', onEnd)
     .on('error', () => {})
   socket.on('close', () => clearTimeout(timer))
+}
+
+/**
+ * Node's HTTP parser reads from the socket's handle, past the stream's buffer, so it must get the buffered bytes before anything else
+ * arrives. This must run in a turn of its own: TLS delivers all records of one read in a row, and the later ones would overtake the first.
+ */
+function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
+  if (socket.destroyed) return
+  // As one chunk, because the parser may pause the socket between two.
+  socket.unshift(socket.read(socket.readableLength))
+  serveHttp1(socket)
+  socket.resume()
 }
 
 /** Hands sockets to an HTTP server of Bun, which applies none of its timeouts to those. */

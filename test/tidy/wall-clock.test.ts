@@ -16,7 +16,6 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
   'node/functions/bindings/kv-namespace.ts': [1, 'a KV expiration is a time since 1970'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
-  'node/gateway/http/fast-path.ts': [1, 'the Date header of an answer'],
   'node/gateway/http/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
   'node/metrics/report.ts': [1, 'process_start_time_seconds'],

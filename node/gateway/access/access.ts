@@ -34,7 +34,7 @@ export interface Caller {
 export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion'>
 
 /** Resolves with the caller, or with the refusal to answer with. */
-export type Access = (request: Asking) => Promise<Caller | Refusal>
+export type Access = (request: Asking) => Caller | Refusal | Promise<Caller | Refusal>
 
 /** What the request alone shows. A caller that is not `proved` may call only if it runs as the same user as the node. */
 export type Claim = { readonly caller: Caller; readonly proved: boolean }
@@ -63,18 +63,22 @@ export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Ac
   const claimOf = createClaims(options)
   /** Neither end of a connection changes its user. */
   const ofSameUser = new WeakSet<Asking['socket']>()
-  return async (request) => {
+  return (request) => {
     const claim = claimOf(request)
     if (claim instanceof Refusal) return claim
     if (claim.proved) return claim.caller
     const { socket } = request
-    if (!ofSameUser.has(socket)) {
-      if (!(await isSameUser(socket))) {
-        return tokenNeeded('the caller is not known to run as the same user as the node')
-      }
-      ofSameUser.add(socket)
+    const caller: Caller = {
+      role: claim.caller.role,
+      origin: claim.caller.origin,
+      isSameUser: true,
     }
-    return { role: claim.caller.role, origin: claim.caller.origin, isSameUser: true }
+    if (ofSameUser.has(socket)) return caller
+    return isSameUser(socket).then((isSame) => {
+      if (!isSame) return tokenNeeded('the caller is not known to run as the same user as the node')
+      ofSameUser.add(socket)
+      return caller
+    })
   }
 }
 

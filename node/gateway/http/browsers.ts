@@ -1,8 +1,7 @@
 /** What web pages need of an answer: CORS headers, and refusals that do not end an EventSource for good. */
-import type { OutgoingHttpHeaders } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import { HEADERS, type Operation } from './openapi-parts.ts'
-import type { RequestHead } from './wire.ts'
 
 export const EVENT_STREAM = 'text/event-stream'
 /** Without the second one nginx holds events back until its buffer is full. */
@@ -13,7 +12,7 @@ export const RETRY_MS = 500
 const EXPOSED = Object.keys(HEADERS).join(', ')
 
 /** None for a request without an Origin. */
-export function corsHeaders({ headers: { origin } }: RequestHead): OutgoingHttpHeaders {
+export function corsHeaders({ headers: { origin } }: IncomingMessage): OutgoingHttpHeaders {
   if (origin === undefined) return {}
   return {
     'access-control-allow-origin': origin,
@@ -31,7 +30,7 @@ export function errorEvent(error: ErrorBody): string {
  * with one error event. Null for other refusals and callers. `operation` is null before the route is known.
  */
 export function retryStream(
-  request: RequestHead,
+  request: IncomingMessage,
   operation: Operation | null,
   error: ErrorBody,
 ): string | null {

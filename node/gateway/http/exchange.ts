@@ -2,7 +2,7 @@
  * One HTTP request and its answer. It is answered exactly once, whatever happens: by its handler, by a refusal, or by
  * `interrupt` when the node closes. Knows nothing of keys or of Raft.
  */
-import type { OutgoingHttpHeaders } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
@@ -13,7 +13,7 @@ import { codedBytesMax, codingOf, uncompressed } from './content-coding.ts'
 import type { Operation } from './openapi-parts.ts'
 import { type ProblemOptions, problemOf } from './problem.ts'
 import { NO_QUERY, type Target } from './request-target.ts'
-import { hasBody, type Reply, type RequestHead, type StreamSource, type Wire } from './wire.ts'
+import { hasBody, type Reply, type StreamSource, type Wire } from './wire.ts'
 
 const NO_TARGET: Target = { path: '', query: NO_QUERY }
 const JSON_TYPE = { 'content-type': 'application/json' }
@@ -21,7 +21,7 @@ const JSON_TYPE = { 'content-type': 'application/json' }
 export type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
 
 export class Exchange {
-  readonly request: RequestHead
+  readonly request: IncomingMessage
   readonly #wire: Wire
   readonly call: Call
   target: Target = NO_TARGET
@@ -79,12 +79,12 @@ export class Exchange {
   reply(reply: Reply): void {
     if (this.answered) return
     this.call.answered()
-    const { parts, body = '', encoding } = reply
+    const { parts, body = '' } = reply
     const partBytes = parts?.reduce((sum, { length }) => sum + length, 0) ?? 0
     const headers = Object.assign(this.#headers, reply.headers)
     // These two have no body, and a length would be wrong for the one and is forbidden for the other.
     if (reply.status !== 204 && reply.status !== 304) {
-      headers['content-length'] = partBytes + Buffer.byteLength(body, encoding)
+      headers['content-length'] = partBytes + Buffer.byteLength(body)
     }
     this.call.reader.sent(partBytes + body.length)
     this.#wire.send(reply, headers)

@@ -65,15 +65,8 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
     'content-security-policy': SANDBOX,
     'content-type': contentTypeOf(got.mediaType),
   }
-  // A copy, because the answer may wait for a slow client.
-  const { buffer, byteOffset, length } = got.value
-  if (length > JOINED_BYTES_MAX) return exchange.reply({ status, headers, body: got.value.slice() })
-  const body = Buffer.from(buffer, byteOffset, length).toString('latin1')
-  exchange.reply({ status, headers, body, encoding: 'latin1' })
+  exchange.reply({ status, headers, body: got.value })
 }
-
-/** Node joins a string with the head and writes both at once, which costs less than a buffer of its own for a small value. */
-const JOINED_BYTES_MAX = 4096
 
 /**
  * A writer chooses both the value and its type. As a page of this origin, HTML or SVG could use what a browser has stored for the node's own

@@ -1,7 +1,8 @@
 /** Finds the handler of each HTTP request, and checks role and cluster before it runs (docs/reference/http.md). */
+import type { IncomingMessage } from 'node:http'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
-import { type Access, refusalWithout } from '../access/access.ts'
+import { type Access, type Caller, refusalWithout } from '../access/access.ts'
 import type { Priority } from '../connections.ts'
 import { belongsToEtcd, type LazyEtcd } from '../etcd/lazy.ts'
 import { errorBodyOf, Refusal, refuse, refuseOverloaded } from '../requests/refusal.ts'
@@ -28,7 +29,6 @@ import { parseTarget } from './request-target.ts'
 import type { StoreRoute } from './route-parts.ts'
 import { STORE_ROUTES } from './store-routes.ts'
 import { sendTicket, TICKET_PATH, type TicketParts, ticketHolderOf } from './watch-tickets.ts'
-import type { RequestHead } from './wire.ts'
 
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']
 
@@ -55,7 +55,7 @@ export interface RouteParts extends AdminParts, TicketParts {
   readonly keyValue: boolean
   readonly etcd: LazyEtcd | null
   /** The caller may do what it asks for. False: there are too many clients. */
-  readonly admit: (request: RequestHead, priority: Priority) => boolean
+  readonly admit: (request: IncomingMessage, priority: Priority) => boolean
   readonly failed: (error: unknown) => void
 }
 
@@ -151,7 +151,8 @@ export function createDispatch(parts: RouteParts): Dispatch {
   }
 }
 
-async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): Promise<void> {
+/** It makes no promise of its own where it need not wait: promises are a large part of what a get costs. */
+function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void | Promise<void> {
   const { request } = exchange
   const method = request.method ?? ''
   if (method === 'OPTIONS') return answerPreflight(exchange)
@@ -159,12 +160,24 @@ async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange):
   const { path } = exchange.target
   const route = find(method, path)
   if (route === null && parts.etcd !== null && belongsToEtcd(path)) {
-    return (await parts.etcd.load()).serveJson(exchange)
+    return parts.etcd.load().then((etcd) => etcd.serveJson(exchange))
   }
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // A stranger learns nothing of which paths there are.
-  const caller = ticketHolderOf(parts, exchange) ?? (await parts.access(request))
+  const caller = ticketHolderOf(parts, exchange) ?? parts.access(request)
+  const serve = (known: Caller | Refusal) => serveCaller(parts, find, exchange, route, known)
+  return caller instanceof Promise ? caller.then(serve) : serve(caller)
+}
+
+function serveCaller(
+  parts: RouteParts,
+  find: FindRoute,
+  exchange: Exchange,
+  route: DeclaredRoute | null,
+  caller: Caller | Refusal,
+): void | Promise<void> {
+  const { request } = exchange
   if (caller instanceof Refusal) throw caller
   // The client may have gone, and the node may be stopping.
   if (exchange.answered) return
@@ -173,14 +186,21 @@ async function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange):
   const priority = caller.role !== 'admin' ? 'ordinary' : route?.isData ? 'admin' : 'operator'
   if (!parts.admit(request, priority)) {
     exchange.header({ connection: 'close' })
-    if (path !== METRICS_PATH) throw refuseOverloaded()
+    if (exchange.target.path !== METRICS_PATH) throw refuseOverloaded()
   }
   if (route === null) return answerUnrouted(find, exchange)
-  const forbidden = refusalWithout(caller.role, route.role)
+  const forbidden = route.role === null ? null : refusalWithout(caller.role, route.role)
   if (forbidden !== null) throw new Refusal(forbidden)
   const wrongCluster = checkCluster(parts.service, request.headers['raft-cluster-id'])
   if (wrongCluster !== null) throw wrongCluster
-  if (method === 'GET' || method === 'HEAD') return await route.run(exchange)
+  if (request.method === 'GET' || request.method === 'HEAD') return route.run(exchange)
+  return serveWrite(route, exchange)
+}
+
+async function serveWrite(route: DeclaredRoute, exchange: Exchange): Promise<void> {
+  // A body that came with the head is parsed only after the `request` event has returned.
+  await null
+  const { request } = exchange
   const undecodable = exchange.hasBody ? unknownCoding(request.headers) : null
   if (undecodable !== null) return exchange.refuse(...undecodable)
   requireDeclared(exchange, route.operation)

@@ -77,7 +77,12 @@ export class Call {
   }
 
   /** Calls `read` when there is room for its answer, whose size is `sizeOf`. `write`: the request has taken effect already. */
-  whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
+  whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): T | Promise<T> {
+    if (this.#isOver || !this.reader.isFree) return this.#waitForRoom(effect, read, sizeOf)
+    return this.reader.runNow(read, sizeOf)
+  }
+
+  #waitForRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): Promise<T> {
     const maybeApplied = effect === 'write'
     return this.wait((resolve, reject) => {
       const isTaken = this.reader.ask(0, () => {

@@ -71,13 +71,15 @@ export class ReadTurns {
   }
 
   /** For Reader alone, as are the methods below. */
+  isFreeFor(reader: Reader): boolean {
+    return (
+      this.#queue.size === 0 && this.#hasRoom() && reader.unreadBytes < this.limits.readerBytesMax
+    )
+  }
+
   ask(reader: Reader, read: Waiting): boolean {
     // Most reads find room and no queue.
-    if (
-      this.#queue.size === 0 &&
-      this.#hasRoom() &&
-      reader.unreadBytes < this.limits.readerBytesMax
-    ) {
+    if (this.isFreeFor(reader)) {
       this.#run(read.run)
       return true
     }
@@ -165,9 +167,11 @@ export class ReadTurns {
 
   #run(work: () => number): void {
     this.#turnEndMs ??= this.#now() + this.limits.turnMsMax
-    this.#turnBytes += READ_BYTES + work()
-    // The turn ends for all that was spent in it, whether or not anything waits.
+    // The turn ends for all that was spent in it, whether or not anything waits, and also if the work throws.
     this.#schedule()
+    this.#turnBytes += READ_BYTES
+    const answerBytes = work()
+    this.#turnBytes += answerBytes
   }
 
   #schedule(): void {
@@ -233,6 +237,21 @@ export class Reader {
    */
   ask(queryBytes: number, run: () => number): boolean {
     return this.#ended || this.#turns.ask(this, { bytes: READ_BYTES + queryBytes, run })
+  }
+
+  /** Whether `ask` would run a read before it returns. */
+  get isFree(): boolean {
+    return !this.#ended && this.#turns.isFreeFor(this)
+  }
+
+  /** Runs a read while `isFree` holds, and returns its answer. */
+  runNow<T>(read: () => T, sizeOf: (answer: T) => number): T {
+    let answer: T | undefined
+    this.ask(0, () => {
+      answer = read()
+      return sizeOf(answer)
+    })
+    return answer as T
   }
 
   /** Runs the slices, now or later, until they end or the connection does. One such job at a time. */

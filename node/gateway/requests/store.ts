@@ -42,7 +42,7 @@ import {
   writeKvOperation,
   writeKvQuery,
 } from '../../../protocol/protocol.ts'
-import type { Service } from '../../service.ts'
+import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd-store.ts'
@@ -167,9 +167,13 @@ export class Store {
     return call.convert('write', body.length, () => print(result))
   }
 
-  /** The value is null when the key is absent. The item holds views: copy what must outlive this turn. */
+  /** The value is null when the key is absent. The item's bytes never change, but may keep a block of 16 KiB in memory. */
   async get(call: Call, key: Uint8Array, consistency: Consistency): Promise<Read<KvItem | null>> {
-    const read = await this.#prepareRead(call, { type: 'get', key }, consistency)
+    // This is `#prepareRead` with one promise less, because it is the most frequent request.
+    const query = { type: 'get', key } as const
+    requireSizes(query, this.limits)
+    const answer = await this.#askRead(call, encodeBriefly(writeKvQuery, query), consistency)
+    const read = this.#readerOf(answer, consistency)
     const { value, revision, lagMs } = await call.whenRoom('read', read, sizeOfRead)
     return { value: decodeKvGot(value), revision, lagMs }
   }
@@ -285,12 +289,21 @@ export class Store {
     encoded: Uint8Array,
     consistency: Consistency,
   ): Promise<() => Read<Uint8Array>> {
-    const service = this.#service
+    return this.#readerOf(await this.#askRead(call, encoded, consistency), consistency)
+  }
+
+  #askRead(call: Call, query: Uint8Array, consistency: Consistency): Promise<ServiceAnswer> {
     const { requestTimeoutMs: timeoutMs } = this.limits
-    const isDeferred = true
-    const answer = await call.askMachine('read', (done) =>
-      service.request({ type: 'query', query: encoded, consistency, timeoutMs, isDeferred }, done),
+    return call.askMachine('read', (done) =>
+      this.#service.request(
+        { type: 'query', query, consistency, timeoutMs, isDeferred: true },
+        done,
+      ),
     )
+  }
+
+  #readerOf(answer: ServiceAnswer, consistency: Consistency): () => Read<Uint8Array> {
+    const service = this.#service
     if (!answer.ok) throw new Refusal(answer.error)
     return () => {
       // Both in one step: a watch that begins behind this revision must miss no change.

@@ -46,7 +46,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/preview/snapshot.ts#isPreviewSnapshot': 'flipped bits: preview-import.test.ts',
   'cli/shell/script-lines.ts': 'a stream of chunks: line-stream.test.ts',
   'node/transport/member-streams.ts': 'frames in any order: member-streams.test.ts',
-  'node/gateway/http/simple-request.ts#readSimpleRequest': 'against node:http: fast-path.test.ts',
   'node/gateway/etcd/codec.ts': 'damaged requests, through the port: etcd/bad-input.test.ts',
   'node/gateway/etcd/codec.ts#decodeMessage': 'damaged requests: etcd/bad-input.test.ts',
   'node/gateway/etcd/codec.ts#decodeJsonMessages': 'damaged requests: etcd/bad-input.test.ts',

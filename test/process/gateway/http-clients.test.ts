@@ -77,30 +77,26 @@ withProgram('curl', 'curl, on each runtime', async () => {
   }
 })
 
-withProgram(
-  'curl',
-  'one connection goes from the fast path to the HTTP server of each runtime',
-  async () => {
-    const folder = temporaryDirectory()
-    const [sent, got] = [join(folder, 'sent'), join(folder, 'got')]
-    writeFileSync(
-      sent,
-      Uint8Array.from({ length: 256 }, (_, at) => at),
-    )
-    const common = ['-s', '--noproxy', '*', '-w', '%{http_code} %{num_connects}\n', '-o']
-    for (const url of urls) {
-      const [put, read] = [['-X', 'PUT', '--data-binary', `@${sent}`], []].map((args) => [
-        ...args,
-        `${url}/v1/kv/bytes`,
-      ])
-      const calls = [put, read, [`${url}/v1/status`], put, read]
-      const args = calls.flatMap((call = [], at) => ['--next', ...common, `${got}${at}`, ...call])
-      const lines = await outputOf('curl', '-q', ...args.slice(1))
-      assert.equal(lines, ['200 1', '200 0', '200 0', '200 0', '200 0'], url)
-      for (const at of [1, 4]) assert.equal(readFileSync(`${got}${at}`), readFileSync(sent))
-    }
-  },
-)
+withProgram('curl', 'one connection carries every byte value, on each runtime', async () => {
+  const folder = temporaryDirectory()
+  const [sent, got] = [join(folder, 'sent'), join(folder, 'got')]
+  writeFileSync(
+    sent,
+    Uint8Array.from({ length: 256 }, (_, at) => at),
+  )
+  const common = ['-s', '--noproxy', '*', '-w', '%{http_code} %{num_connects}\n', '-o']
+  for (const url of urls) {
+    const [put, read] = [['-X', 'PUT', '--data-binary', `@${sent}`], []].map((args) => [
+      ...args,
+      `${url}/v1/kv/bytes`,
+    ])
+    const calls = [put, read, [`${url}/v1/status`], put, read]
+    const args = calls.flatMap((call = [], at) => ['--next', ...common, `${got}${at}`, ...call])
+    const lines = await outputOf('curl', '-q', ...args.slice(1))
+    assert.equal(lines, ['200 1', '200 0', '200 0', '200 0', '200 0'], url)
+    for (const at of [1, 4]) assert.equal(readFileSync(`${got}${at}`), readFileSync(sent))
+  }
+})
 
 withProgram('python3', "Python's urllib", async () => {
   const lines = await outputOf('python3', join(PROGRAMS, 'keys.py'), urls[0] ?? '')

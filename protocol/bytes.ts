@@ -124,13 +124,6 @@ export class ByteWriter {
     return bytes.slice(0, length)
   }
 
-  /** Nobody needs what was written, nor a view of it. The writer is empty again. */
-  release(): void {
-    keepSpare(this.#bytes)
-    this.#bytes = NOTHING
-    this.#length = 0
-  }
-
   /** As `finish`, for what is soon let go, such as a frame: a view that may keep more memory than it shows (`encodeBriefly`). */
   finishBriefly(): Uint8Array {
     const bytes = this.#bytes

@@ -32,8 +32,7 @@ export interface Socket {
       }) => void)
     | null
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null
-  /** `copied`, only on the fast path of `ws`: the bytes have left, and may change. */
-  send(frame: Uint8Array): unknown
+  send(frame: Uint8Array): void
   close(code?: number, reason?: string): void
   /** Only in `ws`. */
   terminate?(): void
@@ -81,9 +80,6 @@ const OWN_ID = 1
 const CLOSE_TOO_BIG = 1009
 /** "Try again later": how a node at its limit of clients refuses where no HTTP status can be seen. */
 const CLOSE_TRY_LATER = 1013
-
-/** The buffer of a frame that has left, for the next one of any connection. */
-let spareFrame: Uint8Array | null = null
 
 /** What a node said of itself when the connection opened. */
 export type Introduction = Readonly<ReturnType<typeof readIntroduction>>
@@ -254,10 +250,7 @@ export class Connection {
   }
 
   #write(write: (frame: ByteWriter, requestId: number) => void, requestId: number): number {
-    if (this.#frame === null) {
-      this.#frame = new ByteWriter(spareFrame ?? new Uint8Array(FRAME_BYTES))
-      spareFrame = null
-    }
+    this.#frame ??= new ByteWriter(FRAME_BYTES)
     const before = this.#frame.length
     write(this.#frame, requestId)
     return this.#frame.length - before
@@ -275,8 +268,7 @@ export class Connection {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
     this.#frame = null
-    const hasLeft = this.#socket.send(frame.since(0)) === 'copied'
-    if (hasLeft && frame.room.length <= 2 * FRAME_BYTES_MAX) spareFrame = frame.room
+    this.#socket.send(frame.finishBriefly())
     return true
   }
 

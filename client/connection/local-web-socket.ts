@@ -74,8 +74,8 @@ class LocalWebSocket implements Socket {
     return this.#socket?.bufferedAmount ?? 0
   }
 
-  send(frame: Uint8Array): unknown {
-    return this.#socket?.send(frame)
+  send(frame: Uint8Array): void {
+    this.#socket?.send(frame)
   }
 
   close(code?: number, reason?: string): void {

@@ -12,21 +12,12 @@ const MASKED = 0x80
 const MASK_BYTES = 4
 const SHORT_BYTES_MAX = 125
 /** Up to here a copy behind the header costs less than a gathered write. */
-const COPIED_BYTES_MAX = 16 * 1024
-const HEADER_BYTES_MAX = 2 + 8 + MASK_BYTES
+const COPIED_BYTES_MAX = 4000
 /** A message that trickles in is joined now and then, because each piece costs some memory. */
 const PIECES_MAX = 1024
 const NOTHING = Buffer.alloc(0)
 /** Bun has a `ws` of its own, and Deno its own sockets. */
 const IS_NODE = !('Bun' in globalThis || 'Deno' in globalThis)
-
-/** All sockets copy their frames into this buffer, until one of them keeps it. */
-let spare: Buffer | null = null
-
-function inSpare(bytes: number): Buffer {
-  spare ??= Buffer.allocUnsafeSlow(HEADER_BYTES_MAX + COPIED_BYTES_MAX)
-  return spare.subarray(0, bytes)
-}
 
 export interface FrameRules {
   /** Of a message that arrives: `maxPayload` of the WebSocket. */
@@ -75,21 +66,17 @@ export class BinaryFrames {
   send(bytes: Uint8Array, sent?: (error?: Error | null) => void): boolean {
     const socket = this.#socket
     // TLS never finishes a write at once. Elsewhere a callback is left out, because it costs a tick.
-    const isEncrypted = 'encrypted' in socket
-    const callback = isEncrypted ? sent : undefined
+    const callback = 'encrypted' in socket ? sent : undefined
     if (bytes.length <= COPIED_BYTES_MAX) {
-      // A frame that waits would keep the whole spare.
-      const keepsUp = !isEncrypted && socket.writableLength === 0
-      const frame = this.#header(bytes.length, bytes.length, keepsUp ? inSpare : Buffer.allocUnsafe)
+      const frame = this.#header(bytes.length, bytes.length)
       frame.set(bytes, frame.length - bytes.length)
       socket.write(frame, callback)
-      if (keepsUp && socket.writableLength > 0) spare = null
     } else {
       const stepBytes = this.#rules.isByteStream ? this.#rules.bytesMax : bytes.length
       socket.cork()
       for (let at = 0; at < bytes.length; at += stepBytes) {
         const part = bytes.subarray(at, at + stepBytes)
-        socket.write(this.#header(part.length, 0, Buffer.allocUnsafe))
+        socket.write(this.#header(part.length, 0))
         socket.write(part, at + stepBytes < bytes.length ? undefined : callback)
       }
       socket.uncork()
@@ -101,10 +88,10 @@ export class BinaryFrames {
   }
 
   /** With `roomBytes` behind it. */
-  #header(length: number, roomBytes: number, allocate: (bytes: number) => Buffer): Buffer {
+  #header(length: number, roomBytes: number): Buffer {
     const lengthBytes = length <= SHORT_BYTES_MAX ? 0 : length <= 0xffff ? 2 : 8
     const size = 2 + lengthBytes + (this.#isServer ? 0 : MASK_BYTES)
-    const frame = allocate(size + roomBytes)
+    const frame = Buffer.allocUnsafe(size + roomBytes)
     const code = lengthBytes === 0 ? length : lengthBytes === 2 ? 126 : 127
     frame[0] = FIRST.binary
     frame[1] = this.#isServer ? code : code | MASKED
@@ -187,8 +174,8 @@ export class BinaryFrames {
 }
 
 /**
- * Puts the messages of an open WebSocket on the fast path. They arrive as Buffers. If the system takes a message at once, `send` calls back
- * and returns `copied`. `needsMask`: this client's messages still leave through `ws`.
+ * Puts the messages of an open WebSocket on the fast path. They arrive as Buffers, and the callback of `send` may come before it returns.
+ * `needsMask`: this client's messages still leave through `ws`.
  */
 export function useBinaryFrames(
   webSocket: WebSocket,
@@ -197,11 +184,9 @@ export function useBinaryFrames(
   const frames = BinaryFrames.of(webSocket, { bytesMax, isByteStream: false })
   if (frames === null || needsMask) return
   const sendByWs = webSocket.send.bind(webSocket)
-  const send = (bytes: Uint8Array, options: object, sent?: () => void): unknown => {
-    if (webSocket.readyState !== webSocket.OPEN) return sendByWs(bytes, options, sent)
-    if (!frames.send(bytes, sent)) return undefined
-    sent?.()
-    return 'copied'
+  const send = (bytes: Uint8Array, options: object, sent?: () => void): void => {
+    if (webSocket.readyState !== webSocket.OPEN) sendByWs(bytes, options, sent)
+    else if (frames.send(bytes, sent)) sent?.()
   }
   Object.assign(webSocket, { send })
 }

@@ -17,7 +17,6 @@ const DRAIN_POLL_MS = 5
 
 /** Emits data (Buffer), sent, drain, end, error (Error), close. */
 export class WebSocketByteStream extends EventEmitter implements ByteStream {
-  hasCopied = false
   readonly #socket: WebSocket
   readonly #frames: BinaryFrames | null
   /** What came in before the other side of this object had a chance to listen; null afterwards. */
@@ -54,8 +53,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
     }
     if (this.#frames === null) this.#sendByWs(chunk)
     else {
-      this.hasCopied = this.#frames.send(chunk, (error) => this.#sent(chunk.length, error))
-      if (this.hasCopied) return true
+      if (this.#frames.send(chunk, (error) => this.#sent(chunk.length, error))) return true
       this.#unsentBytes += chunk.length
     }
     this.#full = this.#unsentBytes > HIGH_WATER_BYTES || this.#buffered

@@ -3,7 +3,7 @@
  * The state machine must never be the first to see that a command is malformed or too large.
  */
 import { createHash } from 'node:crypto'
-import { ByteReader, equalBytes, MalformedError } from '../../../protocol/bytes.ts'
+import { equalBytes, MalformedError } from '../../../protocol/bytes.ts'
 import {
   type Command,
   decodeCommand,
@@ -14,11 +14,9 @@ import {
   isSharedLease,
   KEYED_HEADER_BYTES,
   type KvQuery,
-  OPERATIONS,
   type Operation,
   operationOf,
   partsOf,
-  QUERIES,
   RESULTS,
 } from '../../../protocol/protocol.ts'
 import type { Service } from '../../service.ts'
@@ -79,7 +77,6 @@ export function checkCommand(
 
 /** Null when the query may go on. */
 export function checkQuery(bytes: Uint8Array, limits: SizeLimits): ErrorBody | null {
-  if (bytes[0] === QUERIES.get.code && isFittingKey(bytes.length - 1, limits)) return null
   return refusalOf(() => requireSizes(decodeKvQuery(bytes), limits))
 }
 
@@ -137,7 +134,6 @@ function requireOpaque(encoded: Uint8Array, limits: SizeLimits): void {
 }
 
 function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
-  if (isFittingPut(encoded, limits)) return
   if (hasTooManySteps(encoded, limits.stepsMax)) throw tooManySteps(limits)
   const operation = decodeOperation(encoded)
   requireSizes(operation, limits)
@@ -145,19 +141,6 @@ function requireEncoded(encoded: Uint8Array, limits: SizeLimits): void {
   if (!isSharedLease(operation.lease)) return
   const message = `all keys that expire at one time share the lease ${operation.lease}: put your key again, or delete it`
   throw refuse('bad-request', message)
-}
-
-/** A put without a condition or attributes, the most frequent operation, is judged without decoding it. False says nothing. */
-function isFittingPut(encoded: Uint8Array, limits: SizeLimits): boolean {
-  if (encoded[0] !== OPERATIONS.put.code || encoded[1] !== 0) return false
-  const reader = new ByteReader(encoded, 2)
-  const keyBytes = reader.u32()
-  const valueBytes = reader.remaining - keyBytes
-  return isFittingKey(keyBytes, limits) && valueBytes >= 0 && valueBytes <= limits.valueBytesMax
-}
-
-function isFittingKey(bytes: number, limits: SizeLimits): boolean {
-  return bytes > 0 && bytes <= limits.keyBytesMax
 }
 
 export function requireSizes(request: Operation | KvQuery, limits: SizeLimits): void {

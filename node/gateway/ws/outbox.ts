@@ -16,8 +16,8 @@ export interface ClientSocket {
   readonly bufferedAmount: number
   on(event: 'message', listener: (frame: Buffer, isBinary: boolean) => void): unknown
   on(event: 'pong' | 'error' | 'close', listener: () => void): unknown
-  /** `taken` is called when the frame has left. `copied`: it has left already, and may change. */
-  send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): unknown
+  /** `taken` is called when the frame has left. */
+  send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): void
   ping(): void
   /** Only of a client that has proved the topic. */
   tellKey?(key: Uint8Array): void
@@ -33,8 +33,6 @@ export class Outbox {
   readonly #queueBytesMax: number
   /** Answers of this turn, sent together at its end. */
   #turn: ByteWriter | null = null
-  /** The socket took the last frame at once. */
-  #hasCopied = false
   #ended = false
   #paused = false
   #answeredPing = true
@@ -92,11 +90,8 @@ export class Outbox {
     const turn = this.#turn
     this.#turn = null
     if (turn === null || this.#ended) return
-    // A frame that waits would keep all the room of its writer.
-    const frame = this.#hasCopied ? turn.since(0) : turn.finishBriefly()
-    const sent = this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
-    this.#hasCopied = sent === 'copied'
-    if (this.#hasCopied) return turn.release()
+    const frame = turn.finishBriefly()
+    this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
     if (!this.#paused && this.#socket.bufferedAmount > this.#queueBytesMax / 2) {
       this.#paused = true
       this.#socket.pause()

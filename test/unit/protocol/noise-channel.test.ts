@@ -9,21 +9,19 @@ import { type ByteStream, NoiseChannel } from '../../../protocol/secure/noise-ch
 class Wire extends EventEmitter implements ByteStream {
   readonly writableLength = 0
   hasRoom = true
-  hasCopied = false
-  /** As a TCP socket with room. Otherwise the chunk itself travels. */
-  copies = false
+  isDestroyed = false
   other: Wire | null = null
 
   write(chunk: Buffer): boolean {
-    const sent = this.copies ? Buffer.from(chunk) : chunk
-    this.hasCopied = this.copies
-    setImmediate(() => this.other?.emit('data', sent))
+    if (!this.isDestroyed) setImmediate(() => this.other?.emit('data', chunk))
     return this.hasRoom
   }
   pause(): void {}
   resume(): void {}
   end(): void {}
-  destroy(): void {}
+  destroy(): void {
+    this.isDestroyed = true
+  }
 }
 
 function opened(wire: Wire, isInitiator: boolean, seen: unknown[]): Promise<NoiseChannel> {
@@ -48,42 +46,48 @@ async function linked() {
   return { near, channel, other, seen }
 }
 
-test('they wait, count as pending, and leave in order', async () => {
-  const { near, channel, seen } = await linked()
-  const write = (mark: number) => channel.write(channel.allocate(100).fill(mark))
-  assert.ok(write(1))
-  near.hasRoom = false
-  assert.equal([2, 3, 4].map(write), [false, false, false])
-  assert.is(channel.pendingBytes, 2 * 120)
-  near.emit('drain')
+/** Noise hands a message over in a microtask, and the wire delivers it a turn later. */
+async function delivered(): Promise<void> {
   await nextTurn()
-  assert.equal([seen, channel.pendingBytes], [[1, 2, 3], 120])
+  await nextTurn()
+}
+
+test('they wait, count as pending, and leave in order', async () => {
+  const { near, channel, other, seen } = await linked()
+  other.trust()
+  const write = (mark: number) => channel.write(channel.allocate(10_000).fill(mark))
+  assert.ok(write(1))
+  await delivered()
+  near.hasRoom = false
+  assert.equal([2, 3, 4].map(write), [true, false, false])
+  await delivered()
+  assert.is(channel.pendingBytes, 2 * 10_020)
+  near.emit('drain')
+  await delivered()
+  assert.equal([seen, channel.pendingBytes], [[1, 2, 3], 10_020])
   near.hasRoom = true
   near.emit('drain')
-  await nextTurn()
+  await delivered()
   assert.equal([seen, channel.pendingBytes], [[1, 2, 3, 'drain', 4], 0])
 })
 
-test('a large message that the stream keeps is not overwritten by the next ones', async () => {
-  const { near, channel, other, seen } = await linked()
-  other.trust()
-  for (const [mark, copies] of [true, true, false, true, true, false, false].entries()) {
-    near.copies = copies
-    channel.write(channel.allocate(10_000).fill(mark))
-  }
-  await nextTurn()
-  assert.equal(seen, [0, 1, 2, 3, 4, 5, 6])
+test('what is written right before a close still leaves', async () => {
+  const { near, channel, seen } = await linked()
+  for (const mark of [1, 2]) channel.write(Uint8Array.of(mark))
+  channel.close()
+  await delivered()
+  assert.equal([seen, near.isDestroyed], [[1, 2], true])
 })
 
 test('messages that arrive during a pause come later, and none overtakes them', async () => {
   const { near, channel, other, seen } = await linked()
   other.pause()
   channel.write(Uint8Array.of(1))
-  await nextTurn()
+  await delivered()
   assert.equal(seen, [])
   near.other?.prependOnceListener('data', () => other.resume())
   channel.write(Uint8Array.of(2))
-  await nextTurn()
+  await delivered()
   assert.equal(seen, [1, 2])
 })
 

@@ -1,0 +1,219 @@
+/**
+ * The integrity test: values go into a real cluster through each way in, and must come out of each way out as they were sent. A round is
+ * one node with one kind of delivery. In it every writer and every reader carries all sizes; which of them are paired changes by the
+ * round. `INTEGRITY_SEED=7` draws other values and cuts.
+ */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { type Client, connect } from '../../../client/node.ts'
+import { Dice } from '../../../node/testing/dice.ts'
+import { GrpcClient } from '../../support/grpc.ts'
+import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
+import { patience } from '../../support/patience.ts'
+import { rounds } from '../../support/short-run.ts'
+import {
+  cleanUp,
+  DEADLINE_MS,
+  eventually,
+  type LogEvent,
+  type NodeProcess,
+  type RuntimeName,
+  raft,
+  runtimeCommand,
+  startCluster,
+  TOPIC,
+  temporaryDirectory,
+} from '../harness.ts'
+import { DELIVERIES, type Delivery, relayTo } from './delivery.ts'
+import { HttpClient } from './http.ts'
+import { drawValues, randomBytes } from './values.ts'
+import { type Clients, FUNCTION, type Item, READERS, WRITERS } from './ways.ts'
+
+const SEED = Number(process.env.INTEGRITY_SEED ?? 1)
+const ROLES = ['leader', 'follower'] as const
+/** No request is retried, so the load must not cause an election. */
+const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
+const SERVED = /served at (http:\S+)\/fn\//
+
+interface Cluster {
+  readonly runtime: RuntimeName
+  readonly nodes: readonly NodeProcess[]
+  readonly token: string
+  /** These flags make a command trust the nodes. */
+  readonly trust: readonly string[]
+  readonly admin: Client
+}
+
+function fileWith(name: string, text: string): string {
+  const path = join(temporaryDirectory(), name)
+  writeFileSync(path, text)
+  return path
+}
+
+async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
+  const tls = Object.entries(LOCAL_CERTIFICATE).flatMap(([part, pem]) => {
+    return [`--tls-${part}`, fileWith('file.pem', pem)]
+  })
+  const functions = ['--functions', '127.0.0.1:0', '--functions-unconfined']
+  const args = ['--no-lan', ...CALM, ...functions, ...(isTls ? tls : [])]
+  const nodes = startCluster(3, { runtime, args })
+  const urls = await Promise.all(nodes.map((node) => node.url()))
+  for (const node of nodes) await functionsUrl(node)
+  const env = nodes[0]?.options.env ?? {}
+  const deployed = await raft(['deploy', 'bytes', fileWith('bytes.js', FUNCTION)], { env })
+  assert.is(deployed.code, 0, deployed.stderr)
+  const token = (await raft(['token', '--role', 'write'], { env })).stdout.trim()
+  const trust = isTls ? ['--tls-ca', fileWith('ca.pem', AUTHORITY)] : []
+  const admin = await connect(urls, { topic: TOPIC, timeoutMs: DEADLINE_MS * patience() })
+  return { runtime, nodes, token, trust, admin }
+}
+
+async function functionsUrl({ running }: NodeProcess): Promise<string> {
+  const hasAddress = ({ text }: LogEvent) => SERVED.test(`${text}`)
+  return SERVED.exec(`${(await running.waitForEvent('functions', hasAddress)).text}`)?.[1] as string
+}
+
+function nodeIn({ nodes, token }: Cluster, wanted: string): Promise<NodeProcess> {
+  return eventually(`a ${wanted}`, async () => {
+    for (const node of nodes) {
+      const http = new HttpClient(await node.url(), token)
+      const { role } = await http.json('GET', '/v1/status').finally(() => http.close())
+      if (role === wanted) return node
+    }
+    return false
+  })
+}
+
+async function withClients(
+  cluster: Cluster,
+  { role, delivery, dice }: { role: string; delivery: Delivery; dice: Dice },
+  use: (clients: Clients) => Promise<void>,
+): Promise<void> {
+  const { runtime, token, trust } = cluster
+  const node = await nodeIn(cluster, role)
+  // The relays draw at their own pace, so they must not share the dice of the values.
+  const cuts = new Dice(dice.next())
+  const port = await relayTo(await node.url(), delivery, cuts)
+  const functionsPort = await relayTo(await functionsUrl(node), delivery, cuts)
+  const common = { followLeader: false, timeoutMs: DEADLINE_MS * patience() }
+  const target = ['--connect', port.url, '--token', token, ...trust]
+  const clients = {
+    byToken: await connect(port.url, { ...common, token, tls: { ca: AUTHORITY } }),
+    byTopic: await connect(port.url, { ...common, topic: TOPIC }),
+    http: new HttpClient(port.url, token),
+    grpc: new GrpcClient(port.url, { ca: AUTHORITY }),
+    functions: new HttpClient(functionsPort.url, token),
+  }
+  clients.grpc.headers = { token }
+  try {
+    const command = (words: readonly string[]) => [...runtimeCommand(runtime), ...words, ...target]
+    await use({ ...clients, command, delivery, dice: cuts })
+  } finally {
+    for (const one of [...Object.values(clients), port, functionsPort]) one.close()
+  }
+}
+
+function assertSame(found: readonly Item[], sent: readonly Item[]): void {
+  assert.equal(found.map(({ key }) => key).sort(), sent.map(({ key }) => key).sort())
+  for (const { key, value } of sent) {
+    const got = found.find((item) => item.key === key)?.value as Buffer
+    if (got.equals(value)) continue
+    const at = value.findIndex((byte, index) => byte !== got[index])
+    throw new Error(`${value.length} bytes were sent, ${got.length} came back, first wrong: ${at}`)
+  }
+}
+
+/** A watch that lacks an event would wait for ever. */
+function inTime<T>(work: Promise<T>): Promise<T> {
+  const limitMs = 2 * DEADLINE_MS * patience()
+  const late = sleep(limitMs, null, { ref: false }).then(() => {
+    throw new Error(`it did not end within ${limitMs} ms`)
+  })
+  return Promise.race([work, late])
+}
+
+/** Pairs each reader with a writer, and so uses each writer at least once. */
+async function checkRound(admin: Client, clients: Clients, shift: number, draw: () => Buffer[]) {
+  const [writers, readers] = [Object.entries(WRITERS), Object.entries(READERS)]
+  for (let pair = 0; pair < Math.max(writers.length, readers.length); pair++) {
+    const [wayIn, write] = writers[(pair + shift) % writers.length] as (typeof writers)[0]
+    const [wayOut, read] = readers[pair % readers.length] as (typeof readers)[0]
+    const prefix = `values/${pair}/`
+    const items = draw().map((value, at) => ({ key: `${prefix}${at}`, value }))
+    const from = ((await admin.list('', { from: prefix, limit: 1 })).revision as number) + 1
+    try {
+      await inTime(write(clients, items))
+      assertSame(
+        await inTime(read(clients, { prefix, from, keys: items.map(({ key }) => key) })),
+        items,
+      )
+    } catch (error) {
+      throw new Error(`in by ${wayIn}, out by ${wayOut}, seed ${SEED}: ${(error as Error).stack}`)
+    } finally {
+      await admin.deleteRange({ prefix })
+    }
+  }
+}
+
+/** The port reads a connection's first bytes itself, and then hands it to node:http, while more TLS records are already there. */
+async function checkHandOver(admin: Client, { http, dice }: Clients): Promise<void> {
+  const small = { method: 'PUT', path: '/v1/kv/first/small', body: Buffer.from('small') }
+  const before = [small, { method: 'GET', path: small.path }]
+  for (let round = 0; round < 12; round++) {
+    const items = [0, 1, 2, 2, 2, 2, 2, 2].map((count, at) => ({
+      key: `first/large/${at}`,
+      value: randomBytes(dice, 300_000),
+      first: before.slice(0, count),
+    }))
+    // A node that is busy with other connections reads more records at once.
+    await Promise.all(
+      items.map(({ key, value, first }) =>
+        http.pipeline([...first, { method: 'PUT', path: `/v1/kv/${key}`, body: value }]),
+      ),
+    )
+    for (const item of items) {
+      const value = Buffer.from((await admin.getBytes(item.key)) ?? [])
+      assertSame([{ key: item.key, value }], [item])
+    }
+  }
+}
+
+/** Adds the tests of one runtime to the suite. */
+export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
+  const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1024 })
+  const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role, delivery })))
+  const count = rounds('rounds of each cluster', { short: 1, long: all.length })
+  let cluster: Cluster | undefined
+  const close = async (): Promise<void> => {
+    cluster?.admin.close()
+    cluster = undefined
+    await cleanUp()
+  }
+  test.after(close)
+  for (const isTls of [false, true]) {
+    const name = `${runtime} ${isTls ? 'with' : 'without'} TLS`
+    const inRound = (round: number, use: (clients: Clients, dice: Dice) => Promise<void>) => {
+      const dice = new Dice(SEED * 100 + round)
+      const how = { ...(all[round % all.length] as (typeof all)[0]), dice }
+      return withClients(cluster as Cluster, how, (clients) => use(clients, dice))
+    }
+    test(`${name}: a large PUT behind the first bytes of a connection`, async () => {
+      await close()
+      cluster = await open(runtime, isTls)
+      await inRound(0, (clients) => checkHandOver((cluster as Cluster).admin, clients))
+    })
+    // The short run takes another round with TLS than without.
+    const first = isTls ? all.length + 3 : 1
+    for (let round = first; round < first + count; round++) {
+      const { role, delivery } = all[round % all.length] as (typeof all)[0]
+      test(`${name}, at the ${role}, delivery ${delivery}`, () =>
+        inRound(round, (clients, dice) => {
+          const draw = () => drawValues(dice, thresholdMax)
+          return checkRound((cluster as Cluster).admin, clients, SEED + round, draw)
+        }))
+    }
+  }
+}

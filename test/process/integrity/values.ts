@@ -1,0 +1,66 @@
+/** The seeded values of the integrity test. */
+import type { Dice } from '../../../node/testing/dice.ts'
+import { VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
+
+const KIB = 1024
+
+/** At each of these sizes some code changes its path or its buffer. */
+const THRESHOLDS = [
+  // ByteWriter copies in a loop, takes a spare buffer, and keeps one.
+  ...[16, 64, 256],
+  // The short length of a WebSocket frame, and the short header of a stored item.
+  ...[125, 512],
+  // Answers and requests that share a block, and Node's pool of buffers.
+  ...[KIB, 2 * KIB, 4 * KIB],
+  // A frame that is copied behind its header, and a batch of a client's requests.
+  ...[4000, 8 * KIB],
+  // A TLS record, an HTTP/2 frame, and a block of items.
+  16 * KIB,
+  // A link's first window, and a block of the watch history.
+  ...[32 * KIB, 60 * KIB],
+  // One read of a socket, a WebSocket frame's 16-bit length, and HTTP/2's first window.
+  64 * KIB,
+  // Held Appends, a watch's credit and the high-water marks, and a log entry.
+  ...[128 * KIB, 256 * KIB, 512 * KIB],
+  // The largest value, a page of a list, and a client's frame.
+  VALUE_BYTES_MAX,
+]
+/** Most thresholds count a value together with its key and headers, which take less than this. */
+const OVERHEAD_BYTES_MAX = 200
+/** Larger thresholds get two sizes instead of four, which halves the test's time. */
+const THOROUGH_BYTES_MAX = 64 * KIB
+
+const SPECIAL = [
+  Buffer.alloc(0),
+  Buffer.from('café €'),
+  Buffer.from('\ufeffa byte order mark, \ufffd, \u2028, \0 and 🙂 '),
+  Buffer.from('\r\n\r\n0\r\n\r\ndata: x\n\n"\\'),
+  Buffer.from(Array.from({ length: 256 }, (_, byte) => byte)),
+  // Neither is UTF-8: half of a surrogate pair, and a character that is cut off.
+  Buffer.from([0xed, 0xa0, 0x80]),
+  Buffer.from([0x61, 0xe2, 0x82]),
+]
+const CHARACTERS = [...'az09 éß€語🙂'].map((character) => Buffer.from(character))
+
+/** Returns the special values, and values around each threshold up to `thresholdMax`, in random order. */
+export function drawValues(dice: Dice, thresholdMax: number): Buffer[] {
+  const sizes = THRESHOLDS.filter((bytes) => bytes <= thresholdMax).flatMap((bytes) => {
+    const below = bytes - dice.between(2, Math.min(bytes, OVERHEAD_BYTES_MAX))
+    if (bytes <= THOROUGH_BYTES_MAX) return [below, bytes - 1, bytes, bytes + 1]
+    return [bytes - OVERHEAD_BYTES_MAX, Math.min(bytes + 1, VALUE_BYTES_MAX)]
+  })
+  const sized = sizes.map((size) => dice.pick([randomBytes, randomText])(dice, size))
+  return dice.shuffle([...SPECIAL, ...sized])
+}
+
+export function randomBytes(dice: Dice, size: number): Buffer {
+  const words = new Uint32Array(Math.ceil(size / 4)).map(() => dice.next())
+  return Buffer.from(words.buffer, 0, size)
+}
+
+/** JSON carries valid UTF-8 as text, and everything else as base64. */
+function randomText(dice: Dice, size: number): Buffer {
+  const text = Buffer.alloc(size, '.')
+  for (let at = 0; at + 4 <= size; ) for (const byte of dice.pick(CHARACTERS)) text[at++] = byte
+  return text
+}

@@ -2,9 +2,11 @@
 import { trustAlso } from './authorities.ts'
 import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
 import type { StartMessage } from './messages.ts'
+import { allowBuiltIns } from './worker/built-ins.ts'
 import { ExecutionContext, runEvent, workersModule } from './worker/context.ts'
 import { acceptListeners, entrypointOf } from './worker/entrypoint.ts'
 import { envOf } from './worker/env.ts'
+import { guardFilesOnDeno, guardFilesOnNode } from './worker/file-guards.ts'
 import { installGlobals } from './worker/globals.ts'
 import { httpHandlers } from './worker/http.ts'
 import { type Exports, linked } from './worker/load.ts'
@@ -23,6 +25,7 @@ async function load(start: StartMessage): Promise<Handlers> {
   if (start.authorities !== null) trustAlso(start.authorities)
   mapStacks(start.sourceMap)
   installGlobals(start.bindings)
+  confine()
   const { env, route } = await envOf(start)
   const module = await linked(start.code, {
     'cloudflare:workers': workersModule(env),
@@ -44,4 +47,12 @@ async function load(start: StartMessage): Promise<Handlers> {
       return runEvent((ctx) => call(event, given, ctx))
     },
   }
+}
+
+/** Completes the permissions of child-command.ts. On Bun a function runs unconfined. */
+function confine(): void {
+  if ('Bun' in globalThis) return
+  if ('Deno' in globalThis) return guardFilesOnDeno()
+  guardFilesOnNode()
+  allowBuiltIns()
 }

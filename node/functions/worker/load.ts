@@ -1,4 +1,4 @@
-/** Loads a function's module from memory. It may import the runtime's built-ins and the modules that it is given. */
+/** Loads a function's module from memory. It may import the runtime's built-ins (built-ins.ts) and the modules that it is given. */
 import { isBuiltin } from 'node:module'
 import vm from 'node:vm'
 import { MODULE_NAME } from './stacks.ts'

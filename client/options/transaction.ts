@@ -1,4 +1,4 @@
-/** Checks a transaction as a program wrote it. Nothing in it is ignored: a misspelt guard must not make a write without a condition. */
+/** Checks a transaction as a program wrote it. A misspelt guard must not make a write without a condition, so it is refused. A harmless extra gets one warning. */
 import { COMPARE_TARGETS, RELATIONS } from '../../protocol/kv/comparisons.ts'
 import type {
   Compare,
@@ -18,7 +18,9 @@ import {
   NUMBER,
   type Rules,
   TEXT,
+  warnOnce,
 } from '../../protocol/options/check.ts'
+import { couldBeGuardOrSteps } from './guards.ts'
 
 type Steps = readonly Step[]
 
@@ -43,6 +45,8 @@ const PARTS: Rules<TransactionInput<Steps, Steps>> = {
   else: LIST,
 }
 
+const BOUNDS = ['from', 'to', 'start', 'end', 'after', 'limit']
+
 /** What stands behind the name of each step. */
 const ARGUMENTS: { readonly [Name in Step[0]]: readonly string[] } = {
   put: ['key', 'value', 'attributes'],
@@ -58,9 +62,10 @@ const ARGUMENTS: { readonly [Name in Step[0]]: readonly string[] } = {
 export function checkedTransaction(
   given: TransactionInput<Steps, Steps>,
 ): TransactionParts<Steps, Steps> {
-  checkFields('a transaction', given, PARTS)
-  if (Object.values(given).includes(null as never))
-    throw new TypeError('a part of a transaction is null')
+  checkFields('a transaction', given, PARTS, couldBeGuardOrSteps)
+  const empty = Object.keys(PARTS).find((name) => given?.[name as 'if'] === null)
+  if (empty !== undefined)
+    throw new TypeError(`"${empty}" of a transaction must be an array, but is null`)
   if ((given.if && given.compare) || (given.do && given.then)) {
     throw new TypeError('a transaction has "if" or "compare", and "do" or "then", but not both')
   }
@@ -73,29 +78,30 @@ export function checkedTransaction(
   return parts
 }
 
-/** Outside a transaction an unknown name is an error only if it may be meant as the end: without one, all later keys are deleted. */
+/** An unknown name is an error if it may be meant as the end: without one, all later keys are deleted. In a step, so is a guard or another bound. */
 export function checkRange(range: RangeLike, isStep = false): void {
   if (typeof range !== 'object' || range === null) {
     throw new TypeError('deleteRange takes { prefix } or { from, to }')
   }
-  const hasEnd = 'prefix' in range || range.to !== undefined
-  const check = hasEnd && !isStep ? checkOptions : checkFields
-  check(
-    'the range of deleteRange',
-    range,
-    'prefix' in range ? { prefix: ANY } : { from: ANY, to: ANY },
-  )
+  const where = 'the range of deleteRange'
+  const rules = 'prefix' in range ? { prefix: ANY } : { from: ANY, to: ANY }
+  if (!('prefix' in range) && range.to === undefined) checkFields(where, range, rules)
+  else if (isStep) checkFields(where, range, rules, couldNarrowRange)
+  else checkOptions(where, range, rules)
+}
+
+function couldNarrowRange(name: string, value: unknown): boolean {
+  return BOUNDS.includes(name) || couldBeGuardOrSteps(name, value)
 }
 
 function checkComparison(compare: Compare): void {
-  const [, target, relation, , ...rest]: readonly unknown[] = Array.isArray(compare) ? compare : []
-  const isRight =
-    target === 'exists' || target === 'absent'
-      ? compare.slice(2).every((one) => one === undefined)
-      : COMPARE_TARGETS.includes(target as never) &&
-        RELATIONS.includes(relation as never) &&
-        rest.length === 0
-  if (isRight) return
+  const [, target, ...rest]: readonly unknown[] = Array.isArray(compare) ? compare : []
+  const isUnary = target === 'exists' || target === 'absent'
+  // `[key, 'exists', false]` would mean the opposite of what it says.
+  const isRight = isUnary
+    ? rest[0] === undefined || (Boolean(rest[0]) && !RELATIONS.includes(rest[0] as never))
+    : COMPARE_TARGETS.includes(target as never) && RELATIONS.includes(rest[0] as never)
+  if (isRight && isHarmless('a comparison', rest.slice(isUnary ? 0 : 2))) return
   throw new TypeError(
     `a comparison is [key, "exists"], [key, "absent"] or [key, target, relation, operand], with a target of ${COMPARE_TARGETS.join(', ')} and a relation of ${RELATIONS.join(' ')}`,
   )
@@ -107,11 +113,29 @@ function checkStep(step: Step): void {
       `a step is an array that begins with one of ${Object.keys(ARGUMENTS).join(', ')}`,
     )
   }
+  const where = `the step ${step[0]}`
   const names = ARGUMENTS[step[0]]
-  if (step.some((one, at) => at > names.length && one !== undefined)) {
-    throw new TypeError(`the step ${step[0]} takes only ${names.join(', ')}`)
+  if (!isHarmless(where, step.slice(names.length + 1))) {
+    throw new TypeError(`${where} takes only ${names.join(', ')}`)
   }
-  if (step[0] === 'put') checkFields('the step put', step[3], PUT_ATTRIBUTES)
-  else if (step[0] === 'list') checkFields('the step list', step[2], LIST_RANGE)
+  if (step[0] === 'put') checkStepOptions(where, step[3], PUT_ATTRIBUTES)
+  else if (step[0] === 'list') checkStepOptions(where, step[2], LIST_RANGE)
   else if (step[0] === 'deleteRange') checkRange(step[1], true)
+}
+
+function checkStepOptions(where: string, options: unknown, rules: Record<string, Kind>): void {
+  if (typeof options !== 'object') checkOptions(where, options, rules)
+  else if (couldBeGuardOrSteps('', options)) {
+    throw new TypeError(`${where} takes options, but got a comparison or a step`)
+  } else checkFields(where, options, rules, couldBeGuardOrSteps)
+}
+
+/** Judges the surplus elements of a comparison or a step, and warns of harmless ones. */
+function isHarmless(where: string, surplus: readonly unknown[]): boolean {
+  if (surplus.every((one) => one === undefined)) return true
+  const fields = surplus.flatMap((one) => (one?.constructor === Object ? Object.entries(one) : []))
+  const suspects = [['', surplus] as const, ...surplus.map((one) => ['', one] as const), ...fields]
+  if (suspects.some(([name, value]) => couldBeGuardOrSteps(name, value))) return false
+  warnOnce(where, 'ignores its surplus elements')
+  return true
 }

@@ -82,20 +82,38 @@ const warned = new Set<string>()
 
 /** `where` names the function. Options that are undefined or null count as absent. */
 export function checkOptions(where: string, options: unknown, rules: AnyRules): void {
-  if (typeof options === 'object') inspect(where, options ?? {}, rules, false)
-  else if (options !== undefined && isNew(where, '')) {
-    warn(`${where} ignores ${shown(options)} in the place of its options, which are an object`)
+  if (typeof options === 'object') inspect(where, options ?? {}, rules, null)
+  else if (options !== undefined) {
+    warnOnce(where, `ignores ${shown(options)} in the place of its options, which are an object`)
   }
 }
 
-/** As `checkOptions`, where an ignored name could lose data: it is a TypeError. */
-export function checkFields(where: string, fields: unknown, rules: AnyRules): void {
-  if (typeof fields === 'object') inspect(where, fields ?? {}, rules, true)
+/** Warns of a surplus argument, once for each `where`. */
+export function warnOnce(where: string, mistake: string): void {
+  if (isNew(where, '')) warn(`${where} ${mistake}`)
+}
+
+/** Tells whether ignoring an unknown field could lose data. */
+export type IsRefused = (name: string, value: unknown) => boolean
+
+/** As `checkOptions`, but an unknown field for which `isRefused` holds is a TypeError. */
+export function checkFields(
+  where: string,
+  fields: unknown,
+  rules: AnyRules,
+  isRefused: IsRefused = always,
+): void {
+  if (typeof fields === 'object') inspect(where, fields ?? {}, rules, isRefused)
   else if (fields !== undefined)
     throw new TypeError(`${where} takes an object, not ${shown(fields)}`)
 }
 
-function inspect(where: string, options: object, rules: AnyRules, isStrict: boolean): void {
+function inspect(
+  where: string,
+  options: object,
+  rules: AnyRules,
+  isRefused: IsRefused | null,
+): void {
   if ('lease' in options && 'lease' in rules && 'ttlMs' in rules) warnOfTwoLifetimes(where, options)
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name]
@@ -104,12 +122,13 @@ function inspect(where: string, options: object, rules: AnyRules, isStrict: bool
     if (kind !== undefined && (value === null || kind.fits(value))) continue
     // Inherited, as `abort` is when an AbortController serves as options.
     if (kind === undefined && !Object.hasOwn(options, name)) continue
-    const isTolerated = kind === undefined ? !isStrict : kind.tolerates?.(value) === true
+    const isTolerated =
+      kind === undefined ? !isRefused?.(name, value) : kind.tolerates?.(value) === true
     if ((kind === undefined || isTolerated) && isHandedOut(options, name)) continue
     if (isTolerated && !isNew(where, name)) continue
     const mistake =
       kind === undefined
-        ? `${where} has no ${isStrict ? 'field' : 'option'} "${name}"${hint(name, rules)}`
+        ? `${where} has no ${isRefused ? 'field' : 'option'} "${name}"${hint(name, rules)}`
         : `"${name}" of ${where} takes ${kind.wanted}, not ${shown(value)}`
     if (!isTolerated) throw new TypeError(mistake)
     warn(mistake)

@@ -68,7 +68,38 @@ test('a transaction honours compare and then', async () => {
   assert.is(again.succeeded ? null : again.results[0]?.version, 1)
 })
 
-test('anything else in a transaction is refused, and nothing is written', async () => {
+test('a harmless extra in a transaction gets one warning, and the transaction runs', async () => {
+  const put = ['put', 'extra', '1']
+  const harmless: readonly (readonly [object, RegExp])[] = [
+    [{ label: 'transfer', if: [['absent', 'absent']], do: [put] }, /no field "label"/],
+    [{ tags: ['a', 'b'], do: [put] }, /no field "tags"/],
+    [{ amounts: [[1, 2]], do: [put] }, /no field "amounts"/],
+    [{ users: [{ name: 'a' }], do: [put] }, /no field "users"/],
+    [{ meta: { key: 'a' }, do: [put] }, /no field "meta"/],
+    [{ note: null, do: [put] }, /no field "note"/],
+    [{ domain: 'a', do: [put] }, /no field "domain"/],
+    [{ when: new Date(), do: [put] }, /no field "when"/],
+    [{ checksum: [1], do: [put] }, /no field "checksum"/],
+    [{ if: [['absent', 'version', '=', 0, 'a note']], do: [put] }, /comparison ignores/],
+    [{ do: [[...put, { ttl: 5 }]] }, /the step put has no field "ttl"; did you mean "ttlMs"/],
+    [{ do: [[...put, 5000]] }, /the step put ignores 5000/],
+    [{ do: [put], else: [['list', '', { limt: 1 }]] }, /did you mean "limit"/],
+    [{ do: [put, ['increment', 'n', 1, { ttlMs: 5 }]] }, /increment ignores its surplus/],
+    [{ do: [put, ['deleteRange', { prefix: 'x', why: 'old' }]] }, /no field "why"/],
+  ]
+  for (const [given, message] of harmless) {
+    warnings = []
+    for (const _ of [1, 2]) {
+      await db.delete('extra')
+      assert.is((await db.txn(loose(given))).succeeded, true)
+      assert.is(await db.get('extra'), '1')
+    }
+    assert.is(warnings.length, 1, JSON.stringify(given))
+    assert.match(warnings[0] as string, message)
+  }
+})
+
+test('what could be a guard or a list of steps is refused, and nothing is written', async () => {
   const put = ['put', 'never', '1']
   const wrong: readonly (readonly [unknown, RegExp])[] = [
     [{ compares: [], do: [put] }, /no field "compares"; did you mean "compare"/],
@@ -79,10 +110,18 @@ test('anything else in a transaction is refused, and nothing is written', async 
     [{ if: [['never', 'version', '>=', 0]], do: [put] }, /a comparison is/],
     [{ if: {}, do: [put] }, /"if" of a transaction takes an array/],
     [{ do: [{ op: 'put', key: 'never', value: '1' }] }, /a step is an array/],
-    [{ do: [[...put, { ttl: 5 }]] }, /the step put has no field "ttl"; did you mean "ttlMs"/],
-    [{ do: [[...put, 5000]] }, /takes an object, not 5000/],
-    [{ do: [put], else: [['list', '', { limt: 1 }]] }, /did you mean "limit"/],
-    [{ do: [['increment', 'never', 1, { ttlMs: 5 }]] }, /increment takes only key, by/],
+    [{ iff: [['never', 'exists']], do: [put] }, /no field "iff"/],
+    [{ provided: ['never', 'version', '>', 0], do: [put] }, /no field "provided"/],
+    [{ given: [{ key: 'a', target: 'value' }], do: [put] }, /no field "given"/],
+    [{ ifRevision: 7, do: [put] }, /no field "ifRevision"/],
+    [{ only_if: false, do: [put] }, /no field "only_if"/],
+    [{ do: [put], otherwise: [put] }, /no field "otherwise"/],
+    [{ do: [put], failure: [{ requestPut: {} }] }, /no field "failure"/],
+    [{ if: [['a', 'absent', 'b', 'exists']], do: [put] }, /a comparison is/],
+    [{ do: [[...put, { ifAbsent: true }]] }, /the step put has no field "ifAbsent"/],
+    [{ do: [[...put, ['never', 'exists']]] }, /takes options, but got a comparison/],
+    [{ do: [put, ['delete', 'a', { ifRevision: 5 }]] }, /delete takes only key/],
+    [{ do: [put, ['delete', 'a', 'delete', 'b']] }, /delete takes only key/],
     [{ do: [put, ['deleteRange', { prefix: 'x', to: 'y' }]] }, /no field "to"/],
     [{ if: null, do: [put] }, /is null/],
     [{}, /needs steps/],

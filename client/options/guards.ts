@@ -1,0 +1,36 @@
+/**
+ * Tells whether something unknown in a transaction could be a guard or a list of steps. Ignoring those would write without the condition,
+ * or leave out a write. Anything else, such as a label, is harmless.
+ */
+import { COMPARE_TARGETS } from '../../protocol/kv/comparisons.ts'
+import { STEP_TYPES } from '../../protocol/kv/operation-table.ts'
+
+/** A name with one of these words is a guard whatever its value, as in `ifRevision: 7`. */
+const GUARD_WORD =
+  /^(if|unless|guards?|(pre)?cond(itions?)?|compar(es?|isons?)|expect(s|ed)?|dry(run)?|nx|xx|absent|exists)$/
+/** These also name harmless things, as in `when: new Date()`. */
+const WEAK_GUARD_WORD = /^(when|where|checks?|requires?|asserts?|match)$/
+const TARGETS: readonly unknown[] = [...COMPARE_TARGETS, 'exists', 'absent']
+
+export function couldBeGuardOrSteps(name: string, value: unknown): boolean {
+  if (value === null) return false
+  const words = name.split(/[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/).map((word) => word.toLowerCase())
+  if (words.some((word) => GUARD_WORD.test(word))) return true
+  const isPlain = typeof value === 'string' || typeof value === 'number' || value instanceof Date
+  if (!isPlain && words.some((word) => WEAK_GUARD_WORD.test(word))) return true
+  const list = value instanceof Set ? [...value] : value
+  return isComparisonOrStep(list) || (Array.isArray(list) && list.some(isComparisonOrStep))
+}
+
+/** It knows the arrays of the library, and the objects of the HTTP API and of etcd. */
+function isComparisonOrStep(value: unknown): boolean {
+  if (Array.isArray(value)) {
+    return value.length > 1 && (STEP_TYPES.includes(value[0]) || TARGETS.includes(value[1]))
+  }
+  if (typeof value !== 'object' || value === null) return false
+  const names = Object.keys(value)
+  if (names.some((name) => /^request_?(put|range|delete)/i.test(name))) return true
+  return (
+    ['key', 'prefix', 'from'].some((name) => name in value) && ('op' in value || 'target' in value)
+  )
+}

@@ -2,12 +2,11 @@
 // long
 /** Nodes in programs that take 20 ms of each turn of their event loops, under a load of transactions. */
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import { startEmbedded } from '../embedded.ts'
-import { cleanUp, http, ROOT, raft } from '../harness.ts'
+import { cleanUp, eventually, http, ROOT, raft } from '../harness.ts'
 
 const busy = suite('busy nodes')
 busy.after.each(cleanUp)
@@ -24,7 +23,7 @@ for (const [at, role] of ['leader', 'follower'].entries()) {
     const write = () => db.txn({ do: [['increment', 'count']] }).then(() => null, String)
     const load = setInterval(() => writes.push(write()), 5)
     try {
-      await sleep(1000)
+      await eventually('a steady load', async () => Number(await db.get('count')) >= 150)
       const { status, text } = await http(url, '/v1/leave', { method: 'POST', headers })
       assert.is(status, 200, text)
       assert.is(JSON.parse(text).voters.length, 2)

@@ -2,7 +2,6 @@
 // long
 // packed
 /** Five nodes meet through a private DHT, and behave as their flags say. The tests run in order. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freeUdpPort } from '../../support/network/discovery-orders.ts'
@@ -22,6 +21,7 @@ const ELECTION_MS = 2100
 const FLAGS = `--no-lan --no-local --max-voters 3 --replace-after 2s --heartbeat 700ms --election ${ELECTION_MS}`
 const nodes: NodeProcess[] = []
 let topic = ''
+let formedMs = 0
 let bootstrap = ''
 
 const five = suite('five nodes')
@@ -55,6 +55,7 @@ five('they become one cluster through the DHT alone', async () => {
     await node.url()
   }
   const all = await agreed(nodes, 90_000)
+  formedMs = performance.now()
   assert.is(new Set(all.map(({ memberId }) => memberId)).size, 5)
 })
 
@@ -65,12 +66,6 @@ five('--heartbeat: an idle follower hears the leader less often', async () => {
     const { headers } = await http(url, '/v1/kv?consistency=stale')
     return Number(headers.get('raft-lag-ms')) >= 500
   })
-})
-
-five('--max-voters: the other nodes stay stand-bys', async () => {
-  // A stand-by may get a vote after two election timeouts.
-  await sleep(3 * ELECTION_MS)
-  await eventually('three voters', async () => (await voters()).length === 3)
 })
 
 five('a token does not go to an address that was only discovered', async () => {
@@ -94,6 +89,12 @@ five('all note one hash at index 1,024, and show the progress that the leader se
     hashes.add(noted.hash)
   }
   assert.is(hashes.size, 1)
+})
+
+five('--max-voters: the other nodes stay stand-bys', async () => {
+  // A stand-by may get a vote after two election timeouts. The tests above usually take longer than that.
+  await eventually('three election timeouts', () => performance.now() - formedMs > 3 * ELECTION_MS)
+  await eventually('three voters', async () => (await voters()).length === 3)
 })
 
 five('--replace-after: a stand-by takes the vote of a lost voter', async () => {

@@ -73,15 +73,6 @@ async function checkCertificates(node: NodeProcess, authorities: string): Promis
   assert.equal(await codes(), [3, 3, 3, 0])
 }
 
-/** A connection that has proved itself outlives the timeouts of those that have not. */
-async function checkLasting(url: string): Promise<void> {
-  const client = new GrpcClient(url, { ca: AUTHORITY, ...LOCAL_CERTIFICATE })
-  await client.ask('Maintenance/Status')
-  await new Promise((resolve) => setTimeout(resolve, 14_000))
-  await client.ask('Maintenance/Status')
-  client.close()
-}
-
 async function check(runtime: RuntimeName, isTls: boolean): Promise<void> {
   const tls = isTls ? tlsFlags() : []
   const args = ['--expect', '1', '--no-lan', ...(isTls ? ['--require-token', ...tls] : [])]
@@ -89,14 +80,18 @@ async function check(runtime: RuntimeName, isTls: boolean): Promise<void> {
   const address = { host: '127.0.0.1', port: Number(new URL(await node.url()).port) }
   const open = (): Socket => (isTls ? connectTls({ ...address, ca: AUTHORITY }) : connect(address))
   const sent = [['GET /hea'], [HEALTH, HEALTH, 'GET /hea'], ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n']]
+  const proved = new GrpcClient(await node.url(), { ca: AUTHORITY, ...LOCAL_CERTIFICATE })
+  await proved.ask('Maintenance/Status')
   const [statuses] = await Promise.all([
     Promise.all(sent.map((parts) => statusesUntilClosed(open(), parts))),
     // Deno has no timeout for a TLS handshake.
     runtime !== 'deno' && statusesUntilClosed(connect(address), []),
-    checkLasting(await node.url()),
     isTls && checkCertificates(node, tls.at(-1) as string),
   ])
   assert.equal(statuses, ['408', '200,200,408', ''], runtime)
+  // This connection is older than all those that have timed out.
+  await proved.ask('Maintenance/Status')
+  proved.close()
   assert.is((await node.stop()).code, 0)
 }
 

@@ -44,7 +44,7 @@ const discovery: CombinedDiscovery =
   what.kind === 'all' ? discover(what.options) : createDiscovery([make(what)])
 const events: DiscoveryEvents = {
   hint: (hint) => print('hint', hint),
-  swept: () => print('swept', { rssMb: Math.round(process.memoryUsage().rss / 1e6) }),
+  swept: () => print('swept', {}),
   warning: (code, detail) => print('warning', { code, detail }),
 }
 const words: Record<string, () => unknown> = {

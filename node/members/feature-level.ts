@@ -3,7 +3,7 @@
  * to its own. The replicated level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Level 1 is everything that the first version knows. Three tables name what a later level brings:
+ * Levels 1 (0.1.0) and 2 (0.2.0) are released, and so frozen: whatever is new needs level 3. Three tables name what a later level brings:
  * protocol/kv/operation-table.ts, COMMANDS in protocol/protocol.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'

@@ -23,7 +23,7 @@ const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^this is no git checkout$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,
-  /^version 1: its commit is not in the history here$/,
+  /^version [\d.]+: its commit is not in the history here$/,
 ]
 
 /** How much of each error is repeated at the end of a run. */

@@ -1,5 +1,5 @@
 /**
- * The real 0.1.0: its commit, built with its own lock file and its own build script. The result is kept among the caches of this
+ * The real releases: each is its commit, built with its own lock file and its own build script. The result is kept among the caches of this
  * checkout, so only the first test pays for it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -19,36 +19,46 @@ import { pathToFileURL } from 'node:url'
 import { ROOT } from '../process/harness.ts'
 import { REGISTRY_TRUST } from '../process/installed.ts'
 
-const COMMIT = '531e752'
-const FOLDER = join(ROOT, 'node_modules/.cache', `raft-p2p-${COMMIT}`)
+export const RELEASES = {
+  '0.1.0': { commit: '531e752', featureLevel: 1 },
+  '0.2.0': { commit: '3c3beb36', featureLevel: 2 },
+} as const
+export type Release = keyof typeof RELEASES
 
-export const RELEASE_CLI = join(FOLDER, 'dist/node/raft-p2p.cjs')
+function folderOf(release: Release): string {
+  return join(ROOT, 'node_modules/.cache', `raft-p2p-${RELEASES[release].commit}`)
+}
+
+export function releaseCli(release: Release): string {
+  return join(folderOf(release), 'dist/node/raft-p2p.cjs')
+}
 
 /** Builds it if need be. Where the history lacks the commit, as in a shallow clone, it prints the reason to skip and returns false. */
-export function haveRelease(): boolean {
-  if (existsSync(FOLDER)) return true
-  if (spawnSync('git', ['cat-file', '-e', `${COMMIT}^{commit}`], { cwd: ROOT }).status !== 0) {
-    console.log('SKIP version 1: its commit is not in the history here')
+export function haveRelease(release: Release): boolean {
+  const [folder, { commit }] = [folderOf(release), RELEASES[release]]
+  if (existsSync(folder)) return true
+  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0) {
+    console.log(`SKIP version ${release}: its commit is not in the history here`)
     return false
   }
   const work = mkdtempSync(join(tmpdir(), 'rp2p-release-'))
-  const staged = `${FOLDER}.${process.pid}`
+  const staged = `${folder}.${process.pid}`
   try {
-    build(work)
-    mkdirSync(dirname(FOLDER), { recursive: true })
+    build(commit, work)
+    mkdirSync(dirname(folder), { recursive: true })
     for (const name of ['package.json', 'dist', 'node_modules']) {
       cpSync(join(work, name), join(staged, name), { recursive: true, verbatimSymlinks: true })
     }
     // Another test file may have been quicker.
-    if (!existsSync(FOLDER)) renameSync(staged, FOLDER)
+    if (!existsSync(folder)) renameSync(staged, folder)
   } finally {
     for (const path of [work, staged]) rmSync(path, { recursive: true, force: true })
   }
   return true
 }
 
-function build(work: string): void {
-  const source = execFileSync('git', ['archive', COMMIT], { cwd: ROOT, maxBuffer: 1 << 28 })
+function build(commit: string, work: string): void {
+  const source = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 1 << 28 })
   execFileSync('tar', ['-x', '-C', work], { input: source })
   const env = { ...process.env, ...REGISTRY_TRUST }
   const npm = (...args: string[]) => execFileSync('npm', args, { cwd: work, env, stdio: 'pipe' })
@@ -59,16 +69,17 @@ function build(work: string): void {
 }
 
 /** A module of the release, by its path below dist/. */
-export function importRelease<Module>(path: string): Promise<Module> {
-  return import(pathToFileURL(join(FOLDER, 'dist', path)).href)
+export function importRelease<Module>(release: Release, path: string): Promise<Module> {
+  return import(pathToFileURL(join(folderOf(release), 'dist', path)).href)
 }
 
 /** Unpacks a folder of the release's examples/ into `place`, where it imports the release, and returns its path. */
-export function releaseExample(name: string, place: string): string {
-  const source = execFileSync('git', ['archive', COMMIT, `examples/${name}`], { cwd: ROOT })
+export function releaseExample(release: Release, name: string, place: string): string {
+  const { commit } = RELEASES[release]
+  const source = execFileSync('git', ['archive', commit, `examples/${name}`], { cwd: ROOT })
   execFileSync('tar', ['-x', '-C', place], { input: source })
   writeFileSync(join(place, 'package.json'), '{ "type": "module" }')
   mkdirSync(join(place, 'node_modules'))
-  symlinkSync(FOLDER, join(place, 'node_modules/raft-p2p'))
+  symlinkSync(folderOf(release), join(place, 'node_modules/raft-p2p'))
   return join(place, 'examples', name)
 }

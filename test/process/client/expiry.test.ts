@@ -16,7 +16,7 @@ const DAY_MS = 86_400_000
 
 const expiry = suite('keys that expire')
 expiry.after.each(cleanUp)
-const test = haveRelease() ? expiry : expiry.skip
+const test = haveRelease('0.1.0') ? expiry : expiry.skip
 
 test('a cluster with 0.1.0 refuses them by code, and the adapters work all the same', async () => {
   const common = {
@@ -28,7 +28,7 @@ test('a cluster with 0.1.0 refuses them by code, and the adapters work all the s
   )
   await agreed(nodes)
   const old = await clientOf('0.1.0', nodes)
-  const released = await importRelease<{ keyvStore: typeof keyvStore }>('client/keyv.js')
+  const released = await importRelease<{ keyvStore: typeof keyvStore }>('0.1.0', 'client/keyv.js')
   for (const [at, node] of nodes.entries()) {
     const db = await clientOf('present', [node], { followLeader: false })
     const refusals = await Promise.all([

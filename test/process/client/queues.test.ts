@@ -1,15 +1,14 @@
 // timeout: 240 s
 // long
 /** The queues of locks in ordinary use, with real nodes: stray writes, outages, many callers, operators, and the library of 0.1.0. */
+import { getEventListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import type { Client, ConnectOptions } from '../../../client/node.ts'
-import { haveRelease, importRelease, RELEASE_CLI } from '../../support/release.ts'
+import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
 import {
   agreed,
   cleanUp,
@@ -26,7 +25,7 @@ type Library = typeof import('../../../client/node.ts')
 
 const library: Library = await import(pathToFileURL(LIBRARY).href)
 const test = suite('queues')
-const withRelease = haveRelease() ? test : test.skip
+const withRelease = haveRelease('0.1.0') ? test : test.skip
 
 let nodes: NodeProcess[] = []
 let urls: string[] = []
@@ -139,12 +138,7 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
   }
 })
 
-test("thousands of calls share one client and the application's signal, and keep no memory", async () => {
-  setFlagsFromString('--expose-gc')
-  const heapBytes = () => {
-    runInNewContext('gc')()
-    return process.memoryUsage().heapUsed
-  }
+test("thousands of calls share one client and the application's signal, and leave no listener on it", async () => {
   const db = await open({ timeoutMs: 60_000 })
   const { signal } = new AbortController()
   const { seen, work } = counted()
@@ -154,10 +148,8 @@ test("thousands of calls share one client and the application's signal, and keep
         db.semaphore('many', 50, work, { signal, ttlMs: 600_000 }),
       ),
     )
-  await run(200)
-  const before = heapBytes()
-  await run(2000)
-  assert.ok(heapBytes() - before < 2000 * 1000)
+  await run(2200)
+  assert.is(getEventListeners(signal, 'abort').length, 0)
   assert.equal([seen.most <= 50, new Set(seen.tokens).size], [true, 2200])
 })
 
@@ -205,7 +197,8 @@ test('an HTTP caller keeps its place for longer than its lease, and gives it up 
   leaving.abort()
   assert.match((await left).text, 'AbortError')
   await untilQueued(db, 'web', 2)
-  await sleep(2500)
+  await db.put('younger than the claim', '', { ttlMs: 2000 })
+  await eventually('the time of a lease', async () => !(await db.getItem('younger than the claim')))
   office.open()
   await holding
   assert.is(JSON.parse((await staying).text).token, claim?.revision)
@@ -214,10 +207,10 @@ test('an HTTP caller keeps its place for longer than its lease, and gives it up 
 withRelease(
   'the libraries of both versions exclude each other, at nodes of both versions',
   async () => {
-    const released = await importRelease<Library>('client/node.js')
+    const released = await importRelease<Library>('0.1.0', 'client/node.js')
     const oldNode = new NodeProcess({
       args: ['--expect', '1', '--no-lan'],
-      cli: RELEASE_CLI,
+      cli: releaseCli('0.1.0'),
       topic: `old-${process.pid}`,
     })
     await agreed([oldNode])
@@ -294,7 +287,10 @@ test('without a quorum callers keep waiting, and a job runs afterwards', async (
   await eventually('the start of the job', () => db.txn === txn)
   calls.push(db.lock('outage', () => 'second'))
   const ends = Promise.all(calls.map((call) => call.catch((error) => error.code)))
-  await sleep(4000)
+  // The outage lasts for four timeouts of a request, which is twice the waiter's lease.
+  for (let left = 4; left > 0; left--) {
+    assert.is(await db.get('outage').catch(() => 'failed'), 'failed')
+  }
   for (const { running } of lost) running.signal('SIGCONT')
   release()
   await holding

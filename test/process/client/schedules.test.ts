@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type * as Library from '../../../client/node.ts'
-import { haveRelease, importRelease, RELEASE_CLI } from '../../support/release.ts'
+import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
 import {
   cleanUp,
   eventually,
@@ -17,7 +17,7 @@ import {
 } from '../harness.ts'
 
 const test = suite('schedules of the built library')
-const withRelease = haveRelease() ? test : test.skip
+const withRelease = haveRelease('0.1.0') ? test : test.skip
 const clients: Library.Client[] = []
 let url = ''
 
@@ -91,7 +91,7 @@ test('a full state is reported, and the schedule goes on when there is room', as
 withRelease(
   'both libraries share a schedule: each tick runs once, in turn or at a time',
   async () => {
-    const dbs = [await open(), await open(url, await importRelease('client/node.js'))]
+    const dbs = [await open(), await open(url, await importRelease('0.1.0', 'client/node.js'))]
     const ran: { atMs: number; by: number }[] = []
     const ends = dbs.map(() => new AbortController())
     const ended = dbs.map((db, by) => {
@@ -121,7 +121,7 @@ withRelease(
 )
 
 withRelease('a node of 0.1.0 serves schedules, and watches from a cursor', async () => {
-  const old = await start({ cli: RELEASE_CLI, args: ['--expect', '1'] })
+  const old = await start({ cli: releaseCli('0.1.0'), args: ['--expect', '1'] })
   const db = await open(old)
   for (const key of 'abcde') await db.put(`k/${key}`, '')
   const { revision } = await db.deleteRange({ prefix: 'k/' })

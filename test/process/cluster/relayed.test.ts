@@ -18,7 +18,7 @@ import {
   temporaryDirectory,
 } from '../harness.ts'
 
-const withRelease = haveRelease() ? test : test.skip
+const withRelease = haveRelease('0.1.0') ? test : test.skip
 test.after(cleanUp)
 
 /** A long election timeout, so that a busy machine causes no election. */

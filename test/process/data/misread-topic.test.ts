@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import { createNode } from '../../../node/node.ts'
 import { randomTopic } from '../../../node/options/topic.ts'
-import { haveRelease, RELEASE_CLI } from '../../support/release.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
 import {
   CLI,
   cleanUp,
@@ -51,7 +51,7 @@ function machineWith(content: string | Uint8Array) {
 /** Forms a cluster with 0.1.0, and starts it again with the same command line. */
 async function upgraded(content: string | Uint8Array, args: readonly string[]) {
   const machine = machineWith(content)
-  const old = await machine.join(RELEASE_CLI, args)
+  const old = await machine.join(releaseCli('0.1.0'), args)
   assert.is((await put(old.url, 'k', 'kept')).status, 200)
   await old.node.stop()
   const now = await machine.join(CLI, args)
@@ -72,7 +72,7 @@ async function assertClientReaches(ws: string, topic: string | Uint8Array): Prom
 
 test.after.each(cleanUp)
 
-if (haveRelease()) {
+if (haveRelease('0.1.0')) {
   test('a topic in quotes: commands, contexts, clients and new members', async () => {
     const quoted = `"${TOPIC}"`
     const { machine, ws, clusterId } = await upgraded(`${quoted}\n`, BY_FILE)
@@ -81,7 +81,7 @@ if (haveRelease()) {
 
     const other = machineWith(`${quoted}\n`)
     assertReached(await other.run(CLI, ['get', 'k', ...BY_FILE], { RAFT_P2P_PEER: ws }))
-    for (const cli of [RELEASE_CLI, CLI]) {
+    for (const cli of [releaseCli('0.1.0'), CLI]) {
       await other.run(cli, ['context', 'add', 'c', '--connect', ws, ...BY_FILE])
       assertReached(await other.run(CLI, ['get', 'k', '--context', 'c']))
     }
@@ -115,7 +115,7 @@ if (haveRelease()) {
 
   test('a phrase in UTF-16, also with a command of 0.1.0', async () => {
     const { machine, ws } = await upgraded(Buffer.from('\ufeffcafé\r\n', 'utf16le'), BY_FILE)
-    assert.is((await machine.run(RELEASE_CLI, ['get', 'k', ...BY_FILE])).stdout, 'kept')
+    assert.is((await machine.run(releaseCli('0.1.0'), ['get', 'k', ...BY_FILE])).stdout, 'kept')
     await assertClientReaches(ws, readFileSync(join(machine.cwd, 'topic.txt')))
   })
 }

@@ -1,6 +1,6 @@
-// timeout: 300 s
+// timeout: 450 s
 // long
-/** Data directories and backups between the real 0.1.0 and this build: what each opens whole, and what it refuses untouched. */
+/** Data directories and backups between the real releases and this build: what each opens whole, and what it refuses untouched. */
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { crc32 } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { haveRelease } from '../../support/release.ts'
+import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
 import {
   cleanUp,
   eventually,
@@ -19,9 +19,9 @@ import {
 } from '../harness.ts'
 import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.ts'
 
-const data = suite('data of two versions')
+const data = suite('data of several versions')
 data.after.each(cleanUp)
-const test = haveRelease() ? data : data.skip
+const test = haveRelease('0.1.0') && haveRelease('0.2.0') ? data : data.skip
 
 const ALONE = ['--no-lan', '--expect', '1', ...QUICK_ELECTIONS]
 const EXPECTED = new Map(Array.from({ length: 130 }, (_, i) => [`key ${100 + i}`, `value ${i}`]))
@@ -89,18 +89,20 @@ for (const [kind, args] of [
   ['a log', []],
   ['a snapshot and a log', ['--snapshot-entries', '50']],
 ] as const) {
-  test(`this build starts on, recovers and restores what 0.1.0 wrote: ${kind}`, async () => {
-    const { directory, backup, confirm } = await writtenBy('0.1.0', args)
-    const recovered = copyData(directory, temporaryDirectory())
-    await checkServed(directory)
-    // It was written at level 1, and has been raised since.
-    await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 2/)
-    await outputOf('present', ['recover', '--data', recovered, ...confirm])
-    await checkServed(recovered)
-    const restored = temporaryDirectory()
-    await outputOf('present', ['snapshot', 'restore', backup, '--data', restored])
-    await checkServed(restored)
-  })
+  for (const release of Object.keys(RELEASES) as Release[]) {
+    test(`this build starts on, recovers and restores what ${release} wrote: ${kind}`, async () => {
+      const { directory, backup, confirm } = await writtenBy(release, args)
+      const recovered = copyData(directory, temporaryDirectory())
+      await checkServed(directory)
+      // What 0.1.0 wrote has been raised to a later level since.
+      await checkRefused('0.1.0', ['recover', '--data', directory, ...confirm], /its format is 2/)
+      await outputOf('present', ['recover', '--data', recovered, ...confirm])
+      await checkServed(recovered)
+      const restored = temporaryDirectory()
+      await outputOf('present', ['snapshot', 'restore', backup, '--data', restored])
+      await checkServed(restored)
+    })
+  }
 
   test(`0.1.0 refuses what this build wrote, and changes nothing: ${kind}`, async () => {
     const { directory, backup, confirm } = await writtenBy('present', args)

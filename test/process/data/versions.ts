@@ -1,22 +1,21 @@
-/** Nodes, commands and client libraries of either version: the release 0.1.0 and this build. */
+/** Nodes, commands and client libraries of any version: a release, or this build. */
 import * as assert from 'uvu/assert'
 import * as presentLibrary from '../../../client/node.ts'
 import { patience } from '../../support/patience.ts'
-import { importRelease, RELEASE_CLI } from '../../support/release.ts'
+import { importRelease, type Release, releaseCli } from '../../support/release.ts'
 import { CLI, DEADLINE_MS, type NodeOptions, NodeProcess, Running } from '../harness.ts'
 
-export const VERSIONS = ['0.1.0', 'present'] as const
-export type Version = (typeof VERSIONS)[number]
+export type Version = Release | 'present'
 
-const CLIS = { '0.1.0': RELEASE_CLI, present: CLI }
+const cliOf = (version: Version): string => (version === 'present' ? CLI : releaseCli(version))
 
 export function nodeOf(version: Version, options: NodeOptions): NodeProcess {
-  return new NodeProcess({ ...options, cli: CLIS[version] })
+  return new NodeProcess({ ...options, cli: cliOf(version) })
 }
 
 /** Runs one command to its end. `said`: all that it printed. */
 export async function commandOf(version: Version, args: readonly string[]) {
-  const running = new Running({ command: [process.execPath, CLIS[version], ...args] })
+  const running = new Running({ command: [process.execPath, cliOf(version), ...args] })
   const { code } = await running.ended()
   return { code, stdout: running.stdout.trim(), said: running.stdout + running.stderr }
 }
@@ -36,7 +35,7 @@ export async function clientOf(
   const { connect } =
     version === 'present'
       ? presentLibrary
-      : await importRelease<typeof presentLibrary>('client/node.js')
+      : await importRelease<typeof presentLibrary>(version, 'client/node.js')
   const urls = await Promise.all(nodes.map(async (one) => (await one.url()).replace('http', 'ws')))
   return connect(urls, { timeoutMs: DEADLINE_MS * patience(), ...options })
 }

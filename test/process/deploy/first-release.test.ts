@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { haveRelease, RELEASE_CLI } from '../../support/release.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
 import {
   cleanUp,
   eventually,
@@ -20,10 +20,10 @@ const old = suite('deploy to 0.1.0')
 old.after(cleanUp)
 
 old('a plain module runs; a bundle is refused, and deploy names the node', async () => {
-  if (!haveRelease()) return
+  if (!haveRelease('0.1.0')) return
   const data = temporaryDirectory()
   const args = ['--name', 'n1', '--expect', '1', '--functions', '127.0.0.1:0']
-  const url = await new NodeProcess({ cli: RELEASE_CLI, data, args }).ready()
+  const url = await new NodeProcess({ cli: releaseCli('0.1.0'), data, args }).ready()
   await eventually('its host', async () => (await list(url, 'functions/.hosts/')).size === 1)
   const folder = projectOf({
     'plain.js': 'export default { fetch: (_, env) => new Response(env.WORD) }',

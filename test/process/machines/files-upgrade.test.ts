@@ -13,9 +13,9 @@ const upgrade = suite('the upgrade of a file store')
 upgrade.after(cleanUp)
 
 upgrade('all files stay, and both versions work together', async () => {
-  if (!haveRelease()) return
+  if (!haveRelease('0.1.0')) return
   const place = temporaryDirectory()
-  const old = join(releaseExample('files', temporaryDirectory()), 'files.js')
+  const old = join(releaseExample('0.1.0', 'files', temporaryDirectory()), 'files.js')
   const current = join(STORE_FOLDER, 'files.js')
   // With snapshots, a new machine has to read the catalog of an old one whole.
   const options = {

@@ -3,14 +3,14 @@
 /** Homes with other runtimes, with 0.1.0, and with a DHT that is too small to tell the kind of a router. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { haveRelease, RELEASE_CLI } from '../../support/release.ts'
+import { haveRelease, releaseCli } from '../../support/release.ts'
 import { agreed, cleanUp, get, type NodeProcess } from '../harness.ts'
 import { createNatLab, type NatHost, type NatLab, natLabAllowed } from '../nat-lab.ts'
 import { formCluster, hasCarriers } from './homes.ts'
 
 const isAllowed = natLabAllowed()
 const inLab = isAllowed ? test : test.skip
-const withRelease = isAllowed && haveRelease() ? test : test.skip
+const withRelease = isAllowed && haveRelease('0.1.0') ? test : test.skip
 let lab: NatLab | undefined
 
 test.after.each(async () => {
@@ -31,7 +31,7 @@ withRelease(
   async () => {
     lab = await createNatLab(['open', 'keep', 'keep'], 1)
     const [server, ...homes] = lab.hosts as [NatHost, ...NatHost[]]
-    const old = server.start({ cli: RELEASE_CLI })
+    const old = server.start({ cli: releaseCli('0.1.0') })
     const nodes = homes.map((home) => home.start())
     await agreed([old, ...nodes])
     for (const node of nodes) await hasCarriers(node, 'direct punched')

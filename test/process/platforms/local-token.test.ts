@@ -144,7 +144,7 @@ onMac("a node's own certificate counts, unless the program names others", async 
 })
 
 onMac('a node of 0.1.0 is found too', async () => {
-  if (!haveRelease()) return
+  if (!haveRelease('0.1.0')) return
   const { url, env } = await startNode([], '0.1.0')
   assert.equal(await rolesOf([`'${url}'`, ''], env), ['admin', 'admin'])
 })

@@ -52,7 +52,7 @@ function isStopped({ pid }: NodeProcess): boolean {
   return readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') T ')
 }
 
-const withRelease = mayHideProc() && haveRelease() ? test : test.skip
+const withRelease = mayHideProc() && haveRelease('0.1.0') ? test : test.skip
 
 test.after.each(cleanUp)
 withRelease(

@@ -5,14 +5,19 @@ import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { bytesInRun } from '../../../node/state/command-run.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
+import { orNull } from '../../../protocol/bytes.ts'
+import { decodeEtcdRequest } from '../../../protocol/etcd/requests.ts'
+import { ETCD_CODE } from '../../../protocol/kv/operation-table.ts'
 import {
   COMMAND_HEADER_BYTES,
   COMPARE_TARGETS,
   type Condition,
+  decodeCommand,
   decodeOperation,
   encodeWideOperation,
   GROWTH_PER_BYTE,
   growthOfOperation,
+  levelOfCommand,
   levelOfKvOperation,
   levelOfStep,
   OPERATIONS,
@@ -46,11 +51,13 @@ table('nothing joins a level that a release knows, and no level is beyond this b
   const hint = 'what is new gets a level that no release has, and FEATURE_LEVEL rises to it'
   const levels = Object.entries(OPERATIONS).map(([type, { level }]) => [type, level] as const)
   const stepLevels = STEP_TYPES.map((type) => [type, levelOfStep(type)] as const)
-  const first = (all: readonly (readonly [string, number])[]) =>
-    all.flatMap(([type, level]) => (level === 1 ? [type] : [])).join(' ')
+  const at = (wanted: number, all: readonly (readonly [string, number])[]) =>
+    all.flatMap(([type, level]) => (level === wanted ? [type] : [])).join(' ')
   const both = 'put delete append increment deleteRange'
-  assert.is(first(levels), `${both} transaction grantLease keepLease revokeLease`, hint)
-  assert.is(first(stepLevels), `${both} get list`, hint)
+  assert.is(at(1, levels), `${both} transaction grantLease keepLease revokeLease`, hint)
+  assert.is(at(1, stepLevels), `${both} get list`, hint)
+  assert.is(at(2, levels), 'claim', hint)
+  assert.is(at(2, stepLevels), '', hint)
   assert.is(
     [...COMPARE_TARGETS, ...RELATIONS].join(' '),
     'value revision createRevision version lease = != < >',
@@ -60,6 +67,37 @@ table('nothing joins a level that a release knows, and no level is beyond this b
   for (const { level, stepLevel } of Object.values(OPERATIONS)) {
     assert.ok((stepLevel ?? level) >= level, 'a step is not older than its operation')
   }
+})
+
+table("no kind of command or of etcd's requests joins a released level", () => {
+  /** Returns the codes, in the second byte, of which some body is decoded at level 1 or 2. */
+  const known = (first: number, levelOf: (bytes: Uint8Array) => number): number[] =>
+    Array.from({ length: 256 }, (_, code) => code).filter((code) =>
+      [0, 1].some((filler) =>
+        Array.from({ length: 120 }, (_, length) => Buffer.alloc(length, filler)).some((body) => {
+          const bytes = Buffer.concat([Buffer.of(first, code), body])
+          return (orNull(() => levelOf(bytes)) ?? 3) <= 2
+        }),
+      ),
+    )
+  assert.equal(
+    known(1, (bytes) => levelOfCommand(decodeCommand(bytes))),
+    [1, 2, 3, 4],
+  )
+  const machine = new KvMachine()
+  const reasonOf = (code: number): unknown => {
+    try {
+      return decodeEtcdRequest(Uint8Array.of(ETCD_CODE, code))
+    } catch (error) {
+      return String(error)
+    }
+  }
+  const codes = Array.from({ length: 256 }, (_, code) => code)
+  const kinds = codes.filter(
+    (code) =>
+      reasonOf(code) !== reasonOf(0) && machine.levelOf(Uint8Array.of(ETCD_CODE, code)) <= 2,
+  )
+  assert.equal(kinds, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])
 })
 
 table('no code is given twice', () => {

@@ -1,6 +1,7 @@
 /** Mixed versions: when the level rises, that it never falls, and what older peers are told. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { PEER_FRAMES } from '../../../../node/frames.ts'
 import {
   beyondThisBuild,
   FEATURE_LEVEL,
@@ -15,6 +16,7 @@ import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,
 } from '../../../../node/raft/configuration.ts'
+import { RAFT_FRAMES } from '../../../../node/raft/messages.ts'
 import type { ConfigurationRecord } from '../../../../node/raft/types.ts'
 import { peerIdOf } from '../../../../node/raft/types.ts'
 import type { PeerFrame } from '../../../../node/transport/transport.ts'
@@ -146,6 +148,20 @@ levels('a peer below the newest level gets every frame that it can read, and no 
   assert.equal(framesFor(1, FIRST), FIRST, 'snapshots and changes of the members too')
   assert.equal(framesFor(0, FIRST), [], 'what it cannot read would cost it the link')
   for (const frame of FIRST) assert.ok(levelOfFrame(frame) <= FEATURE_LEVEL)
+})
+
+levels('no frame joins a released level', () => {
+  const frames = [
+    ...Object.keys(PEER_FRAMES).map((type) => ({ type, request: 'command' })),
+    ...Object.keys(RAFT_FRAMES).map((type) => ({ type: 'raft', message: { type } })),
+  ] as PeerFrame[]
+  const codes = [...Object.values(PEER_FRAMES), ...Object.values(RAFT_FRAMES)].map(
+    ({ code }) => code,
+  )
+  const released = codes.filter((_, at) => !(levelOfFrame(frames[at] as PeerFrame) > 2))
+  const from = (first: number, count: number) =>
+    Array.from({ length: count }, (_, at) => first + at)
+  assert.equal(released.sort(), [...from(16, 13), ...from(32, 12)])
 })
 
 levels.run()

@@ -107,12 +107,11 @@ function sort(
 }
 
 /**
- * Node's HTTP parser reads from the socket's handle, past the stream's buffer, so it must get the buffered bytes before anything else
- * arrives. This must run in a turn of its own: TLS delivers all records of one read in a row, and the later ones would overtake the first.
+ * Node's HTTP parser reads from the socket's handle, past the stream's buffer. If it pauses the socket while chunks are still buffered,
+ * later bytes overtake them. So it gets all buffered bytes as one chunk, in a turn in which no read is under way.
  */
 function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
   if (socket.destroyed) return
-  // As one chunk, because the parser may pause the socket between two.
   socket.unshift(socket.read(socket.readableLength))
   serveHttp1(socket)
   socket.resume()

@@ -109,6 +109,8 @@ async function withClients(
   }
   clients.grpc.headers = { token }
   try {
+    // A node closes a connection that does not show its token soon.
+    await clients.grpc.ask('Maintenance/Status')
     const command = (words: readonly string[]) => [...runtimeCommand(runtime), ...words, ...target]
     await use({ ...clients, command, delivery, dice: cuts })
   } finally {

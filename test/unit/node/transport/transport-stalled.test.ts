@@ -53,9 +53,11 @@ stalled('a peer that no longer reads or answers is cut off and costs a bounded q
   const frames: PeerFrame[] = [{ type: 'founding', body }]
   let taken = 0
   await eventually('refused', () => {
+    // The socket takes bytes between two looks, until it is full.
+    const before = taken
     while (a.transport.send(b.identity, frames)) taken++
     assert.ok(link.queuedBytes <= queueBytesMax)
-    return taken > 0 && link.queuedBytes > queueBytesMax / 2
+    return taken > 0 && taken === before && link.queuedBytes > queueBytesMax / 2
   })
   assert.is(a.transport.send(b.identity, frames), false)
   await eventually('cut off', () => a.losses === 1)

@@ -31,6 +31,6 @@ function isComparisonOrStep(value: unknown): boolean {
   const names = Object.keys(value)
   if (names.some((name) => /^request_?(put|range|delete)/i.test(name))) return true
   return (
-    ['key', 'prefix', 'from'].some((name) => name in value) && ('op' in value || 'target' in value)
+    names.some((name) => /^(key|prefix|from)$/.test(name)) && ('op' in value || 'target' in value)
   )
 }

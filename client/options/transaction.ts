@@ -45,7 +45,7 @@ const PARTS: Rules<TransactionInput<Steps, Steps>> = {
   else: LIST,
 }
 
-const BOUNDS = ['from', 'to', 'start', 'end', 'after', 'limit']
+const BOUND = /^(from|to|start|end|after|limit)$/
 
 /** What stands behind the name of each step. */
 const ARGUMENTS: { readonly [Name in Step[0]]: readonly string[] } = {
@@ -91,7 +91,7 @@ export function checkRange(range: RangeLike, isStep = false): void {
 }
 
 function couldNarrowRange(name: string, value: unknown): boolean {
-  return BOUNDS.includes(name) || couldBeGuardOrSteps(name, value)
+  return BOUND.test(name) || couldBeGuardOrSteps(name, value)
 }
 
 function checkComparison(compare: Compare): void {

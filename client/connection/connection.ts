@@ -268,7 +268,8 @@ export class Connection {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
     this.#frame = null
-    this.#socket.send(frame.finishBriefly())
+    // A frame that has outgrown its first buffer is not worth a copy.
+    this.#socket.send(frame.length > FRAME_BYTES ? frame.since(0) : frame.finish())
     return true
   }
 

@@ -286,7 +286,8 @@ function identityIn(input: Uint8Array) {
     assert.ok(value !== null)
     return { ok: true as const, value: changedOf(value) }
   } catch (error) {
-    if (error instanceof StorageError && error.code === 'storage-lost')
+    // Damage with a mended checksum may name a later format.
+    if (error instanceof StorageError && ['storage-lost', 'version'].includes(error.code))
       return { ok: false as const }
     throw error
   }

@@ -8,7 +8,8 @@ export interface Hint {
   readonly nodeKey: string | null
   /** ws:// or wss:// address of the node's one port. */
   readonly url: string
-  readonly source: DiscoveryName
+  /** `dns`: one of the present addresses of a name among the seeds. */
+  readonly source: DiscoveryName | 'dns'
   /** Only programs on this machine could have given it: then it may name loopback (hint-rules.ts). */
   readonly isFromHere?: boolean
 }

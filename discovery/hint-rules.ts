@@ -44,7 +44,7 @@ export function isOnlyHere(urls: readonly string[]): boolean {
 
 /** The operator may name any address. Every other source may name only a host and a port. */
 export function mayHint({ source, url, isFromHere }: Hint): boolean {
-  if (source === 'seeds') return true
+  if (source === 'seeds' || source === 'dns') return true
   if (!URL.canParse(url) || !/^\/?$/.test(new URL(url).pathname)) return false
   return source === 'local' || isFromHere === true || !namesHere(url)
 }

@@ -1,34 +1,93 @@
-/** The addresses that the operator gave: `--peer ws://...`. The keys of the nodes there are not known, and nothing is looked up. */
+/**
+ * The addresses that the operator gave: `--peer ws://...`. The keys of the nodes there are not known. A name may stand for several nodes, as
+ * that of a Compose service or of a headless Kubernetes service does, and a dial reaches only one of them. So each of its addresses is a hint too.
+ */
+import { lookup } from 'node:dns/promises'
+import { isIP } from 'node:net'
 import { isHintUrl } from './addresses.ts'
 import type { Discovery, DiscoveryEvents } from './discovery.ts'
+import { Pace, type PaceOptions } from './pace.ts'
 
-/** It repeats them when nodes are missing again. */
-export function createSeedsDiscovery(urls: readonly string[]): Discovery {
-  let events: DiscoveryEvents | null = null
-  let isEager = true
-  const tell = (): void => {
-    for (const url of urls) {
-      if (isHintUrl(url)) events?.hint({ nodeKey: null, url, source: 'seeds' })
-    }
-  }
+/** Returns the IP addresses of a host name. */
+export type Resolve = (name: string) => Promise<readonly string[]>
+
+const PACE: PaceOptions = { eagerMs: 1000, quietMsMin: 10_000, quietMsMax: 60_000 }
+/** Founding waits no longer for the first answer of a name server. */
+const FIRST_LOOK_MS_MAX = 2000
+
+const resolveBySystem: Resolve = async (name) =>
+  (await lookup(name, { all: true })).map(({ address }) => address)
+
+/** The dialer never gives up the URLs themselves. Their names are resolved again every second while nodes are missing, and rarely otherwise. */
+export function createSeedsDiscovery(
+  urls: readonly string[],
+  resolve: Resolve = resolveBySystem,
+): Discovery {
+  const valid = urls.filter(isHintUrl)
+  const named = valid.filter((url) => isIP(new URL(url).hostname.replace(/^\[|\]$/g, '')) === 0)
+  const paces = named.map(() => new Pace(PACE))
+  let timer: ReturnType<typeof setTimeout> | undefined
   return {
     name: 'seeds',
-    announce(_self, given) {
-      events = given
+    announce(_self, events) {
       for (const url of urls.filter((one) => !isHintUrl(one))) {
         const shown = String(url).slice(0, 256)
-        given.warning('seed-malformed', `${shown} is not a ws:// or wss:// URL`)
+        events.warning('seed-malformed', `${shown} is not a ws:// or wss:// URL`)
       }
       // Not from inside `announce`: the caller is still being built.
-      queueMicrotask(() => {
-        tell()
-        events?.swept()
+      queueMicrotask(async () => {
+        for (const url of valid) events.hint({ nodeKey: null, url, source: 'seeds' })
+        const looks = named.map(
+          (url, at) =>
+            new Promise<void>((looked) => {
+              void followName(url, { resolve, pace: paces[at] as Pace, events, looked })
+            }),
+        )
+        if (looks.length > 0 && paces[0]?.closed === false) {
+          timer = setTimeout(() => events.swept(), FIRST_LOOK_MS_MAX)
+          await Promise.all(looks)
+          clearTimeout(timer)
+        }
+        events.swept()
       })
     },
     eager(wanted) {
-      if (wanted && !isEager) queueMicrotask(tell)
-      isEager = wanted
+      for (const pace of paces) pace.eager(wanted)
     },
-    async close() {},
+    async close() {
+      clearTimeout(timer)
+      for (const pace of paces) pace.close()
+    },
+  }
+}
+
+interface Following {
+  readonly resolve: Resolve
+  readonly pace: Pace
+  readonly events: DiscoveryEvents
+  /** Called after each look-up, found or not. */
+  readonly looked: () => void
+}
+
+/** A name that has only ever had one address of each IP version needs no hints: it may be a proxy that routes by that name. */
+async function followName(
+  url: string,
+  { resolve, pace, events, looked }: Following,
+): Promise<void> {
+  const { hostname } = new URL(url)
+  const firstByVersion = new Map<number, string>()
+  let isSeveral = false
+  for (; !pace.closed; await pace.wait()) {
+    const addresses = await resolve(hostname).catch(() => [])
+    for (const address of addresses) {
+      if (!firstByVersion.has(isIP(address))) firstByVersion.set(isIP(address), address)
+      isSeveral ||= firstByVersion.get(isIP(address)) !== address
+    }
+    for (const address of isSeveral ? addresses : []) {
+      const direct = new URL(url)
+      direct.hostname = isIP(address) === 6 ? `[${address}]` : address
+      events.hint({ nodeKey: null, url: direct.href, source: 'dns' })
+    }
+    looked()
   }
 }

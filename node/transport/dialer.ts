@@ -1,6 +1,6 @@
 /**
  * Decides which addresses are dialled, and when. Hints come from discovery and are given up after some failures. The addresses of members
- * are dialled again for as long as they are members. It must never believe a hint: the handshake shows which node answers.
+ * are dialled again for as long as they are members, and those that the operator gave for ever. It must never believe a hint: the handshake shows which node answers.
  *
  * A target is an address *and* the node expected there. Example: one source says that n1 has an address, a newer one says n2. Both are
  * tried.
@@ -46,6 +46,8 @@ interface Target extends DialTarget {
   /** The node that answered there the last time. */
   foundKey: string | null
   isMember: boolean
+  /** The operator gave it with `--peer`. */
+  isConfigured: boolean
   failures: number
   nextMs: number
   dialling: boolean
@@ -63,13 +65,15 @@ export const STEADY_MS = 5000
  */
 const STRANGER_DIALS_MAX = 256
 const STRANGER_DIALS_PER_SECOND = 20
-const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'local'])
+const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'dns', 'local'])
+/** An address at which this node answered may pass to another node, as among containers. The operator's addresses are tried again after this time. */
+const OWN_URL_MS = 30_000
 
 export class Dialer {
   readonly #options: DialerOptions
   readonly #targets = new Map<string, Target>()
-  /** Addresses under which this node itself answers. */
-  readonly #ownUrls = new Set<string>()
+  /** Addresses under which this node itself answers, each with the time at which it last did. */
+  readonly #ownUrls = new Map<string, number>()
   readonly #busyUrls = new Set<string>()
   #cancelTimer: (() => void) | null = null
   #timerMs = 0
@@ -111,13 +115,18 @@ export class Dialer {
     const url = parsePeerUrl(text)
     if (url === null) return
     const isTrusted = TRUSTED_SOURCES.has(source)
+    const isConfigured = source === 'seeds'
     const known = this.#targets.get(targetId(url, nodeKey))
-    if (known !== undefined) {
-      known.isTrusted ||= isTrusted
-      return
-    }
-    if (this.#hints >= this.#options.hintsMax && !this.#evictHint()) return
-    this.#add(url, nodeKey).isTrusted = isTrusted
+    const isFull = known === undefined && !isConfigured && this.#hints >= this.#options.hintsMax
+    if (isFull && !this.#evictHint()) return
+    const target = known ?? this.#add(url, nodeKey)
+    target.isTrusted ||= isTrusted
+    target.isConfigured ||= isConfigured
+    const ownMs = this.#options.clock.nowMs() - (this.#ownUrls.get(url) ?? Number.NaN)
+    if (source === 'dns' && ownMs >= OWN_URL_MS) {
+      this.#ownUrls.delete(url)
+      target.foundKey = null
+    } else if (known !== undefined && !isConfigured) return
     this.#schedule()
   }
 
@@ -139,7 +148,8 @@ export class Dialer {
   ended({ url, expectedKey }: DialTarget, result: DialResult, nodeKey: string | null): void {
     const target = this.#targets.get(targetId(url, expectedKey))
     this.#busyUrls.delete(url)
-    if (result === 'self' && this.#ownUrls.size < this.#options.hintsMax) this.#ownUrls.add(url)
+    const { clock, hintsMax } = this.#options
+    if (result === 'self' && this.#ownUrls.size < hintsMax) this.#ownUrls.set(url, clock.nowMs())
     if (target !== undefined) this.#note(target, result, nodeKey)
     this.#schedule()
   }
@@ -166,9 +176,15 @@ export class Dialer {
     target.isNew = false
     if (nodeKey !== null) target.foundKey = nodeKey
     // Whether it was a good link shows when it is lost.
-    if (result === 'linked' || result === 'self') return
+    if (result === 'linked') return
+    if (result === 'self') {
+      if (!target.isConfigured) return
+      target.foundKey = null
+      this.#postpone(target, this.#jittered(OWN_URL_MS))
+      return
+    }
     target.failures++
-    if (!target.isMember && target.failures >= this.#options.hintFailuresMax) {
+    if (!isKept(target) && target.failures >= this.#options.hintFailuresMax) {
       this.#targets.delete(targetId(target.url, target.expectedKey))
     } else if (result === 'refused') {
       this.#postpone(target, this.#jittered(this.#options.refusedMs))
@@ -192,6 +208,7 @@ export class Dialer {
       isTrusted: false,
       foundKey: null,
       isMember: false,
+      isConfigured: false,
       failures: 0,
       nextMs: 0,
       dialling: false,
@@ -201,10 +218,10 @@ export class Dialer {
     return target
   }
 
-  /** Members' addresses do not count: when all of them are old, hints are all there is. */
+  /** Addresses that are kept do not count: when all of them are old, hints are all there is. */
   get #hints(): number {
     let count = 0
-    for (const target of this.#targets.values()) if (!target.isMember) count++
+    for (const target of this.#targets.values()) if (!isKept(target)) count++
     return count
   }
 
@@ -212,7 +229,7 @@ export class Dialer {
   #evictHint(): boolean {
     let worst: Target | null = null
     for (const target of this.#targets.values()) {
-      if (target.isMember || target.dialling) continue
+      if (isKept(target) || target.dialling) continue
       if (worst === null || target.failures > worst.failures) worst = target
     }
     if (worst === null) return false
@@ -232,7 +249,7 @@ export class Dialer {
   }
 
   #wants(target: Target): boolean {
-    if (target.dialling || this.#ownUrls.has(target.url)) return false
+    if (target.dialling || (this.#ownUrls.has(target.url) && !target.isConfigured)) return false
     const key = keyOf(target)
     return key === null || !this.#options.isLinkedDirectly(key)
   }
@@ -275,7 +292,7 @@ export class Dialer {
     let full = false
     for (const target of [...this.#targets.values()]) {
       if (target.nextMs > nowMs || this.#busyUrls.has(target.url) || !this.#wants(target)) continue
-      if (this.#busyUrls.size >= (target.isMember ? MEMBER_DIALS_FACTOR : 1) * dialsMax) {
+      if (this.#busyUrls.size >= (isKept(target) ? MEMBER_DIALS_FACTOR : 1) * dialsMax) {
         full = true
         continue
       }
@@ -300,6 +317,11 @@ export function redialPauseMs(
 ): number {
   const msMax = isUpgrade ? limits.upgradeMsMax : limits.redialMsMax
   return Math.min(msMax, limits.redialMsMin * 2 ** Math.max(0, failures - 1))
+}
+
+/** Such a target is neither given up nor evicted. */
+function isKept({ isMember, isConfigured }: Target): boolean {
+  return isMember || isConfigured
 }
 
 function keyOf(target: Target): string | null {

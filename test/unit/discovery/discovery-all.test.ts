@@ -96,7 +96,10 @@ all('a source that throws is a warning and holds nobody up', async () => {
     },
   }
   const { events, log } = listener()
-  const combined = createDiscovery([broken, createSeedsDiscovery(['ws://a:1', 'http://b'])])
+  const combined = createDiscovery([
+    broken,
+    createSeedsDiscovery(['ws://a:1', 'http://b'], async () => []),
+  ])
   combined.announce(self, events)
   await eventually('swept', () => log.includes('swept'))
   assert.equal(log, ['discovery-failed', 'seed-malformed', 'seeds ws://a:1', 'swept'])
@@ -111,20 +114,41 @@ all('without any source it has swept at once', async () => {
   await eventually('swept', () => log.includes('swept'))
 })
 
-all('seeds are repeated when nodes go missing again', async () => {
+all(
+  'a name among the seeds is resolved again, and each of several addresses is a hint',
+  async () => {
+    const { events, log } = listener()
+    const answers = [null, ['10.0.0.1', 'fd00::1'], ['10.0.0.2'], ['10.0.0.1', 'fd00::2']]
+    const asked: string[] = []
+    const resolve = async (name: string) => {
+      asked.push(name)
+      return answers[asked.length - 1] ?? Promise.reject(new Error('no such name'))
+    }
+    const urls = ['wss://nodes:1/raft', 'ws://10.0.0.9:1', 'ws://[fd00::9]:1']
+    const seeds = createDiscovery([createSeedsDiscovery(urls, resolve)])
+    seeds.announce(self, events)
+    await eventually('swept', () => log.includes('swept'))
+    while (asked.length < answers.length) {
+      seeds.eager(false)
+      seeds.eager(true)
+      await new Promise(setImmediate)
+    }
+    await seeds.close()
+    assert.equal(new Set(asked), new Set(['nodes']))
+    assert.equal(log, [
+      ...urls.map((url) => `seeds ${url}`),
+      'swept',
+      ...['10.0.0.2', '10.0.0.1', '[fd00::2]'].map((host) => `dns wss://${host}:1/raft`),
+    ])
+  },
+)
+
+all('a name server that does not answer delays the sweep only for a moment', async () => {
   const { events, log } = listener()
-  const seeds = createDiscovery([createSeedsDiscovery(['ws://a:1'])])
+  const seeds = createDiscovery([createSeedsDiscovery(['ws://a:1'], () => new Promise(() => {}))])
   seeds.announce(self, events)
   await eventually('swept', () => log.includes('swept'))
-  seeds.eager(true)
-  seeds.eager(false)
-  seeds.eager(true)
-  await eventually('again', () => log.length === 3)
   await seeds.close()
-  seeds.eager(false)
-  seeds.eager(true)
-  await Promise.resolve()
-  assert.equal(log, ['seeds ws://a:1', 'swept', 'seeds ws://a:1'])
 })
 
 const pace = suite('pace')

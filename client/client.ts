@@ -83,8 +83,10 @@ import type {
   ReadOptions,
   TtlOptions,
 } from './call-options.ts'
+import { Closing } from './closing.ts'
 import { Addresses, type AddressSource } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
+import { CLEAN_UP } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
 import { type ConsistentList, consistentList } from './consistent-list.ts'
@@ -107,6 +109,7 @@ import { type Listing, listing, type Page, type TextItem, textItemOf } from './l
 import { CONNECT, checkMethod, METHODS, type Method, type MethodRules } from './options/methods.ts'
 import { checkedTransaction, checkRange, type TransactionInput } from './options/transaction.ts'
 import { boundsOf, checkedRevision, pageAt } from './ranges.ts'
+import { onAbort } from './signals.ts'
 import { type WatchEvent, type WatchOptions, type WatchTarget, watchKeys } from './watch.ts'
 
 export { PutManyError, RaftError, type RaftErrorCode } from '../protocol/errors.ts'
@@ -261,7 +264,7 @@ export class Client implements OperationMethods {
   readonly #caller: string | undefined
   readonly #processLeases: ProcessLeases | null
   readonly #abort = () => this.close()
-  readonly #closing = new AbortController()
+  readonly #closing = new Closing()
   /** Of the cluster. Null: the key-value store, as far as is known. */
   #machine: string | null = null
 
@@ -303,6 +306,7 @@ export class Client implements OperationMethods {
     const { pid } = options
     this.#processLeases =
       pid === undefined ? null : new ProcessLeases(pid, (name, json) => this.#tell(name, json))
+    onAbort(this.ended, () => this.#dispatcher.close(this.#signal?.reason))
     this.#cron = options.cron
     this.#caller = options.caller
     this.#signal = options.signal
@@ -432,7 +436,7 @@ export class Client implements OperationMethods {
    *     })
    *
    * All changes have one revision. `get` and `list` answer as of before the transaction. No key may be written twice. An unknown
-   * field is a TypeError.
+   * field that could be a guard or a list of steps is a TypeError.
    */
   async txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
     transaction: TransactionInput<Do, Else>,
@@ -505,7 +509,7 @@ export class Client implements OperationMethods {
     options: LockOptions = {},
   ): Promise<T> {
     checkMethod('lock', options)
-    return withPlace(this, { name, places: 1 }, work, { caller: this.#caller, ...options })
+    return this.#withPlace({ name, places: 1 }, work, options)
   }
 
   /** A lock that `places` callers hold at a time. All of them must give the same number. */
@@ -516,13 +520,13 @@ export class Client implements OperationMethods {
     options: LockOptions = {},
   ): Promise<T> {
     checkMethod('semaphore', options)
-    return withPlace(this, { name, places }, work, { caller: this.#caller, ...options })
+    return this.#withPlace({ name, places }, work, options)
   }
 
-  /** Waits until this caller is elected, and shows `value` to all that ask `elected`. It stays so until it resigns or its signal aborts. */
+  /** Waits until this caller is elected, and shows `value` to all that ask `elected`. It stays so until it resigns, its signal aborts or the client closes. */
   async elect(name: string, value: string, options: LockOptions = {}): Promise<Office> {
     checkMethod('elect', options)
-    return elect(this, name, value, options)
+    return this.#closing.waitFor(elect(this, name, value, options))
   }
 
   /** The elected caller, now and after each change: `for await (const leader of db.elected('billing'))`. Null: there is none. */
@@ -554,9 +558,9 @@ export class Client implements OperationMethods {
     return this.#query(encodeBriefly(writeKvQuery, query), options, read)
   }
 
-  /** @internal Once it may have been applied, only its answer or `close` ends it. */
+  /** @internal Once it may have been applied, only its answer or the end of the connection ends it. */
   claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult> {
-    const options = { signal, timeoutMs: Number.POSITIVE_INFINITY }
+    const options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [CLEAN_UP]: true }
     return this.#wide(operation, decodeClaimResult, options, { isPatient: true })
   }
 
@@ -576,7 +580,7 @@ export class Client implements OperationMethods {
     options: OnceOptions = {},
   ): Promise<T> {
     checkMethod('once', options)
-    return once(this, key, work, options)
+    return this.#closing.waitFor(once(this, key, work, options))
   }
 
   /**
@@ -739,21 +743,35 @@ export class Client implements OperationMethods {
     return this.#dispatcher.leaderInfo
   }
 
-  /** Fails what is unanswered with `aborted`. Idempotent. */
+  /**
+   * Aborts the signals of locks, elections and `once`, and fails all other calls with `aborted`. For up to a second the client then withdraws its
+   * claims, resigns, and releases each lock whose function has ended. `await db.end()` waits for that. Idempotent.
+   */
   close(): void {
     this.#signal?.removeEventListener('abort', this.#abort)
-    this.#dispatcher.close(this.#signal?.reason)
-    this.#closing.abort(this.#signal?.reason)
+    this.#dispatcher.beginClose(this.#signal?.reason)
+    this.#closing.close(this.#signal?.reason)
+  }
+
+  /** Calls `close`, and resolves when the connection has ended: within a second. It never rejects. */
+  end(): Promise<void> {
+    this.close()
+    return new Promise((resolve) => onAbort(this.ended, resolve))
   }
 
   /** Aborts when the client is closed. */
   get closed(): AbortSignal {
-    return this.#closing.signal
+    return this.#closing.closed
   }
 
-  /** `await using db = await connect(url)` closes the client at the end of the block. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.close()
+  /** @internal Aborts when a closed client has finished its clean-up. */
+  get ended(): AbortSignal {
+    return this.#closing.ended
+  }
+
+  /** `await using db = await connect(url)` calls `end` at the end of the block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.end()
   }
 
   async #page(
@@ -805,11 +823,20 @@ export class Client implements OperationMethods {
     this.#needKeys()
     const encoded = encodeBriefly(writeWideOperation, operation)
     const request = { type: 'write', operation: encoded, ...manner } as const
-    return this.#dispatcher.call(request, options, ({ body }) => {
+    const answered = this.#dispatcher.call(request, options, ({ body }) => {
       const result = decode(body)
       if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
       return result
     })
+    return CLEAN_UP in Object(options) ? this.#closing.waitFor(answered) : answered
+  }
+
+  #withPlace<T>(
+    lock: { readonly name: string; readonly places: number },
+    work: (held: Held) => T | Promise<T>,
+    options: LockOptions,
+  ): Promise<T> {
+    return this.#closing.waitFor(withPlace(this, lock, work, { caller: this.#caller, ...options }))
   }
 
   /** A write of one key without a condition: the same as a transaction of this step alone. */

@@ -48,6 +48,9 @@ export interface CallResult {
   readonly body: Uint8Array
 }
 
+/** Marks the options of a call that a closing client still carries (closing.ts). */
+export const CLEAN_UP = Symbol('clean-up')
+
 export interface CallOptions {
   /** Gives the call up: it fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -55,7 +58,10 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
 }
 
+export type CleanUpOptions = CallOptions & { readonly [CLEAN_UP]?: true }
+
 interface CallParts {
+  readonly isCleanUp?: boolean
   readonly request: CallRequest
   readonly order: number
   readonly madeMs: number
@@ -77,6 +83,7 @@ export class Call {
   readonly madeMs: number
   readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
+  readonly isCleanUp: boolean
   /** Where Deadlines keeps it. */
   slot: DeadlineSlot | null = null
   place = 0
@@ -111,6 +118,7 @@ export class Call {
     this.madeMs = parts.madeMs
     this.deadlineMs = parts.madeMs + parts.timeoutMs
     this.signal = parts.signal
+    this.isCleanUp = parts.isCleanUp === true
     this.#read = parts.read
     this.#resolve = parts.resolve
     this.#reject = parts.reject

@@ -24,7 +24,7 @@ import {
 } from '../../protocol/protocol.ts'
 import { newSessionKey, openingCommand, Session } from '../../protocol/session.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
-import { Call, type CallOptions, type CallRequest, type CallResult } from './call.ts'
+import { Call, type CallRequest, type CallResult, CLEAN_UP, type CleanUpOptions } from './call.ts'
 import { CallQueue } from './call-queue.ts'
 import { askStatus, type Connection, type ConnectionFailure, notReached } from './connection.ts'
 import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
@@ -80,6 +80,8 @@ export class Dispatcher implements ConnectorEvents {
   #pauses = 0
   #pauseTimer: ReturnType<typeof setTimeout> | null = null
   #closed = false
+  /** Only clean-up calls are taken. */
+  #isClosing = false
   /** The reason of the signal that closed the client. */
   #closeCause: unknown
 
@@ -102,7 +104,11 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** `read` makes what the caller gets of the answer. */
-  call<T>(request: CallRequest, options: CallOptions, read: (result: CallResult) => T): Promise<T> {
+  call<T>(
+    request: CallRequest,
+    options: CleanUpOptions,
+    read: (result: CallResult) => T,
+  ): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       requireSendable(request)
       const { signal } = options
@@ -113,12 +119,13 @@ export class Dispatcher implements ConnectorEvents {
         // A time that is no number is over at once. A frame could not hold it.
         timeoutMs: Number(options.timeoutMs ?? this.#timeoutMs) || 0,
         signal,
+        isCleanUp: options[CLEAN_UP] === true,
         read,
         resolve,
         reject,
         owner: this,
       })
-      if (this.#closed) {
+      if (this.#closed || (this.#isClosing && !call.isCleanUp)) {
         call.fail('aborted', 'the client is closed', { retriable: false, cause: this.#closeCause })
       } else if (signal?.aborted === true) {
         call.fail('aborted', 'the call was aborted before it began', {
@@ -134,6 +141,17 @@ export class Dispatcher implements ConnectorEvents {
         this.flushSoon()
       }
     })
+  }
+
+  /** Fails all calls with `aborted`, also later ones, except those that clean up. */
+  beginClose(cause?: unknown): void {
+    if (this.#isClosing) return
+    this.#isClosing = true
+    this.#closeCause = cause
+    for (const call of this.#open.calls) {
+      if (!call.isCleanUp)
+        call.fail('aborted', 'the client was closed', { retriable: false, cause })
+    }
   }
 
   /** Idempotent. What is unanswered fails with `aborted`. */

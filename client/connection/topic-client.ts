@@ -29,15 +29,15 @@ export function connectByTopic<Client>(
 }
 
 /** The finder is released with the client, or when there is none. */
-export async function connectByFinder<Client extends { readonly closed: AbortSignal }>(
+export async function connectByFinder<Client extends { readonly ended: AbortSignal }>(
   finder: NodeFinder,
   connect: () => Promise<Client>,
 ): Promise<Client> {
   for (;;) {
     try {
       const client = await connect()
-      if (client.closed.aborted) finder.release()
-      else client.closed.addEventListener('abort', () => finder.release())
+      if (client.ended.aborted) finder.release()
+      else client.ended.addEventListener('abort', () => finder.release())
       return client
     } catch (cause) {
       const isUnreachable =

@@ -6,7 +6,8 @@ import { SYSTEM_CLOCK } from './clock.ts'
 import { revoke } from './kept-lease.ts'
 import type { LeaseClient } from './lease-client.ts'
 import { electionQueue, type LockOptions, lockQueue, waitForLock } from './locks.ts'
-import { beginRun, finishRun, type OnceOptions, type Result } from './once.ts'
+import { beginRun, finishRun, type OnceOptions } from './once.ts'
+import type { Result } from './result-values.ts'
 
 /** The caller keeps the lease alive from now on. Its time began anew a moment ago. */
 export interface Handed {

@@ -6,7 +6,8 @@
 
 import { RaftError } from '../../protocol/errors.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
-import { linkedSignal, NOT_NEEDED } from '../signals.ts'
+import { CLEAN_UP } from '../connection/call.ts'
+import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
 import type { Clock } from './clock.ts'
 import type { LeaseClient } from './lease-client.ts'
 import { retried } from './retry.ts'
@@ -48,6 +49,7 @@ export class KeptLease {
   #elapsedMs: () => number
   #isAsking = false
   #isReliedOn = false
+  #endedByClose = false
 
   static async grant(db: LeaseClient, ttlMs: number, wait: Wait): Promise<KeptLease> {
     const { clock, signal } = wait
@@ -64,6 +66,11 @@ export class KeptLease {
     this.#ttlMs = parts.ttlMs
     this.#elapsedMs = parts.elapsedMs
     this.#clock = parts.clock
+    const cancel = onAbort(db.closed, () => {
+      this.#endedByClose = true
+      this.lose('ends, because the client is closed')
+    })
+    onAbort(this.signal, cancel)
     void this.#run()
   }
 
@@ -93,6 +100,11 @@ export class KeptLease {
       this.lose('may have ended: the cluster was out of reach, or this process stood still')
     }
     return !this.signal.aborted
+  }
+
+  /** Whether no other caller can have taken over yet. Closing the client aborts the signal, but leaves the lease its remaining time. */
+  hasLasted(): boolean {
+    return this.isAlive() || (this.#endedByClose && this.#leftMs() > 0)
   }
 
   /** Keeps it alive no longer, and revokes nothing. */
@@ -132,8 +144,7 @@ export class KeptLease {
     try {
       await this.#renew(this.signal)
     } catch {
-      // After any other failure the next look asks again.
-      if (this.#db.closed.aborted) this.lose('ends, because the client is closed')
+      // The next look asks again.
     } finally {
       this.#isAsking = false
     }
@@ -152,7 +163,7 @@ export class KeptLease {
 }
 
 /**
- * Resolves after the first attempt, and never fails. Further attempts follow while the client is open, or the next caller would wait for
+ * Resolves after the first attempt, and never fails. Further attempts follow while the client has its connection, or the next caller would wait for
  * the rest of `ttlMs` after a short outage.
  */
 export function revoke(
@@ -161,8 +172,9 @@ export function revoke(
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs?: number },
 ): Promise<void> {
   return new Promise((resolve) => {
-    const retry = { clock, signal: db.closed, onFailure: () => resolve() }
-    retried(() => db.revokeLease(lease, { timeoutMs }), retry).then(resolve, () => resolve())
+    const retry = { clock, signal: db.ended, onFailure: () => resolve() }
+    const options = { timeoutMs, [CLEAN_UP]: true }
+    retried(() => db.revokeLease(lease, options), retry).then(resolve, () => resolve())
   })
 }
 

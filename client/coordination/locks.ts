@@ -92,7 +92,7 @@ export async function withPlace<T>(
   const { held, kept } = await waitForLock(db, queue, options, clock)
   try {
     const result = await work(held)
-    if (!kept.isAlive()) throw kept.signal.reason
+    if (!kept.hasLasted()) throw kept.signal.reason
     return result
   } finally {
     await kept.release()
@@ -109,6 +109,10 @@ export async function elect(
   const { held, kept } = await waitForLock(db, electionQueue(name, value), options, clock)
   const resign = () => kept.release()
   onAbort(kept.signal, onAbort(options.signal, resign))
+  onAbort(kept.signal, () => {
+    // A later listener of the signal still runs before the revocation leaves. Work in another process may go on.
+    if (db.closed.aborted && options.outlivesProcess !== true) void resign()
+  })
   return { ...held, resign, [Symbol.asyncDispose]: resign }
 }
 

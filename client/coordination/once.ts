@@ -5,7 +5,7 @@
  */
 import { equalBytes } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../protocol/kv/once-results.ts'
+import { ONCE_TYPES } from '../../protocol/kv/once-results.ts'
 import { type Compare, type PutAttributes, textOf } from '../../protocol/kv/transaction.ts'
 import {
   KEY_TTL_MS_MAX,
@@ -15,12 +15,14 @@ import {
   LEASE_TTL_MS_MIN,
   UNCHANGED,
 } from '../../protocol/protocol.ts'
+import { CLEAN_UP, type CleanUpOptions } from '../connection/call.ts'
 import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
 import { type Clock, SYSTEM_CLOCK } from './clock.ts'
 import { briefly, checkLeaseTime, type Delegation, KeptLease, lost } from './kept-lease.ts'
 import type { LeaseClient } from './lease-client.ts'
 import type { Held } from './locks.ts'
 import { lookUntil } from './look-until.ts'
+import { decodeResult, encodeResult, type Result } from './result-values.ts'
 import { isUnsupported, retried } from './retry.ts'
 import { Wait } from './wait.ts'
 
@@ -48,9 +50,7 @@ const FINISH_MS = 10_000
 /** After an election a live caller, whose lease has ended in the outage, gets this long to take up its own mark again. */
 const RETAKE_MS = 2_000
 
-const { json: JSON_TYPE, bytes: BYTES_TYPE, started: STARTED } = ONCE_TYPES
-
-export type Result = Pick<KvItem, 'value' | 'mediaType'>
+const STARTED = ONCE_TYPES.started
 
 /** This caller runs the function, under this lease. */
 export interface Run {
@@ -73,14 +73,14 @@ export async function once<T>(
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<T> {
   const begun = await beginRun(db, key, options, clock)
-  if (!('kept' in begun)) return resultOf(begun) as T
+  if (!('kept' in begun)) return decodeResult(begun) as T
   const { token, kept, runner } = begun
   try {
     const proof = [runner, 'createRevision', '=', token] as const
     const signal = kept.signalWith(options.signal)
-    const result = toResult(await work({ token, proof, lease: kept.id, signal }))
+    const result = encodeResult(await work({ token, proof, lease: kept.id, signal }))
     await finishRun(db, { key, token, result }, options, clock)
-    return resultOf(result) as T
+    return decodeResult(result) as T
   } finally {
     await kept.release()
   }
@@ -174,7 +174,8 @@ class Start {
   /** The caller gives up, and no function has run under its marks. */
   async takeBack(): Promise<void> {
     const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]
-    const retry = { clock: this.#wait.clock, signal: db.closed }
+    const retry = { clock: this.#wait.clock, signal: db.ended }
+    const cleanUp: CleanUpOptions = { [CLEAN_UP]: true }
     const unmark = async (): Promise<void> => {
       for (const mark of this.#isFirst ? this.#marks : []) {
         const parts = {
@@ -184,7 +185,7 @@ class Start {
             ['delete', runner],
           ],
         } as const
-        await retried(() => db.txn(parts), retry)
+        await retried(() => db.txn(parts, cleanUp), retry)
       }
     }
     // The others wait while the lease lives. A mark that is still on its way may come behind the first look, but not behind the lease's end.
@@ -231,15 +232,16 @@ export async function finishRun(
   const keepMs = keepMsOf(options)
   const keys = keysOf(key)
   const { run, runner } = keys
-  const stop = linkedSignal(db.closed)
+  const stop = linkedSignal(db.ended)
   const { signal } = stop
+  const cleanUp = { signal, [CLEAN_UP]: true }
   const cancel = onAbort(options.signal, () => {
     void clock.wait(FINISH_MS, signal).then(() => stop.abort(options.signal?.reason))
   })
   const store = (condition: readonly Compare[]): Promise<{ readonly succeeded: boolean }> =>
     expiring(db, keepMs, (expiry) => {
       const put = ['put', run, result.value, { mediaType: result.mediaType, ...expiry }] as const
-      return db.txn({ if: condition, do: [put, ['delete', runner]] }, { signal })
+      return db.txn({ if: condition, do: [put, ['delete', runner]] }, cleanUp)
     })
   // A delegate does not know what its caller has sent before.
   let isInDoubt = options.isDelegated === true
@@ -325,23 +327,6 @@ async function untilRunnerGoes(
 
 function isSame(a: Result, b: Result): boolean {
   return a.mediaType === b.mediaType && equalBytes(a.value, b.value)
-}
-
-function toResult(value: unknown): Result {
-  const isBytes = value instanceof Uint8Array
-  // Nothing, and what JSON leaves out, is an empty text.
-  const bytes = isBytes ? value : new TextEncoder().encode(JSON.stringify(value) ?? '')
-  if (bytes.length <= RESULT_BYTES_MAX) {
-    return { value: bytes, mediaType: isBytes ? BYTES_TYPE : JSON_TYPE }
-  }
-  const message = `a result has at most ${RESULT_BYTES_MAX} bytes, not ${bytes.length}: put it under a key of its own`
-  throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: true })
-}
-
-/** Also for the caller that ran the function, so that all callers get the same. */
-function resultOf({ value, mediaType }: Result): unknown {
-  if (mediaType === BYTES_TYPE) return value
-  return value.length === 0 ? undefined : JSON.parse(textOf(value))
 }
 
 function unfinished(name: string, run: KvItem): RaftError {

@@ -121,6 +121,7 @@ export class SimulatedProcess implements Clock {
     this.#world = world
     const client: { [Name in keyof LeaseClient]: unknown } = {
       closed: this.closing.signal,
+      ended: this.closing.signal,
       put: async (key: string, value: string, options: PutOptions = {}) => {
         const operation = encodeBriefly(writeKvOperation, toPut(key, value, options))
         const result = decodeKvResult(await this.#apply(operation, options))

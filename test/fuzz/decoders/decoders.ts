@@ -140,7 +140,11 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   // They read what this very program wrote, or write text for people.
   'protocol/secure/web-socket-over-channel.ts':
     'the reason of a close, in any bytes: topic-clients.test.ts',
-  'client/coordination/once.ts': 'reads the result that another caller of `once` has written',
+  'client/coordination/result-values.ts':
+    'reads the result that another caller of `once` has written',
+  'client/coordination/result-values.ts#decodeResult':
+    'JSON.parse of what a caller of `once` has written',
+  'discovery/seeds.ts': "takes the operator's addresses apart, after isHintUrl",
   'client/coordination/schedule-keys.ts':
     'reads the tick that another process has written, as text',
   'protocol/kv/transaction.ts':

@@ -1,0 +1,51 @@
+/** The result of a `once` function as it is stored, and as every caller gets it, the one that ran the function included. */
+import { RaftError } from '../../protocol/errors.ts'
+import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../protocol/kv/once-results.ts'
+import { textOf } from '../../protocol/kv/transaction.ts'
+import { warnOnce } from '../../protocol/options/check.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
+
+export type Result = Pick<KvItem, 'value' | 'mediaType'>
+
+/** The function has run, so a value that JSON changes gets a warning and no error, which would leave the run unfinished for good. */
+export function encodeResult(value: unknown): Result {
+  const isBytes = value instanceof Uint8Array
+  // `undefined` is an empty text. Bytes are copied, because the other callers get no Buffer either.
+  const bytes = isBytes ? new Uint8Array(value) : new TextEncoder().encode(jsonOf(value))
+  if (bytes.length <= RESULT_BYTES_MAX) {
+    return { value: bytes, mediaType: isBytes ? ONCE_TYPES.bytes : ONCE_TYPES.json }
+  }
+  const message = `a result has at most ${RESULT_BYTES_MAX} bytes, not ${bytes.length}: put it under a key of its own`
+  throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: true })
+}
+
+export function decodeResult({ value, mediaType }: Result): unknown {
+  if (mediaType === ONCE_TYPES.bytes) return value
+  return value.length === 0 ? undefined : JSON.parse(textOf(value))
+}
+
+function jsonOf(result: unknown): string {
+  function check(this: Record<string, unknown>, name: string, converted: unknown): unknown {
+    const kind = changedKind(this[name], Array.isArray(this))
+    if (kind === null) return converted
+    const found = name === '' ? 'the result' : `"${name}" in the result`
+    warnOnce(
+      `once stores its result as JSON, which does not keep ${kind}:`,
+      `all callers get something else for ${found}. Return plain JSON data, or one Uint8Array`,
+    )
+    return converted
+  }
+  return JSON.stringify(result, check) ?? ''
+}
+
+/** Names a value that does not come back from JSON as it was. Null: it does. */
+function changedKind(value: unknown, isInArray: boolean): string | null {
+  if (value === undefined) return isInArray ? 'undefined in an array' : null
+  if (typeof value === 'number') return Number.isFinite(value) ? null : `the number ${value}`
+  if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return null
+  // Each realm has an Object.prototype of its own.
+  const prototype = Object.getPrototypeOf(value)
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return null
+  return `an instance of ${value.constructor?.name || 'a class'}`
+}

@@ -80,7 +80,7 @@ export class ReadTurns {
   ask(reader: Reader, read: Waiting): boolean {
     // Most reads find room and no queue.
     if (this.isFreeFor(reader)) {
-      this.#run(read.run)
+      this.run(read.run)
       return true
     }
     const share = this.limits.waitingBytesMax / Math.max(1, this.#queue.size)
@@ -147,7 +147,7 @@ export class ReadTurns {
       const read = reader.waiting.shift() as Waiting
       if (reader.waiting.length > 0) this.#queue.add(reader)
       this.#countWaiting(reader, -read.bytes)
-      this.#run(read.run)
+      this.run(read.run)
     }
   }
 
@@ -155,7 +155,7 @@ export class ReadTurns {
   #serveSlices(): void {
     for (const [reader, slices] of this.#sliced) {
       while (this.#sliced.has(reader)) {
-        this.#run(() => {
+        this.run(() => {
           const slice = slices.next()
           if (slice.done) this.#sliced.delete(reader)
           return slice.value ?? 0
@@ -165,7 +165,7 @@ export class ReadTurns {
     }
   }
 
-  #run(work: () => number): void {
+  run(work: () => number): void {
     this.#turnEndMs ??= this.#now() + this.limits.turnMsMax
     // The turn ends for all that was spent in it, whether or not anything waits, and also if the work throws.
     this.#schedule()
@@ -239,15 +239,15 @@ export class Reader {
     return this.#ended || this.#turns.ask(this, { bytes: READ_BYTES + queryBytes, run })
   }
 
-  /** Whether `ask` would run a read before it returns. */
+  /** Whether a read may run now, without waiting. */
   get isFree(): boolean {
     return !this.#ended && this.#turns.isFreeFor(this)
   }
 
-  /** Runs a read while `isFree` holds, and returns its answer. */
+  /** Runs a read right after `isFree` was true, and returns its answer. It must not look again: the turn's time may have run out since. */
   runNow<T>(read: () => T, sizeOf: (answer: T) => number): T {
     let answer: T | undefined
-    this.ask(0, () => {
+    this.#turns.run(() => {
       answer = read()
       return sizeOf(answer)
     })

@@ -1,6 +1,7 @@
 /** When reads may run: a budget for each turn, room for each client and for all, and turns that are fair. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Call } from '../../../../node/gateway/requests/call.ts'
 import { type Reader, ReadTurns } from '../../../../node/gateway/requests/read-turns.ts'
 
 const LIMITS = {
@@ -90,6 +91,31 @@ turns('reads that wait have a limit, and a client that asks for little is not re
   const taken = greedy.ask(300).filter(Boolean).length
   assert.ok(taken > 50 && taken < 110, `${taken} were taken`)
   assert.equal(modest.ask(5), [true, true, true, true, true])
+})
+
+turns('a call gets its answer wherever the time of the turn runs out', async () => {
+  // Each look at the clock takes 1 ms, so the limits put the turn's end between any two looks.
+  for (let turnMsMax = 1; turnMsMax <= 6; turnMsMax++) {
+    let nowMs = 0
+    const reads = new ReadTurns({ ...LIMITS, turnMsMax }, () => nowMs++)
+    const answers = [1, 2, 3, 4, 5, 6].map((answer) =>
+      new Call(reads, { cutOff() {} }).whenRoom(
+        'read',
+        () => answer,
+        () => 1,
+      ),
+    )
+    assert.equal(await Promise.all(answers), [1, 2, 3, 4, 5, 6])
+  }
+})
+
+turns('a read that throws does not keep its turn from ending', async () => {
+  const lab = new Lab()
+  const call = new Call(lab.turns, { cutOff() {} })
+  assert.throws(() => call.whenRoom('read', assert.unreachable, () => 1))
+  await nextTurn()
+  lab.nowMs += 100
+  assert.is(call.reader.isFree, true)
 })
 
 turns.run()

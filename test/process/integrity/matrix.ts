@@ -1,7 +1,7 @@
 /**
  * The integrity test: values go into a real cluster through each way in, and must come out of each way out as they were sent. A round is
- * one node with one kind of delivery. In it every writer and every reader carries all sizes; which of them are paired changes by the
- * round. `INTEGRITY_SEED=7` draws other values and cuts.
+ * one node with one kind of delivery. In it every writer and every reader carries all sizes up to 64 KiB; the larger sizes, and which
+ * writer and reader are paired, change by the round. `INTEGRITY_SEED=7` draws other values and cuts.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -138,13 +138,18 @@ function inTime<T>(work: Promise<T>): Promise<T> {
 }
 
 /** Pairs each reader with a writer, and so uses each writer at least once. */
-async function checkRound(admin: Client, clients: Clients, shift: number, draw: () => Buffer[]) {
+async function checkRound(
+  admin: Client,
+  clients: Clients,
+  shift: number,
+  draw: (group: number) => Buffer[],
+) {
   const [writers, readers] = [Object.entries(WRITERS), Object.entries(READERS)]
   for (let pair = 0; pair < Math.max(writers.length, readers.length); pair++) {
     const [wayIn, write] = writers[(pair + shift) % writers.length] as (typeof writers)[0]
     const [wayOut, read] = readers[pair % readers.length] as (typeof readers)[0]
     const prefix = `values/${pair}/`
-    const items = draw().map((value, at) => ({ key: `${prefix}${at}`, value }))
+    const items = draw(pair + 2 * shift).map((value, at) => ({ key: `${prefix}${at}`, value }))
     const from = ((await admin.list('', { from: prefix, limit: 1 })).revision as number) + 1
     try {
       await inTime(write(clients, items))
@@ -213,7 +218,7 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
       const { role, delivery } = all[round % all.length] as (typeof all)[0]
       test(`${name}, at the ${role}, delivery ${delivery}`, () =>
         inRound(round, (clients, dice) => {
-          const draw = () => drawValues(dice, thresholdMax)
+          const draw = (group: number) => drawValues(dice, thresholdMax, group)
           return checkRound((cluster as Cluster).admin, clients, SEED + round, draw)
         }))
     }

@@ -20,15 +20,18 @@ const THRESHOLDS = [
   ...[32 * KIB, 60 * KIB],
   // One read of a socket, a WebSocket frame's 16-bit length, and HTTP/2's first window.
   64 * KIB,
-  // Held Appends, a watch's credit and the high-water marks, and a log entry.
-  ...[128 * KIB, 256 * KIB, 512 * KIB],
+]
+/** These take most of the test's time, so a batch has only one group of them, with two sizes for each. */
+const LARGE_THRESHOLDS = [
+  // Held Appends, a watch's credit and the high-water marks.
+  [128 * KIB, 256 * KIB],
+  // A log entry.
+  [512 * KIB],
   // The largest value, a page of a list, and a client's frame.
-  VALUE_BYTES_MAX,
+  [VALUE_BYTES_MAX],
 ]
 /** Most thresholds count a value together with its key and headers, which take less than this. */
 const OVERHEAD_BYTES_MAX = 200
-/** Larger thresholds get two sizes instead of four, which halves the test's time. */
-const THOROUGH_BYTES_MAX = 64 * KIB
 
 const SPECIAL = [
   Buffer.alloc(0),
@@ -42,13 +45,19 @@ const SPECIAL = [
 ]
 const CHARACTERS = [...'az09 éß€語🙂'].map((character) => Buffer.from(character))
 
-/** Returns the special values, and values around each threshold up to `thresholdMax`, in random order. */
-export function drawValues(dice: Dice, thresholdMax: number): Buffer[] {
-  const sizes = THRESHOLDS.filter((bytes) => bytes <= thresholdMax).flatMap((bytes) => {
-    const below = bytes - dice.between(2, Math.min(bytes, OVERHEAD_BYTES_MAX))
-    if (bytes <= THOROUGH_BYTES_MAX) return [below, bytes - 1, bytes, bytes + 1]
-    return [bytes - OVERHEAD_BYTES_MAX, Math.min(bytes + 1, VALUE_BYTES_MAX)]
-  })
+/** Returns the special values, and values around each threshold up to `thresholdMax`, in random order. `group` selects the large ones. */
+export function drawValues(dice: Dice, thresholdMax: number, group: number): Buffer[] {
+  const isWanted = (bytes: number) => bytes <= thresholdMax
+  const large = LARGE_THRESHOLDS[group % LARGE_THRESHOLDS.length] ?? []
+  const sizes = [
+    ...THRESHOLDS.filter(isWanted).flatMap((bytes) => {
+      const below = bytes - dice.between(2, Math.min(bytes, OVERHEAD_BYTES_MAX))
+      return [below, bytes - 1, bytes, bytes + 1]
+    }),
+    ...large
+      .filter(isWanted)
+      .flatMap((bytes) => [bytes - OVERHEAD_BYTES_MAX, Math.min(bytes + 1, VALUE_BYTES_MAX)]),
+  ]
   const sized = sizes.map((size) => dice.pick([randomBytes, randomText])(dice, size))
   return dice.shuffle([...SPECIAL, ...sized])
 }

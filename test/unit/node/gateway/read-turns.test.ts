@@ -112,7 +112,8 @@ turns('a call gets its answer wherever the time of the turn runs out', async () 
 turns('a read that throws does not keep its turn from ending', async () => {
   const lab = new Lab()
   const call = new Call(lab.turns, { cutOff() {} })
-  assert.throws(() => call.whenRoom('read', assert.unreachable, () => 1))
+  const read = () => JSON.parse('{')
+  assert.throws(() => call.whenRoom('read', read, () => 1), /JSON/)
   await nextTurn()
   lab.nowMs += 100
   assert.is(call.reader.isFree, true)

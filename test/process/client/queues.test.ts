@@ -1,9 +1,10 @@
 // timeout: 240 s
 // long
 /** The queues of locks in ordinary use, with real nodes: stray writes, outages, many callers, operators, and the library of 0.1.0. */
-import { getEventListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
@@ -138,18 +139,22 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
   }
 })
 
-test("thousands of calls share one client and the application's signal, and leave no listener on it", async () => {
+test("thousands of calls share one client and the application's signal, which keeps none of them alive", async () => {
   const db = await open({ timeoutMs: 60_000 })
   const { signal } = new AbortController()
   const { seen, work } = counted()
-  const run = (count: number) =>
-    Promise.all(
-      Array.from({ length: count }, () =>
-        db.semaphore('many', 50, work, { signal, ttlMs: 600_000 }),
-      ),
-    )
-  await run(2200)
-  assert.is(getEventListeners(signal, 'abort').length, 0)
+  const signals: WeakRef<AbortSignal>[] = []
+  const noted = (held: { token: number; signal: AbortSignal }) => {
+    signals.push(new WeakRef(held.signal))
+    return work(held)
+  }
+  const options = { signal, ttlMs: 600_000 }
+  await Promise.all(Array.from({ length: 2200 }, () => db.semaphore('many', 50, noted, options)))
+  setFlagsFromString('--expose-gc')
+  await sleep(0)
+  runInNewContext('gc')()
+  assert.ok(signals.filter((one) => one.deref() !== undefined).length <= 50)
+  assert.is(signal.aborted, false)
   assert.equal([seen.most <= 50, new Set(seen.tokens).size], [true, 2200])
 })
 

@@ -1,6 +1,7 @@
 // timeout: 120 s
 // packed
 // long
+// alone
 /** Real reverse proxies on the node's own machine: which of them let callers in without a token, and the examples of the docs. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

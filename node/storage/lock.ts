@@ -213,6 +213,11 @@ async function removeStrays(disk: HostDisk, place: string): Promise<void> {
     for (const socket of entries(disk, `${place}/${name}`)) {
       states.push(await probe(disk, `${place}/${name}/${socket}`))
     }
-    if (!states.includes('live')) disk.remove(`${place}/${name}`)
+    try {
+      if (!states.includes('live')) disk.remove(`${place}/${name}`)
+    } catch (error) {
+      // A live starter has bound its socket meanwhile, and removes its folder itself.
+      if (!(error instanceof StorageError)) throw error
+    }
   }
 }

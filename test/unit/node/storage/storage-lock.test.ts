@@ -140,6 +140,20 @@ lock('of twenty starters at once exactly one wins, over a dead lock as well', as
   await Promise.all(starters.map((starter) => starter.ended()))
 })
 
+lock(
+  'the winner keeps the lock when a loser binds its socket while its folder is removed',
+  async () => {
+    const directory = temporaryDirectory()
+    fs.mkdirSync(`${directory}/lock.loser`)
+    const remove = (): never => {
+      throw new StorageError('io', 'ENOTEMPTY')
+    }
+    const held = await acquireLock({ ...nodeDisk, remove }, directory)
+    assert.is(await isLocked(nodeDisk, directory), true)
+    await held.release()
+  },
+)
+
 lock('is taken, refused, released and taken again, by whatever path', async () => {
   const directory = temporaryDirectory()
   const held = await acquireLock(nodeDisk, directory)

@@ -96,8 +96,13 @@ closing('a lock is released when its function has ended, and not before', async 
 
 closing('a function that goes on keeps its lock, and the client ends all the same', async () => {
   const { open, opened } = gate()
-  const call = db.lock('stubborn', () => opened, LONG)
-  await until('lock/stubborn/', 1)
+  const begun = gate()
+  const work = () => {
+    begun.open()
+    return opened
+  }
+  const call = db.lock('stubborn', work, LONG)
+  await begun.opened
   await db.end()
   assert.is(await countOf('lock/stubborn/'), 1)
   open()

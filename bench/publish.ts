@@ -131,16 +131,19 @@ function wholeTables(main: Series, others: readonly Series[]): string {
 }
 
 function headlines(main: Series): string {
-  const rows = main
-    .casesOf('raft-p2p')
-    .filter((name) => HEADLINES.includes(name))
-    .map((name) => [
-      describeCase(name),
-      ...[main.figures(name, 'raft-p2p'), main.figures(name, 'etcd')].map(perSecond),
+  const rowsOf = (contender: ContenderName, cases: readonly string[], suffix = ''): string[][] =>
+    cases.map((name) => [
+      describeCase(name) + suffix,
+      ...[main.figures(name, contender), main.figures(name, 'etcd')].map(perSecond),
     ])
+  const own = main.casesOf('raft-p2p').filter((name) => HEADLINES.includes(name))
+  const rows = [...rowsOf('raft-p2p', own), ...rowsOf('grpc', main.casesOf('grpc'), ', etcd API')]
+  const { etcd } = main.first.versions
+  const setup = describeSetup({ ...main.first, versions: {} })
   return [
-    table(['operations', 'raft-p2p', `etcd ${main.first.versions.etcd}`], rows),
-    `Measured with ${describeSetup(main.first)}. [All cases and the method](${PAGE}).`,
+    table(['operations', 'raft-p2p', `etcd ${etcd}`], rows),
+    'Each side uses its own client, except in the rows of the etcd API, where both get the same gRPC client. ' +
+      `Measured with ${setup}. [All cases and the method](${PAGE}).`,
   ].join('\n\n')
 }
 

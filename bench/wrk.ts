@@ -12,17 +12,32 @@ export function wrkVersion(): string | null {
   return error === undefined ? (/\d+\.\d+\.\d+/.exec(stdout)?.[0] ?? 'unknown') : null
 }
 
-/** In Lua. The keys are those of load.ts. */
-function scriptOf({ operation, keys, valueBytes }: LoadCase): string {
+/** In Lua. The keys are those of load.ts. Throughput counts from the end of the warm-up; wrk cannot reset its latencies. */
+function scriptOf({ operation, keys, valueBytes, warmUpMs }: LoadCase): string {
   const [method, body] =
     operation === 'http-put' ? ['PUT', `string.rep("x", ${valueBytes})`] : ['GET', 'nil']
   return `
-    function init() form = wrk.format("${method}", "/v1/kv/k%023d", nil, ${body}) end
-    function request() return form:format(math.random(0, ${keys - 1})) end
+    local ffi = require("ffi")
+    ffi.cdef("int gettimeofday(long *time, void *zone);")
+    local time = ffi.new("long[2]")
+    local function nowMs()
+      ffi.C.gettimeofday(time, nil)
+      return tonumber(time[0]) * 1000 + tonumber(time[1]) / 1000
+    end
+    function setup(thread) only = thread end
+    function init()
+      form = wrk.format("${method}", "/v1/kv/k%023d", nil, ${body})
+      fromMs, count, forMs = nowMs() + ${warmUpMs}, 0, 1
+    end
+    function request()
+      local ms = nowMs() - fromMs
+      if ms > 0 then count, forMs = count + 1, ms end
+      return form:format(math.random(0, ${keys - 1}))
+    end
     function done(summary, latency)
       local errors = summary.errors
       print(("result %f %f %f %d"):format(
-        (summary.requests - errors.status) / summary.duration * 1e6,
+        math.max(0, only:get("count") - errors.status) / only:get("forMs") * 1000,
         latency:percentile(50) / 1000,
         latency:percentile(99) / 1000,
         errors.connect + errors.read + errors.write + errors.status + errors.timeout))
@@ -39,18 +54,15 @@ export async function measureWithWrk(
   writeFileSync(script, scriptOf(load))
   const command = ['wrk', '-t1', `-c${load.connections}`, '-d1h', '-s', script, url]
   // A signal ends it, because its own duration is in whole seconds and a process that has ended has no CPU time to read.
-  const run = async (ms: number, atEdge: typeof edge): Promise<LoadOutcome> => {
-    const wrk = new Running({ command })
-    atEdge(wrk.pid)
+  const wrk = new Running({ command })
+  for (const ms of [load.warmUpMs, load.measureMs]) {
     await sleep(ms)
-    if (wrk.exit === null) atEdge(wrk.pid)
-    wrk.signal('SIGINT')
-    await wrk.ended()
-    const figures = /^result (.*)/m.exec(wrk.stdout)?.[1]?.split(' ').map(Number)
-    if (figures === undefined) throw new Error(`wrk failed\n${wrk.tail()}`)
-    const [perSecond = 0, p50Ms = 0, p99Ms = 0, failures = 0] = figures
-    return { perSecond, p50Ms, p99Ms, failures, errors: failures > 0 ? ['HTTP errors'] : [] }
+    if (wrk.exit === null) edge(wrk.pid)
   }
-  await run(load.warmUpMs, () => {})
-  return run(load.measureMs, edge)
+  wrk.signal('SIGINT')
+  await wrk.ended()
+  const figures = /^result (.*)/m.exec(wrk.stdout)?.[1]?.split(' ').map(Number)
+  if (figures === undefined) throw new Error(`wrk failed\n${wrk.tail()}`)
+  const [perSecond = 0, p50Ms = 0, p99Ms = 0, failures = 0] = figures
+  return { perSecond, p50Ms, p99Ms, failures, errors: failures > 0 ? ['HTTP errors'] : [] }
 }

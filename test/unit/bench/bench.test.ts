@@ -161,10 +161,8 @@ publishing('the page gets all cases and the README the headlines, each with the 
   for (const text of [page, readme]) {
     assert.match(text, /^before\n<!-- bench -->\n.*\n<!-- \/bench -->\nafter\n$/s)
     assert.not.match(text, /^stale$/m)
-    assert.match(
-      text,
-      '(2 cores of Z80, 8 GB, fdatasync 0.5 ms), Linux 6.1, Node 24.1.0, etcd 3.5.16',
-    )
+    assert.match(text, '(2 cores of Z80, 8 GB, fdatasync 0.5 ms), Linux 6.1, Node 24.1.0')
+    assert.match(text, 'etcd 3.5.16')
   }
   assert.match(page, '| put, 1,000 clients | 50,000/s | 10,000/s | 5.01 | 0.50 | 1 / 2 | 1.3 / 2 |')
   assert.match(page, '| stale get, 1 client | 7/s |  |  |  | 1 / 2 |  |')

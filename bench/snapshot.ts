@@ -201,6 +201,7 @@ async function move(
     ...chunks,
     send: (_to, frame) => void child.send(frame),
     idleTicks: 100,
+    holdTicks: 100,
     broken: (_info, error) => console.error(error.message),
   })
   sending.setNewest(info)

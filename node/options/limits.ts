@@ -55,7 +55,7 @@ export const LIMITS = {
   /** Newest entries that stay in the log after a snapshot covers them: a follower that was briefly away, a second under full load, needs no snapshot. */
   snapshotTailEntries: 10_000,
   snapshotTailBytes: 16 * 1024 * 1024,
-  /** While a follower fetches a snapshot, the log after it is kept, as long as the whole log is smaller than this. */
+  /** The log is kept for a follower that catches up from a snapshot, as long as the whole log is smaller than this. */
   snapshotPinnedBytesMax: 512 * 1024 * 1024,
   /** What one pull asks for. */
   snapshotChunkBytes: 64 * 1024,
@@ -67,8 +67,10 @@ export const LIMITS = {
   snapshotPatienceMs: 10_000,
   /** Pause after a failed snapshot: a full disk stays full for a while. */
   snapshotRetryMs: 10_000,
-  /** An older file stays while it was pulled within this time, long enough for a link to break and come back. */
+  /** A file that is not pulled for this time is closed. */
   snapshotSendIdleMs: 30_000,
+  /** File and log are kept for a follower that has begun a snapshot, until it has caught up or made no progress for this time. */
+  snapshotHoldMs: 300_000,
 
   /** The leader tells its view of the members this often, for `status` and readiness on followers. */
   leaderViewMs: 1000,

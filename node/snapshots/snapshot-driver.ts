@@ -112,6 +112,7 @@ export class SnapshotDriver {
       send,
       ...chunks,
       idleTicks: ticks(limits.snapshotSendIdleMs),
+      holdTicks: ticks(limits.snapshotHoldMs),
       broken: (info, error) => this.#broken(info, error),
     })
     this.#fetching = new SnapshotFetching({
@@ -133,6 +134,12 @@ export class SnapshotDriver {
   get progress(): SnapshotStatus {
     const idle = { state: 'idle', index: null, bytes: 0, sizeBytes: null } as const
     return this.#fetching.progress ?? this.#taking.progress ?? this.#sending.progress ?? idle
+  }
+
+  /** The snapshot that this follower has begun, or else the one that it is offered. */
+  transferTo(peer: PeerId): { index: Index; sizeBytes: number; sentBytes: number } | null {
+    const { info = this.#newest, sentBytes = 0 } = this.#sending.fileOf(peer) ?? {}
+    return info && { index: info.index, sizeBytes: info.sizeBytes, sentBytes }
   }
 
   // --- starting -----------------------------------------------------------------------------------------------------
@@ -172,7 +179,11 @@ export class SnapshotDriver {
 
   tick(): void {
     if (this.#restTicks > 0) this.#restTicks--
-    this.#sending.tick()
+    const raft = this.#replica?.raft
+    this.#sending.tick({
+      commitIndex: raft?.log.commitIndex ?? 0,
+      matchIndexOf: (peer) => raft?.tracker.progress.get(peer)?.matchIndex ?? null,
+    })
     this.#fetching.tick()
   }
 
@@ -341,9 +352,9 @@ export class SnapshotDriver {
       bytes += log.bytesAt(index)
       if (bytes > snapshotTailBytes) to = index
     }
-    // Keep the entries behind a snapshot that a follower still pulls. Without them it would need the next snapshot, again and again.
-    const pulled = this.#sending.lowestPulledIndex
-    if (pulled !== null && pulled < to && log.payloadBytes < snapshotPinnedBytesMax) to = pulled
+    // Without the entries behind its snapshot a follower would need the next one, again and again.
+    const held = this.#sending.heldIndex
+    if (held !== null && held < to && log.payloadBytes < snapshotPinnedBytesMax) to = held
     if (this.#unreadableIndex > log.base.index) to = log.snapshotIndex
     if (to <= log.base.index) return
     const bytesAll = log.payloadBytes

@@ -56,6 +56,8 @@ interface Receiving {
   /** Everything before this offset was given to the disk. */
   position: number
   writing: boolean
+  /** A chunk has come since this attempt began. */
+  hasMoved: boolean
   quietTicks: number
   /** About how many chunks came in half the time after which a pull is repeated. */
   recentChunks: number
@@ -66,6 +68,8 @@ export class SnapshotFetching {
   #receiving: Receiving | null = null
   /** The complete file, while it is checked and loaded. */
   #loading: { readonly offer: SnapshotOffer; cancel: () => void } | null = null
+  /** A transfer that has lost its link or stalled, with a part of the file on disk. */
+  #interrupted: SnapshotOffer | null = null
   /** How many ticks to wait after a failure before the next attempt. */
   #restTicks = 0
 
@@ -74,19 +78,23 @@ export class SnapshotFetching {
   }
 
   get progress(): SnapshotStatus | null {
-    if (this.offer === null) return null
-    const { id, sizeBytes } = this.offer
+    const offer = this.#receiving?.offer ?? this.#loading?.offer
+    if (offer === undefined) return null
+    const { id, sizeBytes } = offer
     const { position = sizeBytes } = this.#receiving ?? {}
     const state = this.#receiving === null ? 'loading' : 'receiving'
     return { state, index: id.index, bytes: position, sizeBytes }
   }
 
-  /** The file that is being received or loaded. It must stay. */
+  /** The file that is being received or loaded, or will be continued. It must stay. */
   get offer(): SnapshotOffer | null {
-    return this.#receiving?.offer ?? this.#loading?.offer ?? null
+    return this.#receiving?.offer ?? this.#loading?.offer ?? this.#interrupted
   }
 
-  /** Keeps the present transfer while bytes arrive: a leader may offer a newer snapshot every minute. */
+  /**
+   * Finishes the file that was begun: a leader may offer a newer snapshot every minute, and a bad line would never carry one whole. The
+   * sender holds the older file and the log after it, or says that the file is gone. Another leader holds neither.
+   */
   onOffer(offer: SnapshotOffer): void {
     if (this.#loading !== null || this.#restTicks > 0) return
     const receiving = this.#receiving
@@ -96,7 +104,10 @@ export class SnapshotFetching {
       receiving.from = offer.from
       return this.#askAgain(receiving)
     }
-    this.#begin(offer)
+    const begun = this.#interrupted?.from === offer.from ? this.#interrupted : offer
+    if (begun.checksum !== offer.checksum) mark('snapshots: an older file is finished first')
+    this.#interrupted = null
+    this.#begin(begun)
   }
 
   onChunk(from: PeerId, { checksum, offset, bytes }: Chunk): void {
@@ -113,19 +124,20 @@ export class SnapshotFetching {
     }
     receiving.chunks.set(offset, bytes)
     receiving.recentChunks++
+    receiving.hasMoved = true
     receiving.quietTicks = 0
     this.#write(receiving)
   }
 
-  /** The received part stays: the next offer of the same file continues it. */
   linkClosed(peer: PeerId): void {
     if (this.#receiving?.from !== peer) return
     mark('snapshots: a link breaks during a transfer')
-    this.#stopReceiving()
+    this.#interrupt(this.#receiving)
   }
 
   /** The log of this node has reached `index` without the snapshot. */
   committed(index: Index): void {
+    if (this.#interrupted !== null && this.#interrupted.id.index <= index) this.#interrupted = null
     if (this.#receiving === null || this.#receiving.offer.id.index > index) return
     mark('snapshots: the log overtakes a transfer')
     this.#stopReceiving()
@@ -137,7 +149,8 @@ export class SnapshotFetching {
     if (receiving === null) return
     if (++receiving.quietTicks >= this.#parts.patienceTicks) {
       mark('snapshots: a transfer stalls')
-      return this.#stopReceiving()
+      // A sender that cannot read the file answers nothing, so an attempt without a chunk is the last.
+      return receiving.hasMoved ? this.#interrupt(receiving) : this.#stopReceiving()
     }
     const { pullAgainTicks } = this.#parts
     receiving.recentChunks *= Math.max(0, 1 - 2 / pullAgainTicks)
@@ -166,6 +179,7 @@ export class SnapshotFetching {
       nextOffset: position,
       position,
       writing: false,
+      hasMoved: false,
       quietTicks: 0,
       recentChunks: 0,
     }
@@ -173,6 +187,11 @@ export class SnapshotFetching {
     this.#parts.began()
     if (position >= sizeBytes) this.#finish(receiving)
     else this.#pump(receiving)
+  }
+
+  #interrupt({ offer, from, position }: Receiving): void {
+    if (position > 0) this.#interrupted = { ...offer, from }
+    this.#stopReceiving()
   }
 
   #stopReceiving(): void {

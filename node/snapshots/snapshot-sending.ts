@@ -1,6 +1,6 @@
 /**
- * Sends snapshot files to followers, which pull them chunk by chunk. While a follower pulls a file, the file stays readable, even after
- * a newer snapshot. It must never queue more for a peer than that peer has asked for.
+ * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a file gets a *hold*: the file stays, even
+ * after a newer snapshot and while the link is down, and so does the log that the follower needs next. It must never queue more for a peer than that peer has asked for.
  */
 import type { PeerFrame } from '../frames.ts'
 import { mark } from '../raft/marks.ts'
@@ -17,6 +17,7 @@ export interface SendingParts {
   readonly chunkBytes: number
   readonly pullsMax: number
   readonly idleTicks: number
+  readonly holdTicks: number
   /** Its bytes could not be read. */
   readonly broken: (info: SnapshotInfo, error: StorageError) => void
 }
@@ -34,6 +35,21 @@ interface Served {
   stopCheck: (() => void) | null
 }
 
+interface Hold {
+  /** Null once the follower has installed it. */
+  file: { readonly info: SnapshotInfo; readonly sentBytes: number } | null
+  /** The follower needs the entries after this one. */
+  index: Index
+  /** Since it last made progress. */
+  quietTicks: number
+}
+
+/** What a leader knows; on another node no follower has a matchIndex. */
+export interface Replication {
+  readonly commitIndex: Index
+  readonly matchIndexOf: (peer: PeerId) => Index | null
+}
+
 const NOTHING = new Uint8Array(0)
 
 export class SnapshotSending {
@@ -41,21 +57,29 @@ export class SnapshotSending {
   readonly #served = new Map<string, Served>()
   /** Reads under way, by peer. */
   readonly #reading = new Map<PeerId, number>()
+  readonly #holds = new Map<PeerId, Hold>()
   #newest: string | null = null
+  /** As of the last tick: a follower under load is always a few entries behind the present one. */
+  #commitIndex: Index = 0
 
   constructor(parts: SendingParts) {
     this.#parts = parts
   }
 
-  /** The files that must stay on disk: the newest, and those that followers pull. */
+  /** The files that must stay on disk: the newest, and those that followers have begun. */
   get needed(): SnapshotInfo[] {
     return [...this.#served.values()].map(({ info }) => info)
   }
 
-  /** The lowest index of the files that followers pull now: they need the log from there on. */
-  get lowestPulledIndex(): Index | null {
-    const pulled = [...this.#served.values()].filter(({ reader }) => reader !== null)
-    return pulled.length === 0 ? null : Math.min(...pulled.map(({ info }) => info.index))
+  /** The log is needed after this entry; null without a hold. */
+  get heldIndex(): Index | null {
+    const indexes = [...this.#holds.values()].map(({ index }) => index)
+    return indexes.length === 0 ? null : Math.min(...indexes)
+  }
+
+  /** The file that this follower has begun. */
+  fileOf(peer: PeerId): Hold['file'] {
+    return this.#holds.get(peer)?.file ?? null
   }
 
   get progress(): SnapshotStatus | null {
@@ -74,7 +98,7 @@ export class SnapshotSending {
     replaced?.stopCheck?.()
     const idle = { reader: null, quietTicks: 0, offset: 0, endedBy: null, stopCheck: null }
     this.#served.set(info.checksum, { info, ...idle })
-    this.#forget((served) => served.reader === null)
+    this.#forgetUnused()
   }
 
   onPull(from: PeerId, { checksum, offset, lengthBytes }: Pull): void {
@@ -91,6 +115,8 @@ export class SnapshotSending {
     served.quietTicks = 0
     served.offset = offset
     const length = Math.max(1, Math.min(lengthBytes, chunkBytes))
+    const file = { info: served.info, sentBytes: offset }
+    this.#holds.set(from, { file, index: served.info.index, quietTicks: 0 })
     if (offset === 0 && served.endedBy === from) this.#check(served)
     if (offset + length >= served.info.sizeBytes) served.endedBy = from
     try {
@@ -109,14 +135,22 @@ export class SnapshotSending {
     })
   }
 
-  tick(): void {
-    const { idleTicks } = this.#parts
+  tick({ commitIndex, matchIndexOf }: Replication): void {
+    const { idleTicks, holdTicks } = this.#parts
+    for (const [peer, hold] of this.#holds) {
+      const matchIndex = matchIndexOf(peer) ?? -1
+      if (matchIndex >= hold.index) hold.file = null
+      if (matchIndex > hold.index) Object.assign(hold, { index: matchIndex, quietTicks: 0 })
+      const hasCaughtUp = hold.file === null && matchIndex >= this.#commitIndex
+      if (hasCaughtUp || ++hold.quietTicks >= holdTicks) this.#holds.delete(peer)
+    }
+    this.#commitIndex = commitIndex
     for (const served of this.#served.values()) {
       if (served.reader === null || ++served.quietTicks < idleTicks) continue
       served.reader.close()
       served.reader = null
     }
-    this.#forget((served) => served.reader === null)
+    this.#forgetUnused()
   }
 
   close(): void {
@@ -148,12 +182,16 @@ export class SnapshotSending {
     if (this.#served.get(served.info.checksum) !== served) return
     served.reader?.close()
     served.reader = null
+    for (const [peer, { file }] of this.#holds) {
+      if (file?.info.checksum === served.info.checksum) this.#holds.delete(peer)
+    }
     this.#parts.broken(served.info, error)
   }
 
-  #forget(mayGo: (served: Served) => boolean): void {
+  #forgetUnused(): void {
     for (const [checksum, served] of this.#served) {
-      if (checksum === this.#newest || !mayGo(served)) continue
+      if (checksum === this.#newest || served.reader !== null) continue
+      if ([...this.#holds.values()].some(({ file }) => file?.info.checksum === checksum)) continue
       served.stopCheck?.()
       this.#served.delete(checksum)
     }

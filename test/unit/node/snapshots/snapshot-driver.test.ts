@@ -80,6 +80,7 @@ class Source {
     chunkBytes: CHUNK,
     pullsMax: PULLS,
     idleTicks: 3,
+    holdTicks: 10,
     broken: ({ index }) => this.broken.push(index),
   })
 
@@ -338,15 +339,39 @@ sending('an older file is served to its end when a newer one has taken its place
   target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
   exchange(target, source, 1)
   source.take(12, ['newer'])
-  assert.is(source.sending.lowestPulledIndex, 9)
+  assert.is(source.sending.heldIndex, 9)
   exchange(target, source)
   assert.equal(target.loaded, [TEXTS.join('')])
-  for (let tick = 0; tick < 3; tick++) source.sending.tick()
-  assert.is(source.sending.lowestPulledIndex, null)
-  assert.equal(
-    source.sending.needed.map(({ index }) => index),
-    [12],
-  )
+  const after = (ticks: number, matchIndex: number): unknown[] => {
+    const { sending } = source
+    for (let tick = 0; tick < ticks; tick++)
+      sending.tick({ commitIndex: 20, matchIndexOf: () => matchIndex })
+    return [sending.heldIndex, ...sending.needed.map(({ index }) => index)]
+  }
+  assert.equal(after(5, 0), [9, 9, 12], 'the file stays until it is installed')
+  assert.equal(after(1, 9), [9, 12])
+  assert.equal(after(9, 11), [11, 12], 'the log is held while the follower makes progress')
+  assert.equal(after(1, 20), [null, 12])
+})
+
+sending('a follower that makes no progress holds neither file nor log for ever', () => {
+  const [source, target] = [new Source(), new Target()]
+  target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
+  exchange(target, source, 1)
+  source.take(12, ['newer'])
+  for (let tick = 0; tick < 10; tick++)
+    source.sending.tick({ commitIndex: 20, matchIndexOf: () => 0 })
+  assert.equal([source.sending.heldIndex, source.sending.needed.length], [null, 1])
+})
+
+sending('after a lost link the file that was begun is finished, and not the newest', () => {
+  const [source, target] = [new Source(), new Target()]
+  target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
+  exchange(target, source, 1)
+  target.fetching.linkClosed('s')
+  target.fetching.onOffer(offerOf('s', source.take(12, ['newer'])))
+  exchange(target, source)
+  assert.equal(target.loaded, [TEXTS.join('')])
 })
 
 sending('whoever asks for more at a time than is allowed gets no more', () => {

@@ -125,7 +125,7 @@ kept('the log behind a file that is pulled, for who has it and goes on from ther
   const checksum = file?.info.checksum ?? ''
   driver.receive('t', { type: 'snapshotPull', checksum, offset: 0, lengthBytes: 100 })
   assert.equal(grown(30), [20, 30])
-  const idle = Math.ceil(limits.snapshotSendIdleMs / 100)
+  const idle = Math.ceil(limits.snapshotHoldMs / 100)
   for (let tick = 0; tick < idle; tick++) driver.tick()
   assert.equal(grown(40), [40, 40], 'the follower has not asked for a while')
 })

@@ -3,6 +3,7 @@ import pc from 'picocolors'
 import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
 import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import { tellingOutages } from '../output/outages.ts'
 import type { Action, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
@@ -134,10 +135,12 @@ export const watch: Action<WatchArguments> = async (
 ) => {
   let left = limit ?? Number.POSITIVE_INFINITY
   try {
-    for await (const event of client.watch(prefix, { from: from ?? 0, signal: view.signal })) {
-      await view.print(changeLine(event, hasCursors, view))
-      if (--left === 0) break
-    }
+    await tellingOutages(client, view, async () => {
+      for await (const event of client.watch(prefix, { from: from ?? 0, signal: view.signal })) {
+        await view.print(changeLine(event, hasCursors, view))
+        if (--left === 0) break
+      }
+    })
   } catch (error) {
     // Ctrl-C is how a watch ends.
     if (view.signal?.aborted !== true) throw error

@@ -3,6 +3,7 @@
 import type { Elected, LockOptions } from '../../client/client.ts'
 import { CommandError, EXIT } from '../../protocol/command-error.ts'
 import { jsonLine, success } from '../keys/keys.ts'
+import { tellingOutages } from '../output/outages.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { harmless } from '../output/words.ts'
 
@@ -18,9 +19,11 @@ export async function showElected(client: ShellClient, name: string, view: View)
 /** A line now and after each change. */
 export async function watchElected(client: ShellClient, name: string, view: View): Promise<number> {
   try {
-    for await (const leader of client.elected(name, { signal: view.signal })) {
-      await view.print(changeLine(leader, view))
-    }
+    await tellingOutages(client, view, async () => {
+      for await (const leader of client.elected(name, { signal: view.signal })) {
+        await view.print(changeLine(leader, view))
+      }
+    })
   } catch (error) {
     // Ctrl-C is how a watch ends.
     if (view.signal?.aborted !== true) throw error

@@ -1,0 +1,56 @@
+/**
+ * Tells on stderr when a command that waits for changes can get none, and when it can again. The client retries without a word, and an outage
+ * would look like a time without changes.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { failureOf } from '../../protocol/command-error.ts'
+import type { ShellClient, View } from './types.ts'
+import { harmless } from './words.ts'
+
+const PAUSE_MS = 1000
+/** Longer than the client needs to move to another node. */
+const ANSWER_MS_MAX = 3000
+/** The node answers, so these say nothing about an outage. */
+const ANSWERED: readonly string[] = ['unauthorised', 'forbidden-origin', 'bad-request']
+
+export async function tellingOutages<T>(
+  client: ShellClient,
+  view: Pick<View, 'remark'>,
+  work: () => Promise<T>,
+): Promise<T> {
+  const done = new AbortController()
+  const watching = watchNode(client, view, done.signal)
+  try {
+    return await work()
+  } finally {
+    done.abort()
+    await watching
+  }
+}
+
+async function watchNode(
+  client: ShellClient,
+  { remark }: Pick<View, 'remark'>,
+  signal: AbortSignal,
+): Promise<void> {
+  let isTold = false
+  for (;;) {
+    await sleep(PAUSE_MS, undefined, { signal }).catch(() => {})
+    const outage = signal.aborted ? null : await outageOf(client, signal)
+    if (signal.aborted) return
+    if (outage !== null && !isTold) remark(`${harmless(outage)}. Waiting; Ctrl-C ends the command.`)
+    if (outage === null && isTold) remark('The cluster is back, and the command goes on.')
+    isTold = outage !== null
+  }
+}
+
+async function outageOf(client: ShellClient, signal: AbortSignal): Promise<string | null> {
+  try {
+    const { name, alarms } = await client.status({ signal, timeoutMs: ANSWER_MS_MAX })
+    const isCutOff = alarms.some(({ kind }) => kind === 'no-quorum' || kind === 'no-leader')
+    return isCutOff ? `${name} has no leader, and learns of no changes` : null
+  } catch (error) {
+    const { code, message } = failureOf(error)
+    return ANSWERED.includes(code) ? null : `No node answers: ${message.replace(/\.$/, '')}`
+  }
+}

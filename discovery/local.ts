@@ -77,13 +77,12 @@ export class LocalDiscovery implements Discovery {
   }
 
   async #run(self: Announcement): Promise<void> {
+    const warn = (error: unknown): void =>
+      this.#events?.warning('local-failed', `${this.#folder}: ${String(error)}`)
     while (!this.#pace.closed) {
-      try {
-        if (self.port !== 0) await this.#write(self)
-        await this.#read()
-      } catch (error) {
-        this.#events?.warning('local-failed', `${this.#folder}: ${String(error)}`)
-      }
+      // A node whose disk is full still finds the others.
+      if (self.port !== 0) await this.#write(self).catch(warn)
+      await this.#read().catch(warn)
       this.#events?.swept()
       await this.#pace.wait()
     }

@@ -12,6 +12,7 @@ import { discover, type NetworkDiscovery } from '../discovery/all.ts'
 import { UNKNOWN_NAT } from '../discovery/nat.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
+import { withRemedy } from './local/damage-remedy.ts'
 import { lazyDelegate } from './local/delegate.ts'
 import { checkInvite, claimTopic } from './local/directory-checks.ts'
 import { discoveryOptions, foundingOptions, gatewayLimits, mayPunch } from './local/from-options.ts'
@@ -56,6 +57,7 @@ import { FreeSpace } from './storage/free-space.ts'
 import { type Identity, openIdentity } from './storage/identity.ts'
 import { nodeDisk } from './storage/node-disk.ts'
 import { storageIn } from './storage/open-storage.ts'
+import { StorageError } from './storage/storage.ts'
 import { MemberStreams, type StreamHandler } from './transport/member-streams.ts'
 import { addPunchedCarrier } from './transport/punched-network.ts'
 import { createTransport } from './transport/web-socket-transport.ts'
@@ -104,6 +106,7 @@ export async function startNode(
     await node.start()
     return node
   } catch (error) {
+    if (error instanceof StorageError) error.message = withRemedy(error, nodeDisk, directory.path)
     await directory.lock.release()
     throw error
   }
@@ -285,9 +288,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       dashboard: url.replace(/^ws/, 'http'),
       data: this.#directory.path,
     })
-    this.#transport.start(guardedEvents(this.#runtime, this.#guard))
-    this.#startDiscovery()
     this.#startClock()
+    this.#runtime.whenStartCounted(() => {
+      if (this.#stopping !== null) return
+      this.#transport.start(guardedEvents(this.#runtime, this.#guard))
+      this.#startDiscovery()
+    })
   }
 
   /** Hands leadership over, flushes, closes links; idempotent, within 5 s. */
@@ -326,8 +332,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #fail(code: string, message: string): void {
     if (this.#failure !== null) return
     if (code === 'left') return this.#leave()
-    this.#failure = { code: 1, reason: `${code}: ${message}` }
-    this.#log('error', 'node.failed', { code, reason: message })
+    const reason = withRemedy({ code, message }, nodeDisk, this.directory)
+    this.#failure = { code: 1, reason: `${code}: ${reason}` }
+    this.#log('error', 'node.failed', { code, reason })
     void this.stop()
   }
 
@@ -348,7 +355,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   /** The removal that this node has asked for is committed: its slot may be used blank from now on. */
   #leave(): void {
-    markLeft(nodeDisk, this.#directory.path)
+    this.#runtime.sideFiles.write('the mark of leaving', () => markLeft(nodeDisk, this.directory))
     this.#log('info', 'node.left', {})
     void this.stop()
   }
@@ -464,6 +471,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       writeToken: this.#tokens().tokens.write,
       discoveryKey: toHex(this.#derived.discoveryKey),
       log: this.#log,
+      sideFiles: this.#runtime.sideFiles,
     })
   }
 

@@ -55,6 +55,9 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   'forbidden-origin': EXIT.unauthorised,
 }
 
+const AFTER_DAMAGE =
+  'Use the data of another member or a backup, or keep the intact part with: raft-p2p recover --salvage'
+
 /** What to try next, where the failure does not say it itself. */
 const HINT_OF_CODE: Readonly<Record<string, string>> = {
   'no-leader': 'See which members are missing with: raft-p2p status',
@@ -72,9 +75,9 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   'too-large': 'Split it, or raise the limit of every node: --max-value, --max-key or --max-steps',
   locked: 'Stop the node that uses it with: raft-p2p stop',
   'port-in-use': 'Name another port with --listen, or leave --listen out to take a free one',
-  'corrupt-log': 'Restore the file, or enter again as a new member with: raft-p2p rejoin',
-  'corrupt-snapshot': 'Restore the directory, or enter again as a new member with: raft-p2p rejoin',
-  'storage-lost': 'Restore the directory, or enter again as a new member with: raft-p2p rejoin',
+  'corrupt-log': AFTER_DAMAGE,
+  'corrupt-snapshot': AFTER_DAMAGE,
+  'storage-lost': AFTER_DAMAGE,
   'disk-full': 'Make room on the disk, then try again',
   'wrong-cluster': 'Compare the cluster ids with: raft-p2p status',
 }

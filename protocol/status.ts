@@ -66,6 +66,8 @@ export interface NodeStatus {
     MemberStatus,
     'nodeId' | 'name' | 'url' | 'carrier' | 'relay'
   >[]
+  /** Present while this node, or the member that it waits at, reaches no majority. Absent on older nodes. */
+  readonly lostQuorum?: LostQuorum
   /** The alarms that stand on this node. */
   readonly alarms: readonly Alarm[]
   /** Of this node and of each member that it has a link to. Absent on a simulated node. */
@@ -76,6 +78,20 @@ export interface NodeStatus {
   readonly electionMs?: number | undefined
   /** Since this node started. */
   readonly uptimeMs: number
+}
+
+/** Why a majority of the voters is not there. Nodes are given by their names. */
+export interface LostQuorum {
+  /** Voters whose machines run a new node with an empty disk. */
+  readonly lostDisks: readonly string[]
+  /** The other voters without a link. */
+  readonly missing: readonly string[]
+  /** Further nodes that wait for admission. */
+  readonly waiting: readonly string[]
+  /** There is no majority without the lost disks. */
+  readonly isFinal: boolean
+  /** The linked member with the longest log; null when that is unknown. */
+  readonly survivor: string | null
 }
 
 /** As the DHT shows it. */
@@ -121,6 +137,12 @@ export interface MemberReport extends Load {
   readonly appliedIndex: number
   /** How long it has applied nothing, although its leader has committed more. */
   readonly stalledMs: number
+  /** The term and index of the last entry of its log. Absent on older nodes. */
+  readonly lastEntry?: { readonly term: number; readonly index: number } | undefined
+  /** Its log has met a full disk. Absent on older nodes, where the alarm `disk-full` says so. */
+  readonly isLogFull?: boolean | undefined
+  /** Of a leader: the linked members that lack an entry which was committed two seconds ago. Absent on older nodes. */
+  readonly behind?: readonly MemberBehind[] | undefined
   /** The members that it has no link to. */
   readonly missingLinks: readonly MissingLink[]
   /** Its own alarms, eight at most. */
@@ -131,6 +153,17 @@ export interface MemberReport extends Load {
   readonly freeBytes: number | null
   /** How many clients are connected to it. */
   readonly clients: number
+}
+
+export interface MemberBehind {
+  /** The member that is behind. */
+  readonly memberId: number
+  /** Of the entries and the snapshot that it still needs. */
+  readonly bytes: number
+  /** How fast it got them in the last twenty seconds. */
+  readonly bytesPerSecond: number
+  /** Frames for it wait at the leader: the line is the limit, and not the member. */
+  readonly isLineBusy: boolean
 }
 
 export interface Load {

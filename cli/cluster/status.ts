@@ -3,6 +3,7 @@
 import type { NodeStatus } from '../../client/client.ts'
 import { CommandError, EXIT } from '../../protocol/command-error.ts'
 import { admitCommand, awaitsAdmission, diagnose } from '../../protocol/diagnosis/diagnosis.ts'
+import { lostQuorumText } from '../../protocol/diagnosis/lost-disks.ts'
 import { linkText } from '../../protocol/diagnosis/reach.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
@@ -62,7 +63,8 @@ function refuseOutsider(status: NodeStatus): void {
   throw new CommandError('not-founded', waitingText(status), hint)
 }
 
-function waitingText({ name, nodeId }: NodeStatus): string {
+function waitingText({ name, nodeId, lostQuorum }: NodeStatus): string {
+  if (lostQuorum !== undefined) return `${name} waits for admission. ${lostQuorumText(lostQuorum)}`
   return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: ${admitCommand(nodeId)}`
 }
 

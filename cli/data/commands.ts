@@ -22,6 +22,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
     flags: {
       ...DATA,
       'confirm DIGITS': 'confirm with the first 8 digits of the old clusterId',
+      salvage: 'keep the intact part of a damaged directory; shows first what is lost',
       ...REVISIONS,
       ...MACHINE,
       ...TOPIC,

@@ -1,6 +1,6 @@
 /**
  * `raft-p2p recover`: after a lost quorum, on one node that is not running: a new cluster with the data of this node, which leads it
- * alone (docs/operating/recover.md). It also imports a directory of the preview. The old data is archived, never deleted.
+ * alone (docs/operating/recover.md). It also imports a directory of the preview, and salvages a damaged one. The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { LIMITS } from '../../node/options/config.ts'
@@ -13,11 +13,20 @@ import { type IdentityRecord, LOG_FOLDER, readIdentity } from '../../node/storag
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshot-folder.ts'
 import { openWal } from '../../node/storage/wal.ts'
-import { CommandError, type Invocation, type Run, report } from '../command.ts'
+import {
+  CommandError,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
 import { confirm } from '../output/confirm.ts'
 import { inStoppedNode, joinCommand } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
+import { type Salvaged, salvage } from './salvage.ts'
 
 /** The digits of the old clusterId that are typed as confirmation. */
 const DIGITS = 8
@@ -40,14 +49,12 @@ export const recover: Run = (invocation) =>
       const identity = readIdentity(nodeDisk, path)
       return reportNew(invocation, path, identity?.clusterId ?? '', null)
     }
-    const identity = readIdentity(nodeDisk, path)
-    if (identity === null || identity.clusterId === null) {
-      throw belongsNowhere(path)
-    }
-    const { clusterId } = identity
     const isPreview = isPreviewDirectory(nodeDisk, path)
-    const old = await (isPreview ? importedStateOf : stateOf)(invocation, path, identity, clusterId)
-    const what = [summary(clusterId, old), ...(isPreview ? IMPORT_WARNING : WARNING)]
+    const isSalvage = switchFlag(invocation, 'salvage')
+    if (isSalvage && isPreview) throw new UsageError('--salvage cannot read data of the preview')
+    const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
+    const clusterId = identity.clusterId ?? old.record.clusterId
+    const what = [summary(clusterId, old), ...loss]
     await confirm(invocation, { word: clusterId.slice(0, DIGITS), what })
     const made = await reseed(
       {
@@ -62,8 +69,18 @@ export const recover: Run = (invocation) =>
       old,
     )
     warnOfClock(invocation, made)
+    if (isSalvage) warn(invocation.io, loss[0] ?? '')
     return reportNew(invocation, path, made.record.clusterId, made)
   })
+
+async function readWhole(invocation: Invocation, path: string): Promise<Salvaged> {
+  const identity = readIdentity(nodeDisk, path)
+  if (identity === null || identity.clusterId === null) throw belongsNowhere(path)
+  const isPreview = isPreviewDirectory(nodeDisk, path)
+  const read = isPreview ? importedStateOf : stateOf
+  const old = await read(invocation, path, identity, identity.clusterId)
+  return { identity, old, loss: isPreview ? IMPORT_WARNING : WARNING }
+}
 
 function belongsNowhere(path: string): CommandError {
   return new CommandError(

@@ -3,6 +3,7 @@
  * signals and the end of the process; the node itself is node.ts.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { logReading, type SettledTopic, settleTopic } from '../../node/local/settle-topic.ts'
 import {
   LIMITS,
@@ -42,6 +43,7 @@ import { tuneV8 } from './v8-flags.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
 const SHELL_CALL_MS = 10_000
+const ROOM_MS = 1000
 
 export const join: Run = async (invocation) => {
   const { io, json } = invocation
@@ -133,7 +135,9 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   }
   await loadNativeCode()
   const { startNode } = await import('../../node/local-node.ts')
-  const starting = ownMachine(options, log).then((machine) => startNode(options, { log, machine }))
+  const starting = ownMachine(options, log).then((machine) =>
+    whenRoom(log, () => startNode(options, { log, machine })),
+  )
   // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
   const node = await Promise.race([starting, ending.ended])
   if (!('stop' in node)) {
@@ -145,7 +149,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
     node.beforeStop = serveBeside({ directory: node.directory, listen, flags: functionFlags, log })
   }
-  if (options.stayLeft) markWhenLeft(node)
+  if (options.stayLeft) markWhenLeft(node, log)
   if (story !== null) {
     node.once('ready', async () => {
       const flags = await flagsToReach(node.directory, invocation.io)
@@ -161,6 +165,21 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
   if (options.stayLeft) await idleIfLeft(node.directory, log)
   return code
+}
+
+/** A service that ends on a full disk is soon given up by its supervisor, and stays down when there is room again. */
+async function whenRoom<T>(log: Log, start: () => Promise<T>): Promise<T> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await start()
+    } catch (error) {
+      const { code, message } = failureOf(error)
+      if (code !== 'disk-full') throw error
+      const alarm = { kind: code, detail: `${message} The node starts when there is room.` }
+      if (attempt === 0) log('error', 'alarm.raised', { ...alarm, since: new Date().toISOString() })
+    }
+    await sleep(ROOM_MS)
+  }
 }
 
 /** The data directory has the admin token, so the shell may do all that its help lists. */

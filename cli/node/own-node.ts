@@ -1,6 +1,7 @@
 /** `stop`, `leave` and `rejoin`: what ends the node of this machine, or its place in the cluster. Data is archived, never deleted. */
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
+import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import {
   archive,
@@ -11,7 +12,7 @@ import {
 import { isLocked } from '../../node/storage/lock.ts'
 import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { withHint } from '../cluster/changes.ts'
-import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
+import { CommandError, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
 import { localNodes } from '../connect/find-cluster.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
@@ -23,6 +24,8 @@ const STATUS_MS_MAX = 1000
 const STOP_MS_MAX = 10_000
 const LEAVE_MS_MAX = 15_000
 const POLL_MS = 25
+const LAST_COPY =
+  'This node is the only member of its cluster, so no other node has its data. Its next start has no keys.'
 
 /** Stops the node and waits until it has ended. Its data stays as it is. */
 export const stop: Run = async (invocation) => {
@@ -128,11 +131,13 @@ async function archiveLeft({ path }: NodeDirectory): Promise<string> {
 /** Archives the data of a stopped node, so that its next start is blank and enters as a new member. */
 export const rejoin: Run = (invocation) =>
   inStoppedNode(invocation, nothingArchived, async (path) => {
+    const identity = identityOf(path)
+    const isLastCopy = identity !== null && isOnlyMember(identity)
     await confirmOnTerminal(invocation, [
-      `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, gives up its place in its cluster. Its data is archived in the same directory.`,
-      'Its next start enters as a new member, without that data.',
+      `${identity?.name ?? 'The node'}, the node of ${path}, gives up its place in its cluster. Its data is archived in the same directory.`,
+      isLastCopy ? LAST_COPY : 'Its next start enters as a new member, without that data.',
     ])
-    const clusterId = identityOf(path)?.clusterId ?? null
+    const clusterId = identity?.clusterId ?? null
     const isPreview = isPreviewDirectory(nodeDisk, path)
     const archived = archive(nodeDisk, path)
     if (isPreview) {
@@ -140,6 +145,13 @@ export const rejoin: Run = (invocation) =>
         `The data of ${path}, written by the preview, now lies in ${archived}.`,
         `Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
         `If no node has imported it yet: ${importCommand(archived)}`,
+      ])
+    }
+    if (isLastCopy) {
+      warn(invocation.io, `${LAST_COPY} To use the data again: ${salvageCommand(archived)}`)
+      return report(invocation, { data: path, archived, clusterId }, [
+        `The data of ${path} now lies in ${archived}.`,
+        `Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
       ])
     }
     // An invite, because a blank node with the bare topic could help to found a second cluster.

@@ -15,10 +15,15 @@ function markIn(directory: string): string {
 }
 
 /** The mark is written while the node still holds its directory. */
-export function markWhenLeft(node: LocalNode): void {
+export function markWhenLeft(node: LocalNode, log: Log): void {
   const { beforeStop, directory } = node
   node.beforeStop = () => {
-    if (hasLeft(nodeDisk, directory)) nodeDisk.replace(markIn(directory), new Uint8Array(0))
+    try {
+      if (hasLeft(nodeDisk, directory)) nodeDisk.replace(markIn(directory), new Uint8Array(0))
+    } catch (error) {
+      const reason = (error as Error).message
+      log('warn', 'file.not-written', { name: 'the mark of --stay-left', reason })
+    }
     return beforeStop()
   }
 }

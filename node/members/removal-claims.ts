@@ -31,12 +31,8 @@ export class RemovalClaims {
     }
   }
 
-  isBelieved({ incoming, outgoing }: Quorum, self: PeerId): boolean {
-    const halves = [incoming, outgoing].filter((half) => half.length > 0)
-    return (
-      halves.some((half) => this.#confirmed(half) > 0) &&
-      halves.every((half) => this.#confirmed(half) >= needed(half, self))
-    )
+  isBelieved(quorum: Quorum, self: PeerId): boolean {
+    return isConfirmed(quorum, self, (voter) => this.#claims.has(voter))
   }
 
   /** What an operator must look at, or null. */
@@ -52,6 +48,19 @@ export class RemovalClaims {
   #confirmed(voters: readonly PeerId[]): number {
     return voters.filter((voter) => this.#claims.has(voter)).length
   }
+}
+
+/** Whether enough voters say the same about this node. */
+export function isConfirmed(
+  { incoming, outgoing }: Quorum,
+  self: PeerId,
+  confirms: (voter: PeerId) => boolean,
+): boolean {
+  const halves = [incoming, outgoing].filter((half) => half.length > 0)
+  return (
+    halves.some((half) => half.some(confirms)) &&
+    halves.every((half) => half.filter(confirms).length >= needed(half, self))
+  )
 }
 
 /** This node does not confirm its own removal. Of two voters, the other one is enough. */

@@ -1,12 +1,14 @@
 /**
  * What a node leaves for the commands of its own user: its address and the admin token in its data directory (0600), and, for a
- * directory that `--data` named, a record of where that is. A failure here must never prevent the start of the node.
+ * directory that `--data` named, a record of where that is. A failure here must never end the node.
  */
 import { isWildcard, LOOPBACK, urlOf } from '../../discovery/addresses.ts'
+import type { SideFiles } from '../runtime/side-files.ts'
 import { type DataDirectory, dataRoot, type Endpoint, writeEndpoint } from '../storage/directory.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
 import { recordDirectory } from '../storage/local-nodes.ts'
 import { nodeDisk } from '../storage/node-disk.ts'
+import { StorageError } from '../storage/storage.ts'
 import type { Log } from './log.ts'
 import { ownPidNamespace } from './pid-namespace.ts'
 
@@ -15,28 +17,29 @@ export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
   /** Hex. */
   readonly discoveryKey: string
   readonly log: Log
+  readonly sideFiles: Pick<SideFiles, 'write'>
 }
 
 export function leaveEndpoint({ path, slot }: DataDirectory, left: LocalEndpoint): void {
-  const { listener, discoveryKey, log, ...endpoint } = left
+  const { listener, discoveryKey, log, sideFiles, ...endpoint } = left
   const host = isWildcard(listener.host) ? LOOPBACK : listener.host
   const scheme = endpoint.fingerprint === undefined ? 'ws' : 'wss'
   const url = urlOf({ host, port: listener.port }, scheme)
   const pidNamespace = ownPidNamespace()
-  writeEndpoint(nodeDisk, path, {
-    url,
-    pid: process.pid,
-    ...(pidNamespace && { pidNamespace }),
-    ...endpoint,
-  })
+  const own = { url, pid: process.pid, ...(pidNamespace && { pidNamespace }), ...endpoint }
+  sideFiles.write('endpoint.json', () => writeEndpoint(nodeDisk, path, own))
   if (slot !== null) return
-  try {
-    recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })
-  } catch (error) {
-    // A service may have no home folder, or one that it cannot write.
-    const detail = `commands find this node only with --data ${path}`
-    log('info', 'node.not-recorded', { detail, reason: (error as Error).message })
+  const record = (): void => {
+    try {
+      recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })
+    } catch (error) {
+      if (error instanceof StorageError && error.code === 'disk-full') throw error
+      // A service may have no home folder, or one that it cannot write.
+      const detail = `commands find this node only with --data ${path}`
+      log('info', 'node.not-recorded', { detail, reason: (error as Error).message })
+    }
   }
+  sideFiles.write('the record of the data directory', record, { isElsewhere: true })
 }
 
 /** The port of this node's last address that the members know. Null when they know none. */

@@ -2,11 +2,15 @@
 
 import type { Replica } from '../replica/replica.ts'
 import type { Alarm } from '../service.ts'
+import type { Identity } from '../storage/identity.ts'
 import { limitAlarms } from './limit-alarms.ts'
 
 const DISK_SLOW =
   'The disk has not confirmed a write for longer than an election timeout. Until it does this node stores nothing, votes for no leader ' +
   'and cannot lead. Look at the disk, and at what else writes to it.'
+
+const START_PENDING =
+  'The disk has no room to record this start, and peers must not meet an unrecorded one. The node links to them as soon as there is room.'
 
 export class Alarms {
   /** Alarms about refused peers. */
@@ -26,6 +30,7 @@ export class Alarms {
   tick(
     parts: {
       readonly nowMs: () => number
+      readonly identity?: Pick<Identity, 'isStartPending'>
       readonly certificateProblem?: () => string | null
       readonly clientsShare?: () => number
     },
@@ -33,6 +38,7 @@ export class Alarms {
   ): void {
     this.refusals.tick(parts.nowMs())
     this.show('certificate', parts.certificateProblem?.() ?? null)
+    this.show('start-pending', parts.identity?.isStartPending === true ? START_PENDING : null)
     this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
     const stands = (kind: string) => this.#raised.has(kind)
     for (const [kind, detail] of limitAlarms(replica, parts.clientsShare?.() ?? 0, stands)) {
@@ -47,6 +53,11 @@ export class Alarms {
   regressed(fields: Readonly<Record<string, unknown>>): void {
     this.#regressed = fields.member
     this.raise('restored-copy', restoredCopy(fields))
+  }
+
+  /** Why this node makes no links; null when it does. */
+  get whyUnlinked(): string | null {
+    return (this.#raised.get('refused-copy') ?? this.#raised.get('start-pending'))?.detail ?? null
   }
 
   get list(): readonly Alarm[] {

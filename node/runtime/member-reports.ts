@@ -4,16 +4,19 @@
  * anything: a member may be wrong about itself.
  */
 
+import type { Load } from '../../protocol/status.ts'
 import type { PeerFrame } from '../frames.ts'
 import { AUTOPILOT_ALARMS } from '../members/autopilot.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { MEMBERS_MAX } from '../raft/configuration.ts'
 import {
   type Checked,
+  flag,
   integer,
   listOf,
   objectOf,
   oneOf,
+  optional,
   orNull,
   type Shape,
   text,
@@ -22,6 +25,7 @@ import { type Member, type MemberId, type PeerId, peerIdOf } from '../raft/types
 import type { Replica } from '../replica/replica.ts'
 import type { DialFailure, MemberReport } from '../service.ts'
 import type { Alarms } from './alarms.ts'
+import { CatchUp, type CatchUpParts } from './catch-up.ts'
 import type { PeerBook } from './peer-book.ts'
 
 /** A member reports once a second, and less often when it has more than ten peers. */
@@ -44,12 +48,22 @@ const isMissingLink = objectOf({
   forMs: integer(0),
   dial: orNull(oneOf<DialFailure>(['refused', 'silent', 'unreachable'])),
 })
+const isEntryId = objectOf({ term: integer(0), index: integer(0) })
+const isBehind = objectOf({
+  memberId: integer(1),
+  bytes: amount,
+  bytesPerSecond: amount,
+  isLineBusy: flag,
+})
 const isSentReport = objectOf({
   /** The sender's time of day, since 1970. */
   timeMs: integer(0),
   leaderId: orNull(integer(1)),
   appliedIndex: integer(0),
   stalledMs: integer(0),
+  lastEntry: optional(isEntryId),
+  isLogFull: optional(flag),
+  behind: optional(listOf(isBehind, MEMBERS_MAX)),
   missingLinks: listOf(isMissingLink, MEMBERS_MAX),
   alarms: listOf(isAlarm, ALARMS_MAX),
   directory: text(TEXT_CHARS_MAX),
@@ -68,6 +82,8 @@ export function decodeReport(body: Uint8Array): SentReport | null {
   if (!isSentReport(report)) return null
   return {
     ...isSentReport.pick(report),
+    ...(report.lastEntry && { lastEntry: isEntryId.pick(report.lastEntry) }),
+    ...(report.behind && { behind: report.behind.map(isBehind.pick) }),
     missingLinks: report.missingLinks.map(isMissingLink.pick),
     alarms: report.alarms.map(isAlarm.pick),
     fsync: report.fsync && isDurations.pick(report.fsync),
@@ -78,10 +94,7 @@ export function decodeReport(body: Uint8Array): SentReport | null {
 /** What only a node on a real machine knows. */
 export interface Gauges {
   /** Called once for each report. */
-  readonly sample: () => Omit<
-    SentReport,
-    'timeMs' | 'leaderId' | 'appliedIndex' | 'stalledMs' | 'missingLinks' | 'alarms'
-  >
+  readonly sample: () => Load & Pick<SentReport, 'directory' | 'freeBytes' | 'clients'>
   readonly dialFailure: (url: string, withinMs: number) => DialFailure | null
 }
 
@@ -93,6 +106,8 @@ export interface MemberReportsParts {
   readonly wallClock: () => Date
   /** Grows while a snapshot arrives: that is progress, although no entry is applied. */
   readonly snapshotBytes: () => number
+  readonly transferTo: CatchUpParts['transferTo']
+  readonly isLogFull: () => boolean
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
 }
 
@@ -104,16 +119,19 @@ interface Heard {
 
 export class MemberReports {
   readonly #parts: MemberReportsParts
+  readonly #catchUp: CatchUp
   /** The newest report of each member, this node included. */
   readonly #heard = new Map<MemberId, Heard>()
   #unlinkedSinceMs: ReadonlyMap<MemberId, number> = new Map()
   /** How far this node had come when it last made progress or had nothing to do. */
-  #progress = { appliedIndex: -1, snapshotBytes: 0, atMs: 0 }
+  #progress = { appliedIndex: -1, snapshotBytes: 0, parts: 0, atMs: 0 }
   #pauseMs = PAUSE_MS_MIN
   #dueMs = 0
 
   constructor(parts: MemberReportsParts) {
     this.#parts = parts
+    const { peers, transferTo } = parts
+    this.#catchUp = new CatchUp({ linkTo: (peer) => peers.linkTo(peer), transferTo })
   }
 
   get list(): readonly MemberReport[] {
@@ -179,6 +197,9 @@ export class MemberReports {
       leaderId: leader === null ? null : (replica.memberOf(leader)?.memberId ?? null),
       appliedIndex: log.appliedIndex,
       stalledMs: this.#stalledMs(replica, nowMs),
+      lastEntry: { term: log.lastTerm, index: log.lastIndex },
+      isLogFull: this.#parts.isLogFull(),
+      behind: this.#catchUp.sample(replica, nowMs),
       missingLinks: others.flatMap((member) => {
         const sinceMs = this.#unlinkedSinceMs.get(member.memberId)
         if (sinceMs === undefined) return []
@@ -197,11 +218,16 @@ export class MemberReports {
   #stalledMs({ raft, view }: Replica, nowMs: number): number {
     const { appliedIndex } = raft.log
     const snapshotBytes = this.#parts.snapshotBytes()
+    // On a slow line a single large entry takes many seconds.
+    const parts = this.#parts.peers.linkTo(raft.leader ?? '')?.receivedParts ?? 0
     const before = this.#progress
-    const hasMoved = appliedIndex !== before.appliedIndex || snapshotBytes !== before.snapshotBytes
+    const hasMoved =
+      appliedIndex !== before.appliedIndex ||
+      snapshotBytes !== before.snapshotBytes ||
+      parts > before.parts
     if (hasMoved || appliedIndex >= (view?.commitIndex ?? 0)) {
-      this.#progress = { appliedIndex, snapshotBytes, atMs: nowMs }
-    }
+      this.#progress = { appliedIndex, snapshotBytes, parts, atMs: nowMs }
+    } else this.#progress.parts = parts
     return Math.round(nowMs - this.#progress.atMs)
   }
 }

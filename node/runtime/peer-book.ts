@@ -12,6 +12,7 @@ import {
 } from '../raft/types.ts'
 import type { Identity } from '../storage/identity.ts'
 import type { Link, Transport } from '../transport/transport.ts'
+import type { SideFiles } from './side-files.ts'
 
 /** After these reasons the peer may still be alive. A missing pong is not among them, though this node closes that link too. */
 export const CLOSED_BY_US: ReadonlySet<string> = new Set([
@@ -103,12 +104,12 @@ export interface MemberMemoryParts {
   readonly transport: Transport
   readonly peers: PeerBook
   readonly urls: () => readonly string[]
-  readonly failed: (reason: string) => void
+  readonly sideFiles: Pick<SideFiles, 'write'>
 }
 
 /**
  * Keeps the committed members and their addresses in the identity file, so that a formed cluster restarts without any discovery,
- * and has the transport keep links to them. When the file cannot be written only convenience is lost: the log knows the members.
+ * and has the transport keep links to them. Until the file can be written only convenience is lost: the log knows the members.
  */
 export class MemberMemory {
   readonly #parts: MemberMemoryParts
@@ -119,7 +120,7 @@ export class MemberMemory {
 
   remember(record: ConfigurationRecord | null): void {
     if (record === null) return
-    const { self, identity, peers, urls, failed } = this.#parts
+    const { self, identity, peers, urls, sideFiles } = this.#parts
     const own = peerIdOf(self)
     const members = peers
       .withUrls(record.configuration.members)
@@ -127,21 +128,17 @@ export class MemberMemory {
         peerIdOf(member) === own ? { ...member, urls: urls().slice(0, URLS_MAX) } : member,
       )
     const memberId = members.find((member) => peerIdOf(member) === own)?.memberId ?? null
-    const known = JSON.stringify([identity.record.members, identity.record.memberId])
-    if (known !== JSON.stringify([members, memberId])) {
-      try {
-        identity.update({ members, memberId })
-      } catch (error) {
-        failed((error as Error).message)
-      }
-    }
-    this.keep()
+    sideFiles.write('the list of members', () => {
+      const known = JSON.stringify([identity.record.members, identity.record.memberId])
+      if (known !== JSON.stringify([members, memberId])) identity.update({ members, memberId })
+    })
+    this.keep(members)
   }
 
   /** The transport dials these nodes again whenever a link ends. */
-  keep(): void {
-    const { self, identity, transport, peers } = this.#parts
-    const others = identity.record.members.filter((member) => member.nodeKey !== self.nodeKey)
+  keep(members: readonly Member[] = this.#parts.identity.record.members): void {
+    const { self, transport, peers } = this.#parts
+    const others = members.filter((member) => member.nodeKey !== self.nodeKey)
     transport.keep(
       others.map((member) => ({ nodeKey: member.nodeKey, urls: peers.urlsOf(member) })),
     )

@@ -4,6 +4,8 @@
  * debug only. Part of the runtime; it decides nothing about consensus.
  */
 
+import { lostQuorumText } from '../../protocol/diagnosis/lost-disks.ts'
+import type { LostQuorum } from '../../protocol/status.ts'
 import { tickMsFor } from '../options/config.ts'
 import { mark } from '../raft/marks.ts'
 import { majority, voteResult } from '../raft/quorum.ts'
@@ -41,10 +43,19 @@ const ELECTION_EVENTS: ReadonlySet<string> = new Set([
   'role.changed',
 ])
 
+export interface QuorumWatchParts {
+  readonly alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
+  readonly peers: Pick<PeerBook, 'linkTo'>
+  readonly describe: (replica: Replica) => LostQuorum
+}
+
 export class QuorumWatch {
+  /** Null while this node reaches a majority, or may soon. */
+  lost: LostQuorum | null = null
   readonly #options: QuorumWatchOptions
   readonly #alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
   readonly #peers: Pick<PeerBook, 'linkTo'>
+  readonly #describeLost: QuorumWatchParts['describe']
   readonly #startedAt: Date
   /** When the last link to a peer ended. */
   readonly #lastSeen = new Map<PeerId, Date>()
@@ -58,16 +69,11 @@ export class QuorumWatch {
   #ticksLeaderless = 0
   #raised: { readonly kind: 'no-quorum' | 'no-leader'; readonly since: Date } | null = null
 
-  constructor(
-    options: QuorumWatchOptions,
-    shown: {
-      readonly alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
-      readonly peers: Pick<PeerBook, 'linkTo'>
-    },
-  ) {
+  constructor(options: QuorumWatchOptions, shown: QuorumWatchParts) {
     this.#options = options
     this.#alarms = shown.alarms
     this.#peers = shown.peers
+    this.#describeLost = shown.describe
     this.#startedAt = options.wallClock()
     this.#withoutQuorumSince = this.#startedAt
   }
@@ -76,7 +82,7 @@ export class QuorumWatch {
     this.#lastSeen.set(peer, this.#options.wallClock())
   }
 
-  /** Once a tick. Null: this node takes part in no cluster yet. `reach` knows whether routers may keep the missing voters away. */
+  /** Once a tick. Null: this node takes part in no cluster yet. `reach` may know what keeps the missing voters away. */
   tick(replica: Replica | null, reach: { readonly cause: string | null } | null = null): void {
     if (replica === null || replica.raft.tracker.voters.length === 0) return
     const { leader, tracker, self } = replica.raft
@@ -84,19 +90,22 @@ export class QuorumWatch {
     const isReached = voteResult(tracker.quorum, reaches) === 'won'
     this.#count(isReached, leader !== null)
     if (leader !== null) {
-      replica.quorumLost = null
+      replica.quorumLost = this.lost = null
       return this.#clearAlarm()
     }
     const patience = this.#wasReached ? PATIENCE : PATIENCE_AT_START
     const isLost = !isReached && this.#ticksWithoutQuorum >= this.#ticksOf(patience)
-    const cause = isLost ? (reach?.cause ?? null) : null
+    this.lost = isLost ? this.#describeLost(replica) : null
+    const disks = this.lost?.lostDisks.length ? lostQuorumText(this.lost) : null
+    const cause = isLost ? (disks ?? reach?.cause ?? null) : null
     // The fate of the request follows it, after a semicolon.
     const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
     replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : null
     if (isLost)
       this.#raise(
         'no-quorum',
-        `${this.#describe(replica, reaches)} ${cause === null ? WHAT_TO_DO : `${cause} ${IF_STOPPED}`}`,
+        disks ??
+          `${this.#describe(replica, reaches)} ${cause === null ? WHAT_TO_DO : `${cause} ${IF_STOPPED}`}`,
         this.#withoutQuorumSince,
       )
     else if (isReached && this.#ticksLeaderless >= this.#ticksOf(PATIENCE_WITHOUT_LEADER)) {

@@ -50,7 +50,7 @@ import type { ChangeHistory } from '../state/machine.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
 import { noteFeatureLevel } from '../storage/identity.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
-import type { Link, PeerFrame, TransportEvents } from '../transport/transport.ts'
+import type { Link, PeerFrame, Refusal, TransportEvents } from '../transport/transport.ts'
 import { Admission } from './admission.ts'
 import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
@@ -58,19 +58,23 @@ import { heartbeatIn } from './held-appends.ts'
 import { LeaderContact } from './leader-contact.ts'
 import { LeaderNews } from './leader-news.ts'
 import { LogLoader } from './log-loader.ts'
+import { describeLostQuorum, LostQuorumNews } from './lost-quorum.ts'
 import { MemberReports } from './member-reports.ts'
 import { MemberVerbs } from './member-verbs.ts'
 import { OpenRequests } from './open-requests.ts'
 import { otherMachineIn } from './other-machine.ts'
 import { Outbox } from './outbox.ts'
+import { OwnCopy } from './own-copy.ts'
 import type { RuntimeLimits, RuntimeParts } from './parts.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
 import { QuorumWatch } from './quorum-watch.ts'
 import { ReachWatch } from './reach-watch.ts'
 import { appliedOptions, replicaOptions } from './replica-options.ts'
+import { SideFiles } from './side-files.ts'
 import { buildStatus, type StatusParts, whyNotReady } from './status.ts'
 
 export class Runtime implements Service, TransportEvents {
+  readonly sideFiles: SideFiles
   readonly #parts: RuntimeParts
   readonly #self: PeerIdentity
   readonly #founding: FoundingDriver
@@ -84,6 +88,8 @@ export class Runtime implements Service, TransportEvents {
   readonly #verbs: MemberVerbs
   readonly #leaderNews: LeaderNews
   readonly #quorum: QuorumWatch
+  readonly #quorumNews: LostQuorumNews
+  readonly #copy: OwnCopy
   readonly #reports: MemberReports | null
   readonly #reach: ReachWatch | null
   readonly #startedMs: number
@@ -100,6 +106,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #turns = new TurnWaits()
   /** Of the last heartbeat that came. */
   #readRound = 0
+  #isLogFull = false
   #draining = false
   #cancelWake = (): void => {}
   #closed = false
@@ -120,7 +127,18 @@ export class Runtime implements Service, TransportEvents {
       now: parts.wallClock,
     })
     this.#leaderAlarms = new Alarms({ announce: () => {}, now: parts.wallClock })
-    this.#quorum = new QuorumWatch(parts, { alarms: this.#alarms, peers: this.#peers })
+    this.sideFiles = new SideFiles(parts)
+    this.#copy = new OwnCopy({ ...parts, alarms: this.#alarms, sideFiles: this.sideFiles })
+    this.#quorum = new QuorumWatch(parts, {
+      alarms: this.#alarms,
+      peers: this.#peers,
+      describe: (replica) => describeLostQuorum(replica, this.#peers, this.#reports?.list ?? []),
+    })
+    this.#quorumNews = new LostQuorumNews({
+      alarms: this.#alarms,
+      nowMs: parts.nowMs,
+      send: (to, frames) => this.#outbox.send(to, frames),
+    })
     this.#reports = this.#makeReports()
     const { surroundings, nowMs } = parts
     const watched = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
@@ -154,7 +172,7 @@ export class Runtime implements Service, TransportEvents {
       transport: parts.transport,
       peers: this.#peers,
       urls: parts.urls,
-      failed: (reason) => log('warn', 'identity.not-updated', { reason }),
+      sideFiles: this.sideFiles,
     })
     this.#verbs = new MemberVerbs({
       request: (request, answer) => void this.request(request, answer),
@@ -231,9 +249,14 @@ export class Runtime implements Service, TransportEvents {
     this.#snapshots?.tick()
     this.#loader?.tick()
     this.#admission.tick()
+    this.#copy.tick(this.#replica)
+    this.sideFiles.tick()
+    this.#showDiskFull()
     this.#alarms.tick(this.#parts, this.#replica)
     this.#reach?.tick(this.#replica?.committed?.configuration.members ?? [])
-    this.#quorum.tick(this.#replica, this.#reach)
+    const cause = this.#alarms.whyUnlinked
+    this.#quorum.tick(this.#replica, cause === null ? this.#reach : { cause })
+    this.#quorumNews.tick(this.#replica, this.#quorum.lost)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
     this.#turns.tick(elapsedMs)
@@ -241,6 +264,15 @@ export class Runtime implements Service, TransportEvents {
     // No change can come: the clients go to another node.
     if (this.#contact?.refusal) this.#wakePolls()
     this.#wake()
+  }
+
+  /** No peer may hear of a start before it is counted on the disk (rule 39). Unless that is full, `connect` is called at once. */
+  whenStartCounted(connect: () => void): void {
+    const { identity } = this.#parts
+    this.sideFiles.write('the count of starts', () => {
+      if (identity.isStartPending === true) identity.update({})
+      connect()
+    })
   }
 
   /** Every discovery source has searched once; `pendingDials` hints are still being dialled (F9). */
@@ -299,6 +331,8 @@ export class Runtime implements Service, TransportEvents {
     } else if (frame.type === 'stream') {
       this.#parts.streams?.receive(link.hello, frame)
     } else if (frame.type === 'report') {
+      this.#copy.heardFrom(link.hello.nodeKey)
+      this.#quorumNews.hear(this.#replica, frame.body)
       return this.#reports?.hear(this.#replica?.memberOf(peer) ?? null, frame.body)
     } else if (this.#replica !== null && this.#receive(this.#replica, peer, frame)) return
     this.#wake()
@@ -323,11 +357,12 @@ export class Runtime implements Service, TransportEvents {
     this.#greeted(link, this.#peers.noteUrls(link))
   }
 
-  refused(info: Parameters<TransportEvents['refused']>[0]): void {
+  refused(info: Refusal): void {
     const { nodeKey, ...fields } = info
     this.#parts.log('warn', 'link.refused', { ...fields, peer: nodeKey?.slice(0, 8) ?? null })
     this.#alarms.refusals.refused(info, this.#parts.nowMs())
     this.#reach?.refused(info)
+    this.#copy.refused(info)
   }
 
   oversized({ frame, bytes }: Parameters<TransportEvents['oversized']>[0]): void {
@@ -452,6 +487,7 @@ export class Runtime implements Service, TransportEvents {
         founding: this.#founding.status,
         cause: this.#reach?.cause ?? null,
       },
+      this.#quorumNews.heard,
     )
     return { ready: reason === null, reason: reason ?? 'ok' }
   }
@@ -606,12 +642,12 @@ export class Runtime implements Service, TransportEvents {
     const done = (error: StorageError | null): void => {
       if (error === null) {
         this.#parts.meter?.saved(batch)
-        this.#alarms.clear('disk-full')
+        this.#showDiskFull(false)
         replica.saved()
         this.#snapshots?.saved(batch)
         this.#drainUrgent(replica)
       } else if (error.code === 'disk-full') {
-        this.#alarms.raise('disk-full', 'the disk has no room; writes are refused until there is')
+        this.#showDiskFull(true)
         replica.saveFailed()
       } else {
         this.#parts.fatal(error.code, error.message)
@@ -628,6 +664,12 @@ export class Runtime implements Service, TransportEvents {
     }
     this.#parts.meter?.saveBegins()
     this.#logStorage?.save(batch, done, () => replica.saveProgressed())
+  }
+
+  #showDiskFull(isLogFull = this.#isLogFull): void {
+    this.#isLogFull = isLogFull
+    const ofLog = 'the disk has no room; writes are refused until there is'
+    this.#alarms.show('disk-full', isLogFull ? ofLog : this.sideFiles.alarm)
   }
 
   // --- membership -----------------------------------------------------------------------------------------------------
@@ -700,12 +742,15 @@ export class Runtime implements Service, TransportEvents {
       wallClock,
       peers: this.#peers,
       alarms: this.#alarms,
+      transferTo: (peer) => this.#snapshots?.transferTo(peer) ?? null,
+      isLogFull: () => this.#isLogFull,
       snapshotBytes: () => this.#snapshots?.progress.bytes ?? 0,
       send: (to, frames) => this.#outbox.send(to, frames),
     })
   }
 
   #statusParts(): StatusParts {
+    const lostQuorum = this.#quorum.lost ?? this.#quorumNews.heard
     return {
       nodeId: this.#self.nodeKey,
       name: this.#parts.identity.record.name,
@@ -719,6 +764,7 @@ export class Runtime implements Service, TransportEvents {
       replica: this.#replica,
       snapshot: this.#snapshots?.progress ?? null,
       electionMs: this.#electionMs,
+      ...(lostQuorum && { lostQuorum }),
       ...(this.#reach && { network: this.#reach.status }),
       ...this.#parts.shown,
     }

@@ -1,6 +1,8 @@
 /** Builds the object of `GET /v1/status` (docs/reference/http.md). Reads only. */
 
+import { lostQuorumText } from '../../protocol/diagnosis/lost-disks.ts'
 import { unlinkedText } from '../../protocol/diagnosis/reach.ts'
+import type { LostQuorum } from '../../protocol/status.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { type Member, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
@@ -99,8 +101,12 @@ interface Blank extends Pick<StatusParts, 'clusterId'> {
   readonly founding: NonNullable<StatusParts['founding']>
 }
 
-/** Null when this node may serve clients. */
-export function whyNotReady(replica: Replica | Blank): string | null {
+/** Null when this node may serve clients. `lost`: what a member has told this node, which waits for admission. */
+export function whyNotReady(
+  replica: Replica | Blank,
+  lost: LostQuorum | null = null,
+): string | null {
+  if (lost !== null) return `waits for admission. ${lostQuorumText(lost).replace(/\.$/, '')}`
   if ('isLoading' in replica) {
     if (replica.isLoading) return 'loads its snapshot'
     if (replica.clusterId !== null) return 'waits for admission'

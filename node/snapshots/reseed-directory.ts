@@ -5,7 +5,7 @@
 
 import { featureLevelOf } from '../members/feature-level.ts'
 import { archive } from '../storage/directory.ts'
-import type { HostDisk } from '../storage/disk.ts'
+import type { Disk } from '../storage/disk.ts'
 import {
   IDENTITY_FILE,
   type IdentityRecord,
@@ -25,7 +25,7 @@ const WRITING = RESEEDING_FOLDER
 const MOVING = RESEEDED_FOLDER
 
 export interface ReseedParts {
-  readonly disk: HostDisk
+  readonly disk: Disk
   readonly directory: string
   /** The node's identity; its cluster and members are replaced. */
   readonly identity: IdentityRecord
@@ -60,8 +60,9 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
   const { members } = made.record.configuration
   // The pledge stays, because a pledge is never taken back. A bound node never founds again.
   const bound = { clusterId, foundingSet: [nodeKey], how: 'joined' } as const
+  const { isCopy: _, ...kept } = identity
   writeIdentity(disk, work, {
-    ...identity,
+    ...kept,
     founding: { ...identity.founding, seq: identity.founding.seq + 1, bound },
     members,
     clusterId,
@@ -79,7 +80,7 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
  * Whether an earlier attempt was interrupted after all new files were written; `finishReseed` completes it. False when the node was
  * started since: the new files lack what it has acknowledged since.
  */
-export function isReseedOpen(disk: HostDisk, directory: string): boolean {
+export function isReseedOpen(disk: Disk, directory: string): boolean {
   // The identity moves last. Without it the folder is empty.
   if (disk.stat(`${directory}/${MOVING}/${IDENTITY_FILE}`) !== null) return true
   const written = readIdentity(disk, `${directory}/${WRITING}`)
@@ -91,7 +92,7 @@ export function isReseedOpen(disk: HostDisk, directory: string): boolean {
 }
 
 /** Idempotent: continues where an earlier attempt ended. Throws StorageError. */
-export function finishReseed(disk: HostDisk, directory: string): void {
+export function finishReseed(disk: Disk, directory: string): void {
   const moving = `${directory}/${MOVING}`
   if (disk.stat(moving) === null) {
     const isBlank = [IDENTITY_FILE, LOG_FOLDER].every(

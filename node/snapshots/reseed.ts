@@ -56,10 +56,17 @@ export async function readState(
       else done(null, result)
     })
   })
-  const { info = null, applied = new AppliedState(options) } = newest ?? {}
+  return replayOnto(newest ?? { info: null, applied: new AppliedState(options) }, recovered.entries)
+}
+
+/** Applies those of the entries that the snapshot does not cover. Throws StorageError. */
+export function replayOnto(
+  { info, applied }: { readonly info: SnapshotInfo | null; readonly applied: AppliedState },
+  entries: readonly Entry[],
+): OldState {
   let last: EntryId = info === null ? { term: 0, index: 0 } : { term: info.term, index: info.index }
   let payload = info?.configuration.payload ?? null
-  for (const entry of recovered.entries) {
+  for (const entry of entries) {
     if (entry.index <= last.index) continue
     applied.apply(entry)
     if (entry.kind === 'configuration') payload = entry.payload

@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path'
 import { isDraftName } from '../../protocol/files/draft.ts'
 import { decodeJson } from '../../protocol/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../raft/shapes.ts'
-import type { HostDisk } from './disk.ts'
+import type { Disk, HostDisk } from './disk.ts'
 import {
   IDENTITY_FILE,
   LOG_FOLDER,
@@ -249,7 +249,7 @@ export function foreignNames(disk: HostDisk, directory: string, own: readonly st
  * interrupted `recover`, or its new cluster would move in later.
  */
 export function archive(
-  disk: HostDisk,
+  disk: Disk,
   directory: string,
   alongside: readonly string[] = [
     RESEEDING_FOLDER,
@@ -270,7 +270,7 @@ export function archive(
 }
 
 /** 0 when there is none. */
-function lastArchive(disk: HostDisk, directory: string): number {
+function lastArchive(disk: Disk, directory: string): number {
   const numbers = disk
     .list(directory)
     .filter((name) => name.startsWith(ARCHIVE_PREFIX))
@@ -288,7 +288,7 @@ export function isProgramFolder(name: unknown): name is string {
   )
 }
 
-function programFolders(disk: HostDisk, directory: string): string[] {
+function programFolders(disk: Disk, directory: string): string[] {
   const bytes = readSmall(disk, `${directory}/${FOLDERS_FILE}`) ?? NOTHING
   return new TextDecoder().decode(bytes).split('\n').filter(isProgramFolder)
 }
@@ -343,11 +343,11 @@ export function readEndpoint(disk: HostDisk, directory: string): Endpoint | null
   return isEndpoint(value) ? isEndpoint.pick(value) : null
 }
 
-export function removeEndpoint(disk: HostDisk, directory: string): void {
+export function removeEndpoint(disk: Disk, directory: string): void {
   disk.remove(`${directory}/${ENDPOINT_FILE}`)
 }
 
-function readSmall(disk: HostDisk, path: string): Uint8Array | null {
+function readSmall(disk: Disk, path: string): Uint8Array | null {
   const bytes = disk.read(path)
   return bytes === null || bytes.length > SMALL_FILE_BYTES_MAX ? null : bytes
 }

@@ -98,6 +98,8 @@ export interface HostDisk extends Disk {
   moveOntoEmpty(from: string, to: string): 'moved' | 'occupied' | 'vanished'
   /** Removes one file and nothing else; one that is gone is fine. Not durable. */
   unlink(path: string): void
+  /** Removes a directory in one step if it is empty, and else does nothing. Not durable. */
+  removeIfEmpty(path: string): void
   makeSymlink(target: string, path: string): void
   /** `id` tells the file from a copy of it. Null when there is none, or this user may not look. */
   inode(path: string): { readonly id: string; readonly modifiedMs: number } | null

@@ -59,6 +59,8 @@ const FIELDS = {
   removed: flag,
   /** This node has asked to leave. Once it is removed, its next start is blank. */
   leaving: flag,
+  /** A majority of the voters has refused this directory as a copy (own-copy.ts). */
+  isCopy: optional(flag),
   /** The highest feature level that log and snapshots may hold. In the file it is `format`. Absent: 1. */
   featureLevel: optional(isFeatureLevel),
 }
@@ -71,6 +73,8 @@ export type IdentityChange = Partial<
 
 export interface Identity {
   readonly record: IdentityRecord
+  /** The disk had no room to count this start. The next `update` does; until then no peer may be told (rule 39). */
+  readonly isStartPending?: boolean
   /** Durable when it returns; throws StorageError and leaves `record` as it was when it is not. */
   update(change: IdentityChange): void
 }
@@ -97,7 +101,9 @@ export function openIdentity(
   refuseUnfinished(disk, directory, found !== null)
   const base = found ?? blankIdentity(disk, directory, options)
   const identity = new IdentityOnDisk(disk, directory, base)
-  identity.boot(options.name ?? base.name)
+  // An interrupted `recover` compares the boot counters, and a blank node must not found a cluster without looking for one.
+  const mayWait = base.clusterId !== null && disk.stat(`${directory}/${RESEEDING_FOLDER}`) === null
+  identity.boot(options.name ?? base.name, mayWait)
   return identity
 }
 
@@ -111,8 +117,7 @@ export function readIdentity(disk: Disk, directory: string): IdentityRecord | nu
   if (typeof record === 'number') refuseNewerData(record, `The data in ${directory}`)
   throw new StorageError(
     'storage-lost',
-    `The identity in ${path} cannot be used: ${record}. Bring the file back from a backup of the same directory, or ` +
-      'enter as a new member with `raft-p2p rejoin`.',
+    `The identity in ${path} cannot be used: ${record}. Bring the file back from a backup of the same directory if you can.`,
     { path },
   )
 }
@@ -123,6 +128,7 @@ export function noteFeatureLevel(identity: Identity, featureLevel: number): void
 }
 
 class IdentityOnDisk implements Identity {
+  isStartPending = false
   readonly #disk: Disk
   readonly #path: string
   #record: IdentityRecord
@@ -141,13 +147,20 @@ class IdentityOnDisk implements Identity {
     this.#write({ ...this.#record, ...change })
   }
 
-  boot(name: string): void {
-    this.#write({ ...this.#record, name, bootCounter: this.#record.bootCounter + 1 })
+  boot(name: string, mayWait: boolean): void {
+    this.#record = { ...this.#record, name, bootCounter: this.#record.bootCounter + 1 }
+    this.isStartPending = true
+    try {
+      this.update({})
+    } catch (error) {
+      if (!mayWait || (error as StorageError).code !== 'disk-full') throw error
+    }
   }
 
   #write(record: IdentityRecord): void {
     this.#disk.replace(this.#path, encodeIdentity(record))
     this.#record = record
+    this.isStartPending = false
   }
 }
 
@@ -157,7 +170,7 @@ export function writeIdentity(disk: Disk, directory: string, record: IdentityRec
 }
 
 /**
- * Refuses a directory in which `recover` was interrupted. This check comes before the others, because their messages name `rejoin`, which
+ * Refuses a directory in which `recover` was interrupted. This check comes before the others, because their remedy is `rejoin`, which
  * would archive the new cluster.
  */
 function refuseUnfinished(disk: Disk, directory: string, hasIdentity: boolean): void {
@@ -182,8 +195,7 @@ function blankIdentity(
   if (disk.list(log).length > 0) {
     throw new StorageError(
       'storage-lost',
-      `There is a log in ${log}, but no ${IDENTITY_FILE} beside it. A new identity must not take it over: bring the file ` +
-        'back, or archive what is there with `raft-p2p rejoin`.',
+      `There is a log in ${log}, but no ${IDENTITY_FILE} beside it. A new identity must not take it over. Bring the file back if you can.`,
       { path: `${directory}/${IDENTITY_FILE}` },
     )
   }

@@ -136,7 +136,14 @@ async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate |
   const folder = `${LOCK_FOLDER}.${id}`
   // As long as the id: a longer path would need the folder for temporary files sooner.
   const name = `${process.pid}-${id}`.slice(0, id.length)
-  disk.makeEphemeralDirectory(`${place}/${folder}`)
+  try {
+    disk.makeEphemeralDirectory(`${place}/${folder}`)
+  } catch (error) {
+    if ((error as StorageError).code !== 'disk-full') throw error
+    // The empty `lock` of the last holder takes as much room as the new folder.
+    disk.removeIfEmpty(`${place}/${LOCK_FOLDER}`)
+    disk.makeEphemeralDirectory(`${place}/${folder}`)
+  }
   const server = await listenIn(disk, `${place}/${folder}/${name}`).catch((error: Error) => error)
   if ('close' in server) return { folder, name, server }
   const failure = server

@@ -165,6 +165,16 @@ export const nodeDisk: HostDisk = {
     guarded('unlink', target, () => unlessMissing(() => fs.unlinkSync(target), undefined))
   },
 
+  removeIfEmpty(target) {
+    guarded('remove', target, () => {
+      try {
+        fs.rmdirSync(target)
+      } catch (cause) {
+        if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes((cause as Cause).code ?? '')) throw cause
+      }
+    })
+  },
+
   makeSymlink(pointsTo, target) {
     guarded('symlink', target, () => fs.symlinkSync(pointsTo, target))
   },

@@ -177,8 +177,7 @@ function loadSegment(
   if (header.storageId !== storageId) {
     throw new StorageError(
       'storage-lost',
-      `${path} belongs to storage ${header.storageId}, this node's identity to ${storageId}. The log of this node is ` +
-        'lost: `raft-p2p rejoin` archives what is here and enters again as a new member.',
+      `${path} belongs to storage ${header.storageId}, this node's identity to ${storageId}. The log of this node is lost.`,
       { path, offset: 16 },
     )
   }
@@ -223,8 +222,7 @@ function lost(directory: string): StorageError {
   mark('recovery: a lost log is refused')
   return new StorageError(
     'storage-lost',
-    `The log in ${directory} is missing or empty, but this node belongs to a cluster. It must not vote again: bring ` +
-      'the disk back, or enter as a new member with `raft-p2p rejoin`.',
+    `The log in ${directory} is missing or empty, but this node belongs to a cluster. It must not vote again. Bring the disk back if you can.`,
     { path: directory },
   )
 }

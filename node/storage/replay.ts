@@ -170,8 +170,7 @@ export function corrupt(path: string, offset: number, what: string): StorageErro
   mark('recovery: a damaged log is refused')
   return new StorageError(
     'corrupt-log',
-    `The log is damaged at byte ${offset} of ${path}: ${what}. Acknowledged entries may be lost, so this node does not ` +
-      'start. `raft-p2p wal dump` shows the file; `raft-p2p rejoin` archives it and enters again as a new member.',
+    `The log is damaged at byte ${offset} of ${path}: ${what}. Acknowledged entries may be lost, so this node does not start.`,
     { path, offset },
   )
 }

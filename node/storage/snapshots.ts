@@ -126,8 +126,7 @@ export function snapshotFor(
   if (base.index === 0) return null
   throw new StorageError(
     'corrupt-snapshot',
-    `The log starts behind entry ${describe(base)}, and no snapshot here reaches it. The state of this node is lost: ` +
-      '`raft-p2p rejoin` archives what is here and enters again as a new member.',
+    `The log starts behind entry ${describe(base)}, and no snapshot here reaches it. The state of this node is lost.`,
   )
 }
 

@@ -60,6 +60,8 @@ export interface MachineOptions {
   /** Of the log; default 16 KiB. */
   readonly segmentBytes?: number
   readonly makeStateMachine: () => StateMachine
+  /** With them the members exchange reports, as the diagnosis needs. */
+  readonly gauges?: RuntimeParts['gauges']
   /** How fast its clock runs, parts per million of the true one. */
   readonly clockPpm: number
   /** From an input to the turn that handles it, microseconds. */
@@ -280,7 +282,8 @@ export class SimProcess implements EndpointOwner {
     this.#runtime = this.#makeRuntime(this.#transport, this.#identity)
     const runtime = this.#runtime
     if (!this.#isAlive) return
-    this.#transport.start(runtime)
+    const transport = this.#transport
+    runtime.whenStartCounted(() => transport.start(runtime))
     let swept = false
     this.later(dice.magnitude(10_000, 3_000_000), () => {
       swept = true
@@ -421,6 +424,7 @@ export class SimProcess implements EndpointOwner {
       electionMs: options.electionMs,
       autopilot: options.autopilot ?? null,
       ...(options.limits === undefined ? {} : { limits: options.limits }),
+      ...(options.gauges && { gauges: options.gauges }),
       seed: dice.next(),
       defer: (run) => {
         this.later(options.turnUs, () => {

@@ -261,7 +261,7 @@ export class SimNetwork {
     if (first === undefined || second === undefined || this.hasLink(a, b)) return
     const { isCopy } = this.#hooks
     const isKept = isCopy?.(first.owner) || isCopy?.(second.owner)
-    const detail = first.copyOf(second.owner.hello) ?? second.copyOf(first.owner.hello)
+    const detail = first.copyOf(second) ?? second.copyOf(first)
     const open = first.owner.isRunning && this.answers(first.owner, second.owner)
     if (!open || (isKept && detail === null)) {
       if (first.owner.isRunning) first.undialled.delete(b)
@@ -303,10 +303,11 @@ export class SimNetwork {
       [first, second],
       [second, first],
     ] as const
-    for (const [{ owner, events }, { owner: peer }] of ends) {
-      const { nodeKey } = peer
-      const refusal = { reason: 'clone', url: null, nodeKey, detail, clusterId: null } as const
-      owner.run(() => events?.refused(refusal))
+    for (const [own, peer] of ends) {
+      const isByPeer = own.copyOf(peer) === null
+      if (!isByPeer) own.refusedCopy(peer)
+      const known = { url: null, nodeKey: peer.owner.nodeKey, detail, clusterId: null, isByPeer }
+      own.owner.run(() => own.events?.refused({ reason: 'clone', ...known }))
     }
     this.#hooks.refusedCopy?.(first.owner, second.owner)
     const delayUs = this.#dice.magnitude(REDIAL_US_MIN, 5 * REDIAL_US_MAX)
@@ -324,7 +325,14 @@ export class SimNetwork {
       const { nodeKey, clusterId } = peer.owner.hello
       const detail = `this node belongs to another cluster than ${nodeKey.slice(0, 8)}`
       end.owner.run(() =>
-        end.endpoint.events?.refused({ reason, url: null, nodeKey, detail, clusterId }),
+        end.endpoint.events?.refused({
+          reason,
+          url: null,
+          nodeKey,
+          detail,
+          clusterId,
+          isByPeer: false,
+        }),
       )
     }
     this.#close(wire, null, 'protocol-error')

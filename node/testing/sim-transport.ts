@@ -2,7 +2,8 @@
  * The transport of one simulated process: the links that those above it see, one to each peer. Everything that happens on them is
  * decided by the network (sim-network.ts).
  */
-import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
+import type { PeerIdentity } from '../raft/types.ts'
+import { KnownStarts } from '../transport/known-starts.ts'
 import type {
   Hello,
   Link,
@@ -66,8 +67,8 @@ export class SimTransport implements Transport {
   readonly #byKey = new Map<string, Wire>()
   /** By place of the peer: what those above see as the link to it. */
   readonly #shown = new Map<number, End>()
-  /** The newest start seen of each disk. */
-  readonly #boots = new Map<PeerId, Hello>()
+  readonly #starts = new KnownStarts()
+  #isCopy = false
 
   constructor(network: SimNetwork, owner: EndpointOwner) {
     this.#network = network
@@ -109,6 +110,11 @@ export class SimTransport implements Transport {
   /** Every machine of a world supports the same. */
   requireLevel(): void {}
 
+  withdrawAsCopy(): void {
+    this.#isCopy = true
+    for (const wire of this.wires()) this.#network.closeByUs(wire, this)
+  }
+
   disconnect(link: Link): void {
     this.#network.closeByUs((link as SimLink).wire, this)
   }
@@ -142,14 +148,15 @@ export class SimTransport implements Transport {
     const before = this.#shown.get(index)
     const link = end.link as SimLink
     this.#shown.set(index, end)
-    this.#boots.set(peerIdOf(link.hello), link.hello)
+    this.#starts.accepted(link.hello)
     this.events?.linkUp(link)
     if (before !== undefined && before !== end) this.hide(before, 'replaced')
   }
 
   /** Why this process would take that one for a copy of a disk it knows, as link-table.ts does; null when it would not. */
-  copyOf(hello: Hello): string | null {
-    const { nodeKey, bootId, bootCounter, name } = hello
+  copyOf(peer: SimTransport): string | null {
+    const { hello } = peer.owner
+    const { nodeKey, bootId, name } = hello
     if (nodeKey === this.owner.nodeKey) return 'another process has the key of this node'
     const wire = this.#byKey.get(nodeKey)
     const other = wire === undefined ? null : otherEnd(wire, this).owner
@@ -160,9 +167,12 @@ export class SimTransport implements Transport {
     ) {
       return `two processes have the key of ${name}: ${nodeKey}`
     }
-    const seen = this.#boots.get(peerIdOf(hello))
-    const isOld = seen !== undefined && seen.bootId !== bootId && bootCounter <= seen.bootCounter
+    const isOld = peer.#isCopy || this.#starts.isCopy(hello) || this.#starts.isOutdated(hello)
     return isOld ? `a copy of the data directory of ${name} was started: ${nodeKey}` : null
+  }
+
+  refusedCopy(peer: SimTransport): void {
+    this.#starts.refused(peer.owner.hello)
   }
 
   hide(end: End, reason: LinkDownReason): void {

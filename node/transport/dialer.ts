@@ -66,7 +66,7 @@ export const STEADY_MS = 5000
 const STRANGER_DIALS_MAX = 256
 const STRANGER_DIALS_PER_SECOND = 20
 const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'dns', 'local'])
-/** An address at which this node answered may pass to another node, as among containers. The operator's addresses are tried again after this time. */
+/** An address at which this node answered may pass to another node, as among containers. It is tried again after this time. */
 const OWN_URL_MS = 30_000
 
 export class Dialer {
@@ -123,7 +123,7 @@ export class Dialer {
     target.isTrusted ||= isTrusted
     target.isConfigured ||= isConfigured
     const ownMs = this.#options.clock.nowMs() - (this.#ownUrls.get(url) ?? Number.NaN)
-    if (source === 'dns' && ownMs >= OWN_URL_MS) {
+    if (!isConfigured && ownMs >= OWN_URL_MS) {
       this.#ownUrls.delete(url)
       target.foundKey = null
     } else if (known !== undefined && !isConfigured) return
@@ -178,7 +178,7 @@ export class Dialer {
     // Whether it was a good link shows when it is lost.
     if (result === 'linked') return
     if (result === 'self') {
-      if (!target.isConfigured) return
+      if (!isKept(target)) return
       target.foundKey = null
       this.#postpone(target, this.#jittered(OWN_URL_MS))
       return
@@ -249,7 +249,7 @@ export class Dialer {
   }
 
   #wants(target: Target): boolean {
-    if (target.dialling || (this.#ownUrls.has(target.url) && !target.isConfigured)) return false
+    if (target.dialling || (this.#ownUrls.has(target.url) && !isKept(target))) return false
     const key = keyOf(target)
     return key === null || !this.#options.isLinkedDirectly(key)
   }

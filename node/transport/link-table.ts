@@ -8,13 +8,12 @@
  */
 import { CARRIERS, type Carrier } from '../../protocol/carriers.ts'
 import { FEATURE_LEVEL_FIRST } from '../members/feature-level.ts'
-import { peerIdOf } from '../raft/types.ts'
 import type { Clock } from './clock.ts'
+import { COPY_BOOT_COUNTER, dropOldest, KnownStarts } from './known-starts.ts'
 import { ORDERED_LANES } from './link-exit.ts'
 import type { LinkEvents, PeerLink } from './peer-link.ts'
 import { CARRIERS_LEVEL, type RelayFrame } from './relay-frames.ts'
 import type {
-  Hello,
   Link,
   LinkDownReason,
   PeerFrame,
@@ -45,7 +44,6 @@ const LINKS_PER_PEER_MAX = 16
 /** The same refusal of the same peer is reported once in this time. */
 const REFUSAL_QUIET_MS = 30_000
 const REFUSALS_REMEMBERED_MAX = 1024
-const BOOTS_REMEMBERED_MAX = 4096
 
 export class LinkTable implements LinkEvents {
   readonly #options: LinkTableOptions
@@ -60,8 +58,9 @@ export class LinkTable implements LinkEvents {
   readonly #unproven = new Map<PeerLink, () => void>()
   /** Why a link is being closed, when it is this side's doing. */
   readonly #reasons = new Map<PeerLink, LinkDownReason>()
-  /** The newest start seen of each data directory. */
-  readonly #boots = new Map<string, Hello>()
+  readonly #starts = new KnownStarts()
+  /** This node runs on a copy of a data directory. */
+  #isCopy = false
   /** When a refusal was last reported. */
   readonly #refusedMs = new Map<string, number>()
   // Above 0 inside a call to the transport or inside a callback. Events wait until it is 0 again.
@@ -76,6 +75,10 @@ export class LinkTable implements LinkEvents {
 
   get unproven(): number {
     return this.#unproven.size
+  }
+
+  get isCopy(): boolean {
+    return this.#isCopy
   }
 
   get all(): readonly PeerLink[] {
@@ -128,6 +131,11 @@ export class LinkTable implements LinkEvents {
     link.close()
   }
 
+  withdrawAsCopy(): void {
+    this.#isCopy = true
+    for (const link of [...this.#all]) this.close(link, 'closed-by-us')
+  }
+
   /** Calls into the transport run in here. The events that they cause are reported after the call. */
   deferEvents<T>(call: () => T): T {
     this.#depth++
@@ -153,13 +161,14 @@ export class LinkTable implements LinkEvents {
 
   /** The other end has proved the topic, and its hello was read. */
   helloAccepted(link: PeerLink): void {
-    const { nodeKey, bootId } = link.hello
-    if (nodeKey === this.#options.nodeKey) {
-      if (bootId !== this.#options.bootId) {
-        return link.refuse('clone', `a second process${at(link)} has the key of this node`)
-      }
+    const { nodeKey, bootId, bootCounter } = link.hello
+    if (nodeKey === this.#options.nodeKey && bootId === this.#options.bootId) {
       link.reportDial('self')
       return this.close(link, 'closed-by-us')
+    }
+    if (this.#isCopy) return link.refuse('clone', 'this node runs on a copy of a data directory')
+    if (nodeKey === this.#options.nodeKey && bootCounter !== COPY_BOOT_COUNTER) {
+      return link.refuse('clone', `a second process${at(link)} showed the key of this node`)
     }
     if (this.checkCluster(link) && this.#checkLevel(link) && this.#checkBoot(link)) {
       this.#place(link)
@@ -209,12 +218,12 @@ export class LinkTable implements LinkEvents {
   }
 
   refused(link: PeerLink, reason: RefusalReason, detail: string): void {
-    const { url, nodeKey } = link
+    const { url, nodeKey, isRefusedByPeer: isByPeer } = link
     const clusterId = reason === 'wrong-cluster' && link.hasHello ? link.hello.clusterId : null
     if (!this.#reasons.has(link)) this.#reasons.set(link, 'protocol-error')
     const isStray = reason === 'wrong-key' && this.#options.isStrayDial(link)
     if (!isStray && this.#isNewRefusal(link, reason)) {
-      this.#emit((events) => events.refused({ reason, url, nodeKey, detail, clusterId }))
+      this.#emit((events) => events.refused({ reason, url, nodeKey, detail, clusterId, isByPeer }))
     }
     this.#remove(link)
     if (nodeKey !== null && link.hasHello) this.#options.refused(nodeKey)
@@ -239,21 +248,19 @@ export class LinkTable implements LinkEvents {
   /** If the boot counter of a data directory does not rise, the directory was restored from a copy and has lost votes, or two processes use copies of it. */
   #checkBoot(link: PeerLink): boolean {
     const { hello } = link
-    const seen = this.#boots.get(peerIdOf(hello))
-    if (seen !== undefined && seen.bootId !== hello.bootId) {
-      if (hello.bootCounter <= seen.bootCounter) {
-        const detail = `a copy of the data directory of ${hello.name} was started${at(link)}`
-        this.#refuseCopy(link, detail)
-        return false
-      }
-    }
-    return true
+    const detail = `a copy of the data directory of ${hello.name} was started${at(link)}`
+    if (this.#starts.isCopy(hello)) link.refuse('clone', detail)
+    else if (this.#starts.isOutdated(hello)) this.#refuseCopy(link, detail)
+    else return true
+    return false
   }
 
   /** Only if it answers: the hello of a process that has ended may arrive after that of its successor, for example through a slow relay. */
   #refuseCopy(link: PeerLink, detail: string): void {
     link.probe(null, (alive) => {
-      if (alive) link.refuse('clone', detail)
+      if (!alive) return
+      this.#starts.refused(link.hello)
+      link.refuse('clone', detail)
     })
   }
 
@@ -267,7 +274,7 @@ export class LinkTable implements LinkEvents {
       if (!link.isUp) return
       if (this.linkTo(nodeKey) === other) {
         if (alive) {
-          return this.#refuseCopy(link, `a second process${at(link)} has the key of ${name}`)
+          return this.#refuseCopy(link, `a second process${at(link)} showed the key of ${name}`)
         }
         for (const old of [...links]) this.close(old, 'replaced')
       }
@@ -278,9 +285,7 @@ export class LinkTable implements LinkEvents {
   #show(link: PeerLink): void {
     const { hello } = link
     this.#peers.set(hello.nodeKey, [link])
-    this.#boots.delete(peerIdOf(hello))
-    this.#boots.set(peerIdOf(hello), hello)
-    dropOldest(this.#boots, BOOTS_REMEMBERED_MAX)
+    this.#starts.accepted(hello)
     link.reportDial('linked')
     link.ping()
     this.#options.changed(hello.nodeKey, null, false)
@@ -441,12 +446,4 @@ function canLeave(link: PeerLink): boolean {
 
 function sameProcess(a: Link['hello'], b: Link['hello']): boolean {
   return a.storageId === b.storageId && a.bootId === b.bootId
-}
-
-/** A Map keeps the order of insertion: the first is the oldest. */
-export function dropOldest<K, V>(map: Map<K, V>, max: number): void {
-  for (const key of map.keys()) {
-    if (map.size <= max) return
-    map.delete(key)
-  }
 }

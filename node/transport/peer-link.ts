@@ -60,7 +60,8 @@ export type DialResult = 'linked' | 'failed' | 'refused' | 'self'
 /** Says to the operator of the refused node what the reason means, where the reason alone is not clear. */
 const GOODBYES: Partial<Record<RefusalReason, string>> = {
   version: 'the cluster uses what this version of raft-p2p does not know: install a newer one',
-  clone: 'another process with the key of this node is running: one of the two is a copy',
+  clone:
+    'a peer has met another process with the key of this node: one of the two runs on a copy of a data directory',
   'wrong-cluster': 'the other side belongs to another cluster of this topic',
   'not-invited':
     'the secret of this cluster was renewed, and the topic alone is not enough any more: ask for an invitation with `raft-p2p invite`',
@@ -102,11 +103,14 @@ export class PeerLink implements Link {
   answeredMs: number
   /** When anything last came in. */
   receivedMs: number
+  receivedParts = 0
   #receivedBytes = 0
   /** When it was greeted. */
   upMs = 0
   /** The other end or the network cut it off, instead of closing. */
   wasReset = false
+  /** The other end has refused this node. */
+  isRefusedByPeer = false
   readonly exit = new LinkExit(
     (frame) => this.#sendControl(frame),
     () => this.close(),
@@ -209,6 +213,10 @@ export class PeerLink implements Link {
 
   get queuedBytes(): number {
     return this.#queue.bytes
+  }
+
+  get sentBytes(): number {
+    return this.#queue.sentBytes
   }
 
   /** When anything last left: a link whose other end only listens must not look dead to it. */
@@ -397,6 +405,7 @@ export class PeerLink implements Link {
 
   #onAnyFrame(frame: WireFrame, clusterId: string | null): void {
     if (frame.type === 'goodbye') {
+      this.isRefusedByPeer = true
       return this.#closeSoon(
         frame.reason,
         GOODBYES[frame.reason] ?? 'the other side refused this link',
@@ -432,6 +441,7 @@ export class PeerLink implements Link {
         this.#onPong(frame.nonce)
         return this.#queue.pongCame(frame.nonce)
       case 'part': {
+        this.receivedParts++
         const batch = this.#parts.add(frame)
         return batch === null ? undefined : this.#onBatch(batch)
       }

@@ -13,6 +13,7 @@ import type { PeerIdentity } from '../raft/types.ts'
 import { Dialer, type DialTarget } from './dialer.ts'
 import { ExchangeTurns } from './exchange-turns.ts'
 import { KeyDialer } from './key-dialer.ts'
+import { COPY_BOOT_COUNTER } from './known-starts.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { LinkAddresses, type Route } from './link-addresses.ts'
 import { LinkTable } from './link-table.ts'
@@ -248,6 +249,10 @@ export class PeerTransport implements Transport {
     this.#table.deferEvents(() => this.#table.requireLevel(featureLevel))
   }
 
+  withdrawAsCopy(): void {
+    this.#table.deferEvents(() => this.#table.withdrawAsCopy())
+  }
+
   disconnect(link: Link, reason: string, refusal?: RefusalReason): void {
     this.#options.log?.('link.disconnecting', { peer: link.hello.nodeKey.slice(0, 8), reason })
     const found = this.#table.all.find((other) => other.linkId === link.linkId)
@@ -352,7 +357,7 @@ export class PeerTransport implements Transport {
       nodeKey: this.#nodeKey,
       storageId,
       bootId,
-      bootCounter,
+      bootCounter: this.#table.isCopy ? COPY_BOOT_COUNTER : bootCounter,
       clusterId: this.#clusterId,
       name,
       featureLevel,

@@ -27,6 +27,8 @@ export interface SendQueueOptions {
 export class SendQueue {
   /** When anything last left. */
   sentMs = 0
+  /** Of all batches that have left. */
+  sentBytes = 0
   /** The peer can read `part` frames. */
   maySplit = false
   readonly #channel: Channel
@@ -156,6 +158,7 @@ export class SendQueue {
       )
       if (echo !== null) frames.push(echo)
       const batch = encodeBatch(clusterId(), frames, this.#channel)
+      this.sentBytes += batch.length
       this.#blocked = !this.#channel.write(batch)
     }
   }

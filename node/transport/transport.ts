@@ -21,6 +21,11 @@ export interface Link {
   readonly carrier: Carrier
   /** The node key of the relay; null unless the carrier is `relayed`. */
   readonly relayKey: string | null
+  /** What waits to be sent, and what has left so far. Absent on a link without a queue. */
+  readonly queuedBytes?: number
+  readonly sentBytes?: number
+  /** How many parts of large frames have arrived. */
+  readonly receivedParts?: number
 }
 
 /** Of this node as a relay. */
@@ -61,6 +66,18 @@ export const REFUSAL_REASONS = [
 ] as const
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 
+/** A peer or a dial target that was turned away, with everything known of it. For logs and alarms. */
+export interface Refusal {
+  readonly reason: RefusalReason
+  readonly url: string | null
+  readonly nodeKey: string | null
+  readonly detail: string
+  /** Set for `wrong-cluster`: what the other side said it is. */
+  readonly clusterId: string | null
+  /** The other side has refused this node, and not the other way round. */
+  readonly isByPeer: boolean
+}
+
 /** Callbacks are called one at a time, never from inside a call to the transport. */
 export interface TransportEvents {
   linkUp(link: Link): void
@@ -69,15 +86,7 @@ export interface TransportEvents {
   frame(link: Link, frame: PeerFrame): void
   /** The peer on a live link now belongs to a cluster. */
   helloChanged(link: Link): void
-  /** A peer or a dial target that was turned away, with everything known of it. For logs and alarms. */
-  refused(info: {
-    reason: RefusalReason
-    url: string | null
-    nodeKey: string | null
-    detail: string
-    /** Set for `wrong-cluster`: what the other side said it is. */
-    clusterId: string | null
-  }): void
+  refused(info: Refusal): void
   /**
    * A frame for `peer` is larger than a link carries. `send` took nothing of that call, and never will: unlike a full queue this does
    * not pass.
@@ -113,6 +122,8 @@ export interface Transport {
   setClusterId(clusterId: string): void
   /** The cluster uses this feature level: peers that support less are turned away. It only rises. */
   requireLevel(featureLevel: number): void
+  /** This node runs on a copy of a data directory. It ends its links, accepts no more, and its hello tells the peers why. */
+  withdrawAsCopy(): void
   /** `refusal`: the reason that the other end gets. */
   disconnect(link: Link, reason: string, refusal?: RefusalReason): void
   /** Idempotent; resolves when every socket is closed. */

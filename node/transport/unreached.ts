@@ -1,6 +1,6 @@
 /** Since when this node has had no link, over any carrier, to each node that it has heard of. */
 import type { Clock } from './clock.ts'
-import { dropOldest } from './link-table.ts'
+import { dropOldest } from './known-starts.ts'
 
 /** A node that no source has named for this long, has left. */
 const FORGET_MS = 120_000

@@ -1,7 +1,8 @@
 /** Findings from the alarms of all members. An alarm of an unknown kind is shown as it is. */
 import type { Alarm, NodeStatus } from '../status.ts'
 import { type Finding, finding, listed, memberOf, REJOIN, type Step, step } from './finding.ts'
-import { leaderElsewhere } from './links.ts'
+import { isUnlinked, leaderElsewhere } from './links.ts'
+import { absenceText, recoverSteps } from './lost-disks.ts'
 import { DISK_ALARMS } from './machines.ts'
 import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
 
@@ -23,6 +24,7 @@ interface Raised extends Alarm {
 export function alarmFindings(status: NodeStatus): Finding[] {
   const { reports = [], memberId } = status
   const explained = reports.length === 0 ? [] : [...DISK_ALARMS, ...OF_LINKS]
+  if (isUnlinked(status)) explained.push('clone', 'unreachable')
   const elsewhere = reports.flatMap((report) => {
     const name = memberOf(status, report.memberId)?.name
     if (name === undefined || report.memberId === memberId) return []
@@ -68,6 +70,13 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
       },
     unreachable,
     clone: copied,
+    'refused-copy': (_, { name }) => ({
+      severity: 'critical',
+      problem:
+        `The members refuse this process of ${name}: another one has taken part with its identity ` +
+        'since this data directory was copied. This directory may lack acknowledged writes.',
+      steps: [RETIRE_COPY, NAME_COPY],
+    }),
     'second-cluster': (_, { name, detail }) => ({
       severity: 'critical',
       problem:
@@ -124,6 +133,10 @@ const RETIRE_COPY = step(
   REJOIN,
 )
 
+const NAME_COPY = step(
+  'To make that machine a member, start its node again with a --name of its own',
+)
+
 function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
   // The copy takes the original for the second process. Only the other members can tell.
   if (!status.members.some(({ link }) => link === 'direct')) {
@@ -140,12 +153,8 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
     severity: 'critical',
     problem:
       `A node was started from a copy of a data directory. ${name} reports: ${detail} ` +
-      'The members refuse that copy. If it ever takes the place of the original, ' +
-      'acknowledged writes can be lost.',
-    steps: [
-      RETIRE_COPY,
-      step('To make that machine a member, start its node again with a --name of its own'),
-    ],
+      'The members refuse that copy. This finding ends a minute after the copy has stopped.',
+    steps: [RETIRE_COPY, NAME_COPY],
   }
 }
 
@@ -173,11 +182,19 @@ function cutOff(status: NodeStatus): Partial<Finding> | null {
 }
 
 function quorumLost(status: NodeStatus): Partial<Finding> {
-  const { name, members, alarms } = status
+  const { name, members, alarms, lostQuorum: lost } = status
+  if (isUnlinked(status)) {
+    return { severity: 'critical', problem: `${name} has no links, and takes no writes.` }
+  }
+  if (lost?.isFinal === true) {
+    const problem = `The quorum is lost, and no node can be admitted. ${absenceText(lost)}`
+    return { severity: 'critical', members: lost.lostDisks, problem, steps: recoverSteps(lost) }
+  }
   const missing = members.filter(({ role, link }) => role === 'voter' && link === 'down')
-  if (missing.length === 0) return { severity: 'critical' }
-  const names = listed(missing.map((member) => member.name))
-  const problem = `The quorum is lost: ${name} reaches too few voters to write. Missing: ${names}.`
+  const names = listed(lost?.missing ?? missing.map((member) => member.name))
+  if (names === '') return { severity: 'critical' }
+  const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
+  const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
   const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
   // The others run and refuse this node. `recover` would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
@@ -192,6 +209,6 @@ function quorumLost(status: NodeStatus): Partial<Finding> {
       'the survivor with the longest log. Writes that only the others had are lost',
     'raft-p2p recover',
   )
-  const back = step(`Bring ${names} back (see below). Then writes work again, and none is lost`)
+  const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
   return { severity: 'critical', problem, steps: [back, ask, recover] }
 }

@@ -4,8 +4,9 @@
  * hold names from other machines: the caller escapes them.
  */
 
-import type { NodeStatus } from '../status.ts'
+import type { MemberStatus, NodeStatus } from '../status.ts'
 import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './alarms.ts'
+import { backlogOf } from './catch-up.ts'
 import {
   admitCommand,
   type Finding,
@@ -16,7 +17,7 @@ import {
   step,
 } from './finding.ts'
 import { linkFindings, missingLink } from './links.ts'
-import { machineFindings, storesNothing } from './machines.ts'
+import { hasAlarm, machineFindings, storesNothing } from './machines.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 
@@ -29,6 +30,8 @@ export interface Diagnosis {
   readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
   /** Example: "2 of 3 votes alive: one more failure stops writes". */
   readonly nextFailure: string
+  /** How many more voters may fail, whichever they are, while writes go on. */
+  readonly toleratedFailures: number
   /** The most severe first. */
   readonly findings: readonly Finding[]
 }
@@ -39,7 +42,10 @@ export function diagnose(status: NodeStatus): Diagnosis {
   const findings = [alarmFindings, linkFindings, machineFindings, timeoutFindings, startFindings]
     .flatMap((find) => find(status))
     .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity))
-  return { health: healthOf(status, findings), nextFailure: nextFailure(status), findings }
+  const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed
+  const toleratedFailures = Math.max(0, tolerated)
+  const health = healthOf(status, findings)
+  return { health, nextFailure: nextFailure(status), toleratedFailures, findings }
 }
 
 /** The node is bound to a cluster that has not admitted it yet. */
@@ -50,36 +56,55 @@ export function awaitsAdmission({ clusterId, memberId, members, snapshot }: Node
 
 function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
   if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
+  if (hasAlarm(status, 'refused-copy')) return 'down'
   if (status.leaderId === null) return 'waiting'
   // The leader stays in office while its followers answer, even if they store nothing.
-  const isStarved = status.reports?.some(storesNothing) && votesAlive(status) < status.quorum.needed
-  if (isStarved) return 'down'
+  const hasStopped = status.reports?.some((report) => storesNothing(status, report))
+  if (hasStopped && votesAlive(status) < status.quorum.needed) return 'down'
   return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
 }
 
 /** The voters that the leader reaches and that can store a write. */
-function votesAlive(status: NodeStatus): number {
-  const { members, reports = [], quorum, leaderId } = status
-  const able = members.filter((to) => {
+function ableVoters(status: NodeStatus): MemberStatus[] {
+  const { members, reports = [], leaderId } = status
+  return members.filter((to) => {
     const report = reports.find(({ memberId }) => memberId === to.memberId)
-    if (to.role !== 'voter' || (report !== undefined && storesNothing(report))) return false
+    if (to.role !== 'voter' || (report !== undefined && storesNothing(status, report))) return false
     const lack = missingLink(status, { from: { memberId: leaderId }, to })
     return lack === undefined ? to.link !== 'down' : lack === null
   })
-  return Math.min(quorum.alive, able.length)
+}
+
+function votesAlive(status: NodeStatus): number {
+  return Math.min(status.quorum.alive, ableVoters(status).length)
+}
+
+/** Those of the able voters that a write would wait for: they are behind, or their disk is full. */
+function doubtfulVoters(status: NodeStatus): MemberStatus[] {
+  return ableVoters(status).filter((voter) => {
+    const report = status.reports?.find(({ memberId }) => memberId === voter.memberId)
+    const isFull = report !== undefined && hasAlarm(report, 'disk-full')
+    return isFull || backlogOf(status, voter) !== undefined
+  })
+}
+
+function votesReady(status: NodeStatus): number {
+  return votesAlive(status) - doubtfulVoters(status).length
 }
 
 function nextFailure(status: NodeStatus): string {
   const { members, quorum, leaderId, snapshot } = status
   const voters = members.filter(({ role }) => role === 'voter').length
   if (voters === 0 && snapshot?.state === 'loading') return 'this node loads its snapshot'
+  if (status.lostQuorum !== undefined && voters === 0) return 'the cluster has lost its quorum'
   if (voters === 0) return 'this node is no member of a cluster yet'
   const count = votesAlive(status)
-  const alive = `${count} of ${voters} votes alive`
-  const spare = count - quorum.needed
-  if (spare < 0) return `${alive}, ${quorum.needed} needed: writes have stopped`
+  const doubtful = doubtfulVoters(status).length
+  const alive = `${count} of ${voters} votes alive${doubtful > 0 ? `, ${doubtful} not ready` : ''}`
+  const spare = count - doubtful - quorum.needed
+  if (count < quorum.needed) return `${alive}, ${quorum.needed} needed: writes have stopped`
   if (leaderId === null) return `${alive}: writes wait for a leader`
-  if (spare === 0) return `${alive}: one more failure stops writes`
+  if (spare <= 0) return `${alive}: one more failure stops writes`
   return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
 }
 
@@ -88,6 +113,8 @@ function startFindings(status: NodeStatus): Finding[] {
   const { founding, members, name, nodeId } = status
   if (founding !== null) return [notFounded(status, founding)]
   if (awaitsAdmission(status)) {
+    // The finding `no-quorum` says why it waits.
+    if (status.lostQuorum !== undefined) return []
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
     const steps = [step(text, admitCommand(nodeId))]
     const problem = `${name} waits for admission.`

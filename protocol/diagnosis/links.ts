@@ -1,6 +1,7 @@
 /** Findings about members that are out of reach, and about links that fail between live members. */
 import type { DialFailure, MemberStatus, MissingLink, NodeStatus } from '../status.ts'
 import {
+  admitCommand,
   durationText,
   type Finding,
   finding,
@@ -10,13 +11,21 @@ import {
   type Step,
   step,
 } from './finding.ts'
+import { successorsOf } from './lost-disks.ts'
 import { reachSteps, unreachedOf } from './reach.ts'
 
 /** Members notice a loss at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
 
+/** This node makes no links, so their absence says nothing about the others. */
+export function isUnlinked({ alarms }: NodeStatus): boolean {
+  return alarms.some(({ kind }) => kind === 'refused-copy' || kind === 'start-pending')
+}
+
 export function linkFindings(status: NodeStatus): Finding[] {
+  if (isUnlinked(status)) return []
   const gone = status.members.filter((member) => isGone(status, member))
+  const waiting = successorsOf(gone, status.applicants ?? [])
   const findings: Finding[] = []
   const byDial = new Map<DialFailure | null, MemberStatus[]>()
   const elsewhere: MemberStatus[] = []
@@ -24,6 +33,12 @@ export function linkFindings(status: NodeStatus): Finding[] {
     const unreached = unreachedOf(status, member)
     // The alarm `unreachable` says more.
     if (unreached?.isRunning) continue
+    const applicant = waiting.get(member)
+    if (applicant !== undefined) {
+      // Without a leader the finding `no-quorum` names it.
+      if (status.leaderId !== null) findings.push(diskLostUnadmitted(member, applicant.nodeId))
+      continue
+    }
     const heir = heirOf(status, member)
     const dial = missingLink(status, { from: status, to: member })?.dial ?? null
     if (heir !== undefined) findings.push(diskLost(member, heir))
@@ -95,6 +110,20 @@ function diskLost(old: MemberStatus, heir: MemberStatus): Finding {
       step(
         `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
         `raft-p2p members ${change}`,
+      ),
+    ],
+  })
+}
+
+function diskLostUnadmitted({ name }: MemberStatus, nodeId: string): Finding {
+  return finding('disk-lost', {
+    members: [name],
+    problem: `${name} seems to have lost its data. A node with its name or address and an empty disk waits for admission.`,
+    steps: [
+      step(`If a volume on ${name} is only not mounted: stop the node, mount it, start it`),
+      step(
+        `If the data is gone, and \`raft-p2p key\` on ${name} prints this key`,
+        admitCommand(nodeId),
       ),
     ],
   })

@@ -1,5 +1,6 @@
 /** Findings about the disk, the clock and the progress of each member that reports. */
 import type { MemberReport, MemberStatus, NodeStatus } from '../status.ts'
+import { backlogOf, behindFinding } from './catch-up.ts'
 import {
   durationText,
   type Finding,
@@ -28,15 +29,25 @@ export function machineFindings(status: NodeStatus): Finding[] {
     const room = roomFinding(status, member, report)
     // A full disk explains why the member is slow or makes no progress.
     if (room?.kind === 'disk-full') return [room]
-    return [room, speedFinding(member, report) ?? progressFinding(member, report)]
+    const progress = stuckFinding(status, member, report) ?? behindFinding(status, member)
+    return [room, speedFinding(member, report) ?? progress]
   })
   return [...findings, ...clockFindings(status)].filter((one) => one !== null)
 }
 
 /** The member answers, but its vote helps no write. */
-export function storesNothing(report: MemberReport): boolean {
-  const hasDiskAlarm = report.alarms.some(({ kind }) => DISK_ALARMS.includes(kind))
-  return hasDiskAlarm || report.stalledMs >= STALLED_MS_MAX
+export function storesNothing(status: NodeStatus, report: MemberReport): boolean {
+  const isFull = hasAlarm(report, 'disk-full') && report.isLogFull !== false
+  return isFull || hasAlarm(report, 'disk-slow') || isStuck(status, report)
+}
+
+export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string): boolean {
+  return alarms.some((alarm) => alarm.kind === kind)
+}
+
+/** A member of 0.2.0 reports no progress while a single large entry arrives. */
+function isStuck(status: NodeStatus, report: MemberReport): boolean {
+  return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true
 }
 
 export const DISK_ALARMS: readonly string[] = ['disk-full', 'disk-slow']
@@ -44,7 +55,7 @@ export const DISK_ALARMS: readonly string[] = ['disk-full', 'disk-slow']
 function roomFinding(
   { state }: NodeStatus,
   { name }: MemberStatus,
-  { alarms, freeBytes, directory }: MemberReport,
+  { alarms, freeBytes, directory, isLogFull }: MemberReport,
 ): Finding | null {
   const members = [name]
   const steps = [
@@ -56,7 +67,11 @@ function roomFinding(
   ]
   const since = alarms.find(({ kind }) => kind === 'disk-full')?.since
   if (since !== undefined) {
-    const problem = `The disk of ${name} is full. ${name} stores no writes and cannot lead.`
+    const effect =
+      isLogFull === false
+        ? 'stores writes only until the room that its log has reserved is used up'
+        : 'stores no writes and cannot lead'
+    const problem = `The disk of ${name} is full. ${name} ${effect}.`
     return finding('disk-full', { members, problem, steps, since })
   }
   if (freeBytes === null || freeBytes >= FREE_BYTES_MIN + (state?.bytes ?? 0)) return null
@@ -85,8 +100,13 @@ function speedFinding(
   return finding('disk-slow', { members: [name], problem, steps, since })
 }
 
-function progressFinding({ name }: MemberStatus, { stalledMs }: MemberReport): Finding | null {
-  if (stalledMs < STALLED_MS_MAX) return null
+function stuckFinding(
+  status: NodeStatus,
+  { name }: MemberStatus,
+  report: MemberReport,
+): Finding | null {
+  if (!isStuck(status, report)) return null
+  const { stalledMs } = report
   return finding('member-stuck', {
     members: [name],
     problem: `${name} hears the leader, but has applied no write for ${durationText(stalledMs)}.`,

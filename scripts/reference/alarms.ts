@@ -3,8 +3,10 @@
 export const ALARMS: Readonly<Record<string, string>> = {
   'applicants-waiting': 'With `admit=approve`: nodes wait for `raft-p2p members add`.',
   certificate: 'The TLS certificate has expired or will soon, or its renewed files cannot be used.',
-  clone: 'Two processes run with the same node key: a data directory was copied.',
-  'disk-full': 'The disk has no room. The node refuses writes until it has.',
+  clone:
+    'In the last minute a process was refused that has the node key of another: a data directory was copied.',
+  'disk-full':
+    'The disk has no room for the log, or for a small file beside it. The node stays up, and tries again.',
   'disk-slow':
     'The disk has not confirmed a write for longer than an election timeout. Meanwhile the node neither votes nor leads.',
   divergence: "A member's state hash differs from that of others at the same log index.",
@@ -22,11 +24,14 @@ export const ALARMS: Readonly<Record<string, string>> = {
   'limit-sessions': '80% of the 16,384 client sessions are open.',
   'limit-state': 'The state takes 80% of the room that `max-state` leaves for data.',
   'no-leader': 'A quorum of voters is reachable, but none has led for twenty election timeouts.',
-  'no-quorum': 'This node reaches too few voters, and refuses writes and linearizable reads.',
+  'no-quorum':
+    'This node, or the member at which it waits for admission, reaches too few voters. It refuses writes and linearizable reads.',
   'not-admitted': 'The leader does not admit a node. The detail says why.',
   'not-invited': 'A node was refused because it has no invitation, or one that has ended.',
   'other-cluster': 'This new node sees a cluster, but not the one of its invitation.',
   quota: 'The state is at or near `max-state`. Writes that would grow it may be refused.',
+  'refused-copy':
+    'A majority of the voters has refused this data directory as a copy. The node makes no links, also after a restart.',
   'removal-unconfirmed':
     'Peers say that this node was removed, but too few voters confirm it. The node keeps running.',
   'restored-copy':
@@ -35,6 +40,8 @@ export const ALARMS: Readonly<Record<string, string>> = {
   snapshot: 'A snapshot could not be saved or installed. The node tries again.',
   'snapshot-unreadable':
     'A new snapshot cannot be read back. The node keeps its log and the older snapshot, so the log grows.',
+  'start-pending':
+    'The disk has no room to count this start. The node makes no links until it has.',
   'two-clusters':
     'This new node sees more than one cluster on its topic, and waits for an invitation.',
   'unknown-members':

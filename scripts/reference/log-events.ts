@@ -14,6 +14,9 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'config.overruled': 'A flag differs from the cluster setting, and is ignored.',
   'discovery.warning': 'One way to find peers, such as multicast or the DHT, has a problem.',
   'election.started': 'This node asks for votes, or for pre-votes if `preVote` is true.',
+  'file.not-written':
+    'A small file beside the log, `name`, could not be written. The node tries again every second.',
+  'file.written': 'That file was written after all.',
   'founding.cannot-connect': 'Enough nodes are present, but some cannot connect to each other.',
   'founding.cluster-seen':
     'A cluster exists on the topic. This node waits for its members to answer.',

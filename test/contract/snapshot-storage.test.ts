@@ -409,7 +409,7 @@ chosen('must be there when the log begins behind it', () => {
   for (const found of [[], [info(8, 4)], [info(9, 3)], [info(11, 4)]]) {
     assert.throws(
       () => snapshotFor(log([4, 9], [4]), found, CLUSTER),
-      (error: StorageError) => error.code === 'corrupt-snapshot' && /rejoin/.test(error.message),
+      (error: StorageError) => error.code === 'corrupt-snapshot',
     )
   }
 })

@@ -302,6 +302,23 @@ function contract(name: string, makeLab: () => TransportLab): void {
     assert.is(a.count('up'), 1)
   })
 
+  contracted('a refused copy stays refused when the original ends, and that returns', async () => {
+    const identity = { keyPair: newPair(), storageId: '4'.repeat(32) }
+    const [a, original] = await linked({}, identity)
+    const copy = (await lab.peer({ ...identity, bootCounter: 2 })).start()
+    copy.transport.hint(hintTo(a))
+    await eventually('refused', () => copy.refusals('clone') === 1)
+    await original.close()
+    await copy.close()
+    await eventually('gone', () => a.losses === 1)
+    const again = (await lab.peer({ ...copy.options, ...identity })).start()
+    again.transport.hint(hintTo(a))
+    await eventually('refused again', () => again.refusals('clone') === 1)
+    const restarted = (await lab.peer({ ...identity, bootCounter: 2 })).start()
+    restarted.transport.hint(hintTo(a))
+    await eventually('linked', () => a.linkTo(restarted)?.hello.bootId === restarted.options.bootId)
+  })
+
   contracted('a restarted process takes the place of the one that ended', async () => {
     const identity = { keyPair: newPair(), storageId: '2'.repeat(32) }
     const [a, before] = await linked({}, identity)

@@ -102,7 +102,6 @@ function opened(disk: MemoryDisk): Recovered | null {
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
     assert.ok(['corrupt-log', 'storage-lost'].includes(error.code), error.code)
-    assert.match(error.message, /raft-p2p rejoin/)
     return null
   }
 }

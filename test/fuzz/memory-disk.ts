@@ -170,6 +170,10 @@ export class MemoryDisk implements HostDisk {
     return 'moved'
   }
 
+  removeIfEmpty(path: string): void {
+    if (this.list(path).length === 0) this.remove(path)
+  }
+
   unlink(path: string): void {
     this.files.delete(path)
   }

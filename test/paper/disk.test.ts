@@ -120,7 +120,7 @@ log(
         fs.writeFileSync(file, damaged)
         const error = refusal(() => openLog(directory))
         assert.equal([error.code, error.path, error.offset], ['corrupt-log', file, batch.offset])
-        assert.ok(error.message.includes(file) && error.message.includes('raft-p2p rejoin'))
+        assert.ok(error.message.includes(file))
         assert.ok(damaged.equals(fs.readFileSync(file)), 'nothing was changed')
       }
     }
@@ -225,6 +225,7 @@ class Member {
       },
       setClusterId: () => {},
       requireLevel: () => {},
+      withdrawAsCopy: () => {},
       disconnect: () => {},
       close: async () => {},
     }

@@ -16,6 +16,8 @@ export interface Lab {
   /** Pulls the host's cable at the bridge: its own interface stays up and keeps its address. */
   cut(host: number): Promise<void>
   heal(host: number): Promise<void>
+  /** Limits what the host receives. `rate`: as tc takes it, such as `2mbit`. */
+  limit(host: number, rate: string): void
   /** Removes the interface and makes a new one, as a container network does: multicast memberships are lost. */
   unplug(host: number): Promise<void>
   replug(host: number): Promise<void>
@@ -91,6 +93,10 @@ export async function createLab(count: number): Promise<Lab> {
     hosts: names.map((one, host) => {
       return { address: addressOf(host), prefix: ['ip', 'netns', 'exec', one] }
     }),
+    limit(host, rate) {
+      const queue = ['root', 'tbf', 'rate', rate, 'burst', '256k', 'latency', '200ms']
+      execFileSync('tc', ['-n', bridge, 'qdisc', 'replace', 'dev', `v${host}`, ...queue])
+    },
     async cut(host) {
       ip('-n', bridge, 'link', 'set', `v${host}`, 'down')
     },

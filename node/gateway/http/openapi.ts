@@ -7,7 +7,7 @@ import { CARRIERS } from '../../../protocol/carriers.ts'
 import { STEP_TYPES } from '../../../protocol/kv/operation-table.ts'
 import { ERROR_CODES, type ErrorCode, RELATIONS } from '../../../protocol/protocol.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
-import type { NetworkStatus } from '../../../protocol/status.ts'
+import type { LostQuorum, NetworkStatus } from '../../../protocol/status.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { ADMIN_VERBS, type AdminVerb, type Field, pathOfVerb, REQUIRED, VERBS } from './admin.ts'
@@ -98,28 +98,44 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       }),
     ),
   } satisfies Record<keyof NetworkStatus, Json>),
-  Report: object({
-    memberId: COUNT,
-    clockOffsetMs: orNull(ANY_WHOLE),
-    leaderId: orNull(COUNT),
-    appliedIndex: WHOLE,
-    stalledMs: WHOLE,
-    missingLinks: list(
-      object({
-        memberId: COUNT,
-        forMs: WHOLE,
-        dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
-      }),
-    ),
-    alarms: ALARMS,
-    directory: TEXT,
-    freeBytes: orNull(WHOLE),
-    clients: WHOLE,
-    writesPerSecond: WHOLE,
-    readsPerSecond: WHOLE,
-    fsync: orNull(DURATIONS),
-    commit: orNull(DURATIONS),
-  } satisfies Record<keyof MemberReport, Json>),
+  Report: object(
+    {
+      memberId: COUNT,
+      clockOffsetMs: orNull(ANY_WHOLE),
+      leaderId: orNull(COUNT),
+      appliedIndex: WHOLE,
+      stalledMs: WHOLE,
+      missingLinks: list(
+        object({
+          memberId: COUNT,
+          forMs: WHOLE,
+          dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
+        }),
+      ),
+      alarms: ALARMS,
+      directory: TEXT,
+      freeBytes: orNull(WHOLE),
+      clients: WHOLE,
+      writesPerSecond: WHOLE,
+      readsPerSecond: WHOLE,
+      fsync: orNull(DURATIONS),
+      commit: orNull(DURATIONS),
+    } satisfies Record<Exclude<keyof MemberReport, 'lastEntry' | 'isLogFull' | 'behind'>, Json>,
+    {
+      lastEntry: object({ term: WHOLE, index: WHOLE }),
+      isLogFull: FLAG,
+      behind: list(
+        object({ memberId: COUNT, bytes: WHOLE, bytesPerSecond: WHOLE, isLineBusy: FLAG }),
+      ),
+    },
+  ),
+  LostQuorum: object({
+    lostDisks: list(TEXT),
+    missing: list(TEXT),
+    waiting: list(TEXT),
+    isFinal: FLAG,
+    survivor: orNull(TEXT),
+  } satisfies Record<keyof LostQuorum, Json>),
   Status: object(
     {
       version: TEXT,
@@ -161,10 +177,16 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       reports: list(ref('Report')),
       uptimeMs: { type: 'number' },
     } satisfies Record<
-      Exclude<keyof NodeStatus, 'keys' | 'logTimeMs' | 'network' | 'electionMs'>,
+      Exclude<keyof NodeStatus, 'keys' | 'logTimeMs' | 'network' | 'electionMs' | 'lostQuorum'>,
       Json
     >,
-    { keys: WHOLE, logTimeMs: WHOLE, network: ref('Network'), electionMs: WHOLE },
+    {
+      keys: WHOLE,
+      logTimeMs: WHOLE,
+      network: ref('Network'),
+      electionMs: WHOLE,
+      lostQuorum: ref('LostQuorum'),
+    },
   ),
   Change: object({
     configIndex: WHOLE,

@@ -40,6 +40,11 @@ export const DECODERS: readonly AnyRow[] = [
 export const EXEMPT: Readonly<Record<string, string>> = {
   // Other tests of this folder.
   'node/storage/recovery.ts#recoverLog': 'whole directories: log-directory.test.ts',
+  'node/storage/intact-runs.ts#readIntactRuns': 'damaged directories: salvage.test.ts',
+  'node/members/removal-claims.ts#isConfirmed': 'a predicate over voters, which reads no bytes',
+  'node/local/damage-remedy.ts#isOnlyMember': 'a predicate over a checked identity',
+  'protocol/diagnosis/links.ts#isUnlinked': 'a predicate over a status',
+  'protocol/diagnosis/lost-disks.ts#recoverSteps': 'words about the command recover',
   'node/preview/directory.ts#isPreviewDirectory': 'flipped bits: preview-import.test.ts',
   'node/preview/log.ts#isPreviewLog': 'flipped bits: preview-import.test.ts',
   'node/preview/log.ts#readPreviewLog': 'flipped bits: preview-import.test.ts',

@@ -143,7 +143,7 @@ failures(
       [...SINGLE, '--data', data, '--listen', '127.0.0.1:0'],
       'corrupt-log',
     )
-    assert.match(output, /rejoin/, 'it names the next command to try')
+    assert.match(output, /recover --salvage/, 'it names the next command to try')
     assert.ok(readFileSync(segment).equals(bytes), 'the file is as it was')
     bytes[at] = (bytes[at] ?? 0) ^ 0x10
     writeFileSync(segment, bytes)

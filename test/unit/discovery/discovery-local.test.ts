@@ -172,7 +172,7 @@ local('a directory that cannot be made is a warning, and it sweeps all the same'
   writeFileSync(join(folder, 'file'), '')
   const one = start(join(folder, 'file'))
   await eventually('swept', () => one.sweeps === 1)
-  assert.equal(one.warnings, ['local-failed'])
+  assert.equal(one.warnings, ['local-failed', 'local-failed'], 'it tries to write, and to read')
 })
 
 local('no text makes the parser throw', () => {

@@ -47,6 +47,9 @@ const lacks = (memberId: number, dial: DialFailure | null = null, forMs = 9000):
   missingLinks: [{ memberId, dial, forMs }],
 })
 const fsync = (meanMs: number): Member => ({ fsync: { count: 9, meanMs, p99Ms: 512 } })
+const behind = (memberId: number): Member => ({
+  behind: [{ memberId, bytes: 1e7, bytesPerSecond: 1e5, isLineBusy: true }],
+})
 const DOWN: Member = { link: 'down' }
 const N3_GONE = { n1: lacks(3), n2: lacks(3, 'refused'), n3: DOWN }
 const ALONE = { n1: DOWN, n3: DOWN, leaderId: null }
@@ -84,6 +87,18 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a paused process':
     [{ ...N3_GONE, n2: lacks(3, 'silent') }, 'degraded 2 member-stuck(n3)', 'doctor'],
   'no progress': [{ n3: { stalledMs: 10_000 } }, 'degraded 2 member-stuck(n3)', 'stop'],
+  'a voter is behind': [{ n1: behind(3) }, 'degraded 3 member-behind(n3)', 'members replace n3'],
+  'a stand-by is behind': [{ n1: behind(4), n4: {} }, 'healthy 3 member-behind(n4)'],
+  'a large entry on a slow line':
+    [{ n1: behind(3), n3: { stalledMs: 30_000 } }, 'degraded 3 member-behind(n3)'],
+  'two disks without room for side files': [
+    { n2: { ...raises('disk-full'), isLogFull: false }, n3: { ...raises('disk-full'), isLogFull: false } },
+    'degraded 3 disk-full(n2) disk-full(n3)'],
+  'a refused copy':
+    [{ ...ALONE, n2: raises('clone', 'refused-copy') }, 'down 1 refused-copy(n2)', 'rejoin'],
+  'a lost disk that waits for approval': [
+    { ...N3_GONE, applicants: [{ nodeId: 'a'.repeat(64), name: 'n3', url: null }] },
+    'degraded 2 disk-lost(n3)', `members add ${'a'.repeat(64)}`],
   'a full disk explains the rest': [
     { n3: { ...raises('disk-full'), freeBytes: 0, stalledMs: 60_000 } },
     'degraded 2 disk-full(n3)', 'df -h /data'],

@@ -18,14 +18,13 @@ memory('a node with more addresses than anybody keeps remembers the members and 
   const self = { nodeKey, storageId }
   // A machine with a bridge for each of many networks of containers has such a list.
   const urls = Array.from({ length: 40 }, (_, i) => `ws://10.0.${i}.1:7700`)
-  const failures: string[] = []
   const remembering = new MemberMemory({
     self,
     identity,
     transport: { keep: () => {} } as unknown as Transport,
     peers: new PeerBook([]),
     urls: () => urls,
-    failed: (reason) => failures.push(reason),
+    sideFiles: { write: (_name, write) => write() },
   })
   const other = {
     nodeKey: 'e'.repeat(64),
@@ -49,7 +48,6 @@ memory('a node with more addresses than anybody keeps remembers the members and 
     settings: {},
   }
   remembering.remember(record)
-  assert.equal(failures, [])
   const found = readIdentity(nodeDisk, directory)
   assert.is(found?.memberId, 1)
   assert.equal(

@@ -18,9 +18,22 @@ const [N1, N2] = [member(1), member(2)]
 
 /** The reports on n1. n2 answers with n1's own last report, with some fields changed. */
 function lab() {
-  const world = { nowMs: 1e6, isLinked: true, appliedIndex: 5, commitIndex: 5, snapshotBytes: 0 }
+  const world = {
+    nowMs: 1e6,
+    isLinked: true,
+    appliedIndex: 5,
+    commitIndex: 5,
+    snapshotBytes: 0,
+    lastTerm: 1,
+    lastIndex: 5,
+  }
   const configuration = { members: [N1, N2] }
-  const raft = { self: peerIdOf(N1), leader: null, log: world, tracker: { configuration } }
+  const raft = {
+    self: peerIdOf(N1),
+    leader: null,
+    log: world,
+    tracker: { configuration, progress: [] },
+  }
   const replica = { raft, view: world, committed: { configuration } } as unknown as Replica
   const wallClock = () => new Date(world.nowMs)
   const alarms = new Alarms({ announce: () => {}, now: wallClock })
@@ -33,6 +46,7 @@ function lab() {
     },
     peers: { linkTo: () => (world.isLinked ? ({ rttMs: 20 } as Link) : null), urlsOf: () => [] },
     ...{ alarms, wallClock, nowMs: () => world.nowMs, snapshotBytes: () => world.snapshotBytes },
+    ...{ transferTo: () => null, isLogFull: () => false },
     send: (_, [frame]) => {
       if (frame?.type === 'report') sent = decodeAsciiJson(frame.body) as object
     },

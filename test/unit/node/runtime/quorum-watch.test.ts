@@ -70,6 +70,7 @@ class Bench {
     this.watch = new QuorumWatch(options, {
       alarms: this.alarms,
       peers: peers as unknown as PeerBook,
+      describe: () => ({ lostDisks: [], missing: [], waiting: [], isFinal: false, survivor: null }),
     })
   }
 

@@ -214,7 +214,6 @@ async function refusedAt(
   assert.is(error.code, 'corrupt-log')
   assert.is(error.path, where.file)
   assert.is(error.offset, where.offset)
-  assert.match(error.message, 'raft-p2p rejoin')
   assert.ok(before.equals(fs.readFileSync(where.file)), 'a refusal changes nothing')
 }
 

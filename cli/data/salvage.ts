@@ -1,0 +1,53 @@
+/** `raft-p2p recover --salvage`: reads what is intact in a damaged data directory, and says what is lost. It changes neither log nor identity. */
+import { LIMITS } from '../../node/options/config.ts'
+import { newKeyPair } from '../../node/options/key-pair.ts'
+import { newestRecord } from '../../node/raft/configuration.ts'
+import type { OldState } from '../../node/snapshots/reseed.ts'
+import { salvageState } from '../../node/snapshots/salvage.ts'
+import {
+  type IdentityRecord,
+  LOG_FOLDER,
+  newIdentity,
+  readIdentity,
+} from '../../node/storage/identity.ts'
+import { readIntactRuns } from '../../node/storage/intact-runs.ts'
+import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshot-folder.ts'
+import { StorageError } from '../../node/storage/storage.ts'
+import type { Invocation } from '../command.ts'
+import { machineFor } from '../node/own-machine.ts'
+
+export interface Salvaged {
+  readonly old: OldState
+  /** A new one if the stored one is lost. */
+  readonly identity: IdentityRecord
+  /** Sentences for the operator. */
+  readonly loss: readonly string[]
+}
+
+export async function salvage(invocation: Invocation, path: string): Promise<Salvaged> {
+  const stored = intactIdentity(path)
+  const log = readIntactRuns(nodeDisk, `${path}/${LOG_FOLDER}`, stored?.storageId ?? null)
+  const snapshots = openSnapshots({ disk: nodeDisk, directory: `${path}/${SNAPSHOT_FOLDER}` })
+  const record = newestRecord(log.runs.flat(), snapshots.newest)
+  const machine = await machineFor(invocation, record, 'same-version')
+  const old = await salvageState(log, snapshots, { machine, ...LIMITS })
+  const highestIndex = Math.max(log.highestIndex, snapshots.newest?.index ?? 0)
+  const lost = highestIndex - old.last.index
+  const loss = [
+    lost > 0
+      ? `Entries ${old.last.index + 1} to ${highestIndex} cannot be used: their writes are lost, also acknowledged ones.`
+      : 'No later entry was found. If the end of the log is damaged or missing, its writes are lost.',
+    'If another member or a backup has newer data, use that instead. The damaged files are archived.',
+  ]
+  return { old, identity: stored ?? newIdentity({ makeKeyPair: newKeyPair }), loss }
+}
+
+function intactIdentity(path: string): IdentityRecord | null {
+  try {
+    return readIdentity(nodeDisk, path)
+  } catch (error) {
+    if (error instanceof StorageError && error.code === 'storage-lost') return null
+    throw error
+  }
+}

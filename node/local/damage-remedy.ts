@@ -1,0 +1,43 @@
+/** What to do about damaged data. It depends on whether another member has a copy: `rejoin` on the only member would leave an empty cluster. */
+import { dataFlag } from '../options/data-flag.ts'
+import type { Disk } from '../storage/disk.ts'
+import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
+import { StorageError } from '../storage/storage.ts'
+
+const DAMAGE_CODES: readonly string[] = ['corrupt-log', 'corrupt-snapshot', 'storage-lost']
+
+/** No other node has the data of this one, as far as it knows. */
+export function isOnlyMember({ members, publicKey }: IdentityRecord): boolean {
+  return members.length === 1 && members[0]?.nodeKey === publicKey
+}
+
+export function salvageCommand(directory: string): string {
+  return `raft-p2p recover --salvage ${dataFlag(directory)}`
+}
+
+/** The message of a failure, followed by a remedy if it reports damage and names none. */
+export function withRemedy(
+  { code, message }: { readonly code: string; readonly message: string },
+  disk: Disk,
+  directory: string,
+): string {
+  if (!DAMAGE_CODES.includes(code) || message.includes('`raft-p2p ')) return message
+  const alone =
+    'restore a backup with `raft-p2p snapshot restore <file> --data <new directory>`, or keep the intact part with ' +
+    `\`${salvageCommand(directory)}\`, which first shows what is lost`
+  const remedy = isAloneIn(disk, directory)
+    ? `This node is the only member of its cluster, so no other node has the data: ${alone}.`
+    : 'If the other members have a quorum, `raft-p2p rejoin` archives this data, and the node enters as a new member. If they have ' +
+      `none, run \`raft-p2p recover\` on one of them. If no other node has the data, ${alone}.`
+  return `${message.replace(/\.$/, '')}. ${remedy}`
+}
+
+function isAloneIn(disk: Disk, directory: string): boolean {
+  try {
+    const identity = readIdentity(disk, directory)
+    return identity !== null && isOnlyMember(identity)
+  } catch (error) {
+    if (error instanceof StorageError) return false
+    throw error
+  }
+}

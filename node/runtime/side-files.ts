@@ -1,0 +1,61 @@
+/**
+ * Writes the small files beside the log, such as `endpoint.json`. A write that fails is repeated until it succeeds, and never ends the
+ * node. It must never be used for what has to be durable before the node goes on.
+ */
+import { StorageError } from '../storage/storage.ts'
+
+const RETRY_MS = 1000
+
+export interface SideFilesParts {
+  readonly nowMs: () => number
+  readonly log: (level: 'info' | 'warn', event: string, fields: object) => void
+}
+
+interface Unwritten {
+  readonly write: () => void
+  readonly isElsewhere: boolean
+  readonly isDiskFull: boolean
+}
+
+export class SideFiles {
+  readonly #parts: SideFilesParts
+  readonly #unwritten = new Map<string, Unwritten>()
+  #dueMs = 0
+
+  constructor(parts: SideFilesParts) {
+    this.#parts = parts
+  }
+
+  /** The text of the alarm `disk-full`, or null. */
+  get alarm(): string | null {
+    for (const [name, { isDiskFull, isElsewhere }] of this.#unwritten) {
+      if (isDiskFull && !isElsewhere)
+        return `the disk has no room for ${name}; it is written when there is`
+    }
+    return null
+  }
+
+  /**
+   * `write` throws StorageError when it fails. It takes the place of an earlier write of this name that still waits.
+   * `isElsewhere`: the file may be on another disk than the log, so it raises no alarm.
+   */
+  write(name: string, write: () => void, { isElsewhere = false } = {}): void {
+    const hasFailed = this.#unwritten.has(name)
+    try {
+      write()
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.#unwritten.set(name, { write, isElsewhere, isDiskFull: error.code === 'disk-full' })
+      if (!hasFailed) this.#parts.log('warn', 'file.not-written', { name, reason: error.message })
+      return
+    }
+    this.#unwritten.delete(name)
+    if (hasFailed) this.#parts.log('info', 'file.written', { name })
+  }
+
+  tick(): void {
+    if (this.#unwritten.size === 0 || this.#parts.nowMs() < this.#dueMs) return
+    this.#dueMs = this.#parts.nowMs() + RETRY_MS
+    for (const [name, one] of [...this.#unwritten]) this.write(name, one.write, one)
+  }
+}

@@ -146,6 +146,8 @@ export interface SimOptions {
   readonly hasExpiryCluster: boolean
   /** Otherwise it ends with a cluster behind routers (carriers/carrier-cluster.ts). */
   readonly hasCarrierCluster: boolean
+  /** Or with one whose operator follows the diagnosis (operated/operated-cluster.ts). */
+  readonly hasOperatedCluster: boolean
   /** Of a hostile client; null: there is none. */
   readonly strangerUsMax: number | null
   /** How many snapshots cannot be read back, parts per million. */
@@ -239,6 +241,7 @@ function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptio
     hasBusyCluster: new Dice(seed + BUSY_DICE).below(8) === 0,
     hasExpiryCluster: new Dice(seed + EXPIRY_DICE).below(6) === 0,
     hasCarrierCluster: new Dice(seed + CARRIER_DICE).below(10) === 0,
+    hasOperatedCluster: new Dice(seed + OPERATED_DICE).below(10) === 0,
     strangerUsMax: null,
     spoiledPpm: 0,
     strangersPpm: isFounding ? dice.pick([0, 150_000, 350_000]) : 0,
@@ -272,6 +275,7 @@ const HOSTILE_DICE = 0x4057
 const BUSY_DICE = 0xb5c1
 const EXPIRY_DICE = 0xe491
 const CARRIER_DICE = 0xca22
+const OPERATED_DICE = 0x09e4
 const APPS_DICE = 0xa995
 /** Of a lease, the rest that the signal of a lock leaves is a tenth: for both clocks together. */
 const SOUND_PPM_MAX = 50_000

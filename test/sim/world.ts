@@ -28,6 +28,7 @@ import { Faults, mend } from './faults/faults.ts'
 import { Healing } from './healing.ts'
 import type { Operation } from './history.ts'
 import { checkLinearizable, explain } from './linear/linearizable.ts'
+import { OperatedCluster } from './operated/operated-cluster.ts'
 import { Operator } from './operator.ts'
 import { livesOf, type SimOptions } from './options.ts'
 import { Oracle } from './oracle.ts'
@@ -269,6 +270,7 @@ export class SimWorld {
     if (options.hasBusyCluster) await new BusyCluster(this.#worldFor(0xb5c1)).run()
     else if (options.hasExpiryCluster) await new ExpiryCluster(this.#worldFor(0xe491)).run()
     else if (options.hasCarrierCluster) await new CarrierCluster(this.#worldFor(0xca22)).run()
+    else if (options.hasOperatedCluster) await new OperatedCluster(this.#worldFor(0x09e4)).run()
   }
 
   /** For a further cluster, with dice of its own. */

@@ -27,6 +27,16 @@ export interface Host {
   isCut: boolean
   /** From the host to the backbone. */
   readonly delayUs: number
+  /** Of each of its connections, in each direction. Absent: no limit. */
+  bytesPerSecond?: number
+}
+
+/** Takes the place of the fixed addresses and of the DHT. */
+export interface Addressing {
+  urlOf(index: number): string
+  /** -1: no host. */
+  hostAt(url: string): number
+  discover(process: SimProcess, transport: PeerTransport): void
 }
 
 interface Station {
@@ -34,6 +44,8 @@ interface Station {
   readonly transport: PeerTransport
   readonly punched: KeyedNetworkEvents
 }
+
+type Carry = (from: Socket, arrive: () => void, bytes?: number) => void
 
 /** One end of a connection. */
 class Socket extends EventEmitter implements ByteStream {
@@ -45,13 +57,9 @@ class Socket extends EventEmitter implements ByteStream {
   isDead = false
   /** When what it has sent last arrives. */
   arrivalUs = 0
-  readonly #carry: (from: Socket, arrive: () => void) => void
+  readonly #carry: Carry
 
-  constructor(
-    process: SimProcess,
-    carrier: Carrier,
-    carry: (from: Socket, run: () => void) => void,
-  ) {
+  constructor(process: SimProcess, carrier: Carrier, carry: Carry) {
     super()
     this.process = process
     this.carrier = carrier
@@ -59,7 +67,7 @@ class Socket extends EventEmitter implements ByteStream {
   }
 
   write(chunk: Buffer): boolean {
-    if (this.process.isAlive) this.#carry(this, () => this.other.emit('data', chunk))
+    if (this.process.isAlive) this.#carry(this, () => this.other.emit('data', chunk), chunk.length)
     return true
   }
 
@@ -83,11 +91,13 @@ export class NatNetwork {
   onConnection = (_from: SimProcess, _to: SimProcess): void => {}
   readonly #timeline: Timeline
   readonly #dice: Dice
+  readonly #addressing: Addressing | undefined
   readonly #stations = new Map<number, Station>()
   #sockets: Socket[] = []
   #nonce = 0
 
-  constructor(timeline: Timeline, dice: Dice, hosts: readonly Host[]) {
+  constructor(timeline: Timeline, dice: Dice, hosts: readonly Host[], addressing?: Addressing) {
+    this.#addressing = addressing
     this.#timeline = timeline
     this.#dice = dice
     this.hosts = hosts
@@ -128,7 +138,9 @@ export class NatNetwork {
         ...hello,
         keyPair: { publicKey: Buffer.from(nodeKey, 'hex'), secretKey: new Uint8Array(64) },
         capability: new Uint8Array(32),
-        urls: () => [this.#host(index).isOpen ? urlOf(index) : PRIVATE_URL],
+        urls: () => [
+          this.#addressing?.urlOf(index) ?? (this.#host(index).isOpen ? urlOf(index) : PRIVATE_URL),
+        ],
         random: () => this.#dice.next() / 2 ** 32,
         // Shorter than in production, so that a world need not wait for it.
         limits: { upgradeMsMax: 2000 },
@@ -139,8 +151,10 @@ export class NatNetwork {
         makeProof: believeTopic,
         secure: (bytes) => new PlainChannel(bytes, nodeKey, this.#nonce++),
         connect: ({ url }, connected) => {
-          const isThere = (at: number): boolean =>
-            url === PRIVATE_URL ? at === index : url === urlOf(at) && this.#host(at).isOpen
+          const isThere = (at: number): boolean => {
+            if (this.#addressing !== undefined) return this.#addressing.hostAt(url) === at
+            return url === PRIVATE_URL ? at === index : url === urlOf(at) && this.#host(at).isOpen
+          }
           return this.#dial(process, 'direct', (to) => isThere(to.index), connected)
         },
       },
@@ -155,7 +169,10 @@ export class NatNetwork {
     })
     const station = { process, transport, punched }
     this.#stations.set(index, station)
-    process.later(this.#dice.below(DISCOVERY_MS * 1000), () => this.#discover(station))
+    process.later(this.#dice.below(DISCOVERY_MS * 1000), () => {
+      if (this.#addressing === undefined) this.#discover(station)
+      else this.#addressing.discover(process, transport)
+    })
     return transport
   }
 
@@ -202,7 +219,7 @@ export class NatNetwork {
       if (!to?.process.isRunning || this.#isCut(from, to.process)) {
         return void from.later(DIAL_MS * 1000, () => connected(null))
       }
-      const carry = (socket: Socket, arrive: () => void): void => this.#carry(socket, arrive)
+      const carry: Carry = (...sent) => this.#carry(...sent)
       const [near, far] = [new Socket(from, carrier, carry), new Socket(to.process, carrier, carry)]
       near.other = far
       far.other = near
@@ -221,13 +238,15 @@ export class NatNetwork {
   }
 
   /** In order. A connection that has lost something stays silent. */
-  #carry(from: Socket, arrive: () => void): void {
+  #carry(from: Socket, arrive: () => void, bytes = 0): void {
     const to = from.other.process
     from.isDead ||= this.#isCut(from.process, to)
     if (from.isDead) return
     const { nowUs } = this.#timeline
     const delayUs = this.#host(from.process.index).delayUs + this.#host(to.index).delayUs
     from.arrivalUs = Math.max(from.arrivalUs, nowUs + delayUs + this.#dice.below(delayUs >> 1))
+    const speeds = [from.process, to].flatMap(({ index }) => this.#host(index).bytesPerSecond ?? [])
+    from.arrivalUs += Math.ceil((1_000_000 * bytes) / Math.min(...speeds))
     to.later(from.arrivalUs - nowUs, arrive)
   }
 }

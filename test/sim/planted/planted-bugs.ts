@@ -10,6 +10,7 @@ import { DEFINED_BUGS } from './planted-defined.ts'
 import { ETCD_BUGS } from './planted-etcd.ts'
 import { KEY_BUGS } from './planted-keys.ts'
 import { MEMBER_BUGS } from './planted-members.ts'
+import { OPERATED_BUGS } from './planted-operated.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -272,6 +273,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...APP_BUGS,
   ...BUSY_BUGS,
   ...CARRIER_BUGS,
+  ...OPERATED_BUGS,
   ...DEFINED_BUGS,
   // --- sessions and requests --------------------------------------------------------------------------------------
   {

@@ -4,10 +4,16 @@ WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY tsconfig.base.json tsconfig.build.json ./
+COPY base base
 COPY cli cli
 COPY client client
+COPY diagnosis diagnosis
+COPY directory directory
 COPY discovery discovery
+COPY functions functions
+COPY locate locate
 COPY node node
+COPY options options
 COPY protocol protocol
 COPY scripts scripts
 COPY web web

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { AppliedState } from '../node/state/applied-state.ts'
-import { encodeRun } from '../node/state/command-run.ts'
+import { encodeRun } from '../node/state/command-batch.ts'
 import { KvMachine } from '../node/state/kv/kv.ts'
 import { encodeCommand, encodeKvOperation } from '../protocol/protocol.ts'
 import { SESSION_KEY } from '../test/support/session-key.ts'

@@ -10,7 +10,7 @@
  */
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { randomTopic } from '../node/options/topic.ts'
+import { randomTopic } from '../options/topic.ts'
 import { CARRIERS, type Carrier } from '../protocol/carriers.ts'
 import { cleanUp, eventually, ROOT, type Running } from '../test/process/harness.ts'
 import { createNatLab, LAB_PORT, type NatHost, natLabAllowed } from '../test/process/nat-lab.ts'

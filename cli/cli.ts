@@ -10,7 +10,7 @@ import './signals.ts'
 import './exact-arguments.ts'
 import './hide-arguments.ts'
 import { Command, CommanderError, Option } from 'commander'
-import { VERSION } from '../node/options/version.ts'
+import { VERSION } from '../options/version.ts'
 import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
 import { collectValues, invocationOf } from './command-line.ts'
 import { unknownCommand } from './help/unknown.ts'
@@ -96,7 +96,7 @@ async function perform(spec: CommandSpec, command: Command): Promise<number> {
   const invocation = await invocationOf(spec, command, io)
   const run = await spec.load()
   if (!('context NAME' in spec.flags)) return run(invocation)
-  const { withContext } = await import('./connect/saved-contexts.ts')
+  const { withContext } = await import('../locate/saved-contexts.ts')
   return run(withContext(invocation))
 }
 

@@ -1,8 +1,8 @@
 /** Makes an Invocation of what commander has parsed, and looks for what commander accepts silently. */
 import type { Command, Option } from 'commander'
-import { loadConfigFile } from '../node/local/given-options.ts'
-import { envNameOf, JOIN_FLAGS } from '../node/options/config.ts'
-import { expandHome } from '../protocol/text/read.ts'
+import { expandHome } from '../base/text/read.ts'
+import { envNameOf, JOIN_FLAGS } from '../options/config.ts'
+import { loadConfigFile } from '../options/given-options.ts'
 import { type Invocation, type Io, textFlag, UsageError, warn } from './command.ts'
 import type { CommandSpec } from './declaration.ts'
 import { hasExactArguments } from './exact-arguments.ts'

@@ -3,12 +3,12 @@
  * topic, a token or a stack trace by itself.
  */
 
-import type { ConfigFile } from '../node/options/config.ts'
-import { EXIT, failureOf, failureText } from '../protocol/command-error.ts'
+import { EXIT, failureOf, failureText } from '../base/command-error.ts'
+import type { ConfigFile } from '../options/config.ts'
 import { harmless } from './output/words.ts'
 
-export { dataFlag } from '../node/options/data-flag.ts'
-export { CommandError, EXIT, failureOf, UsageError } from '../protocol/command-error.ts'
+export { CommandError, EXIT, failureOf, UsageError } from '../base/command-error.ts'
+export { dataFlag } from '../options/data-flag.ts'
 
 export type ExitCode = number
 

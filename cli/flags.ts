@@ -1,5 +1,5 @@
 /** The flags that commands of several subjects share. */
-import type { FlagSpec } from '../node/options/config.ts'
+import type { FlagSpec } from '../options/config.ts'
 
 /** What each flag does, by its name and what it takes. D is a duration, BYTES a size, N a whole number. */
 export type Flags = Readonly<Record<string, string>>

@@ -5,7 +5,7 @@
 import { closeSync, createReadStream, fstatSync } from 'node:fs'
 import { Writable } from 'node:stream'
 import { isatty } from 'node:tty'
-import { writeAll } from '../protocol/files/write-all.ts'
+import { writeAll } from '../base/files/write-all.ts'
 
 const STDIN = 0
 const STDOUT = 1

@@ -3,7 +3,7 @@
  * token, goes to the connected node, which asks the leader, and is never sent twice by itself.
  */
 
-import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../protocol/options/check.ts'
+import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../base/options/check.ts'
 import type { ChangeResult } from '../protocol/status.ts'
 import type { CallOptions } from './connection/call.ts'
 import { CALL } from './options/methods.ts'

@@ -8,10 +8,12 @@
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { decodeJson, encodeJson } from '../base/json.ts'
+import { checkOptions, type Rules } from '../base/options/check.ts'
+import { bareToken } from '../base/text/token.ts'
 import { encodeBriefly } from '../protocol/bytes.ts'
 import { encodeCall, readResult } from '../protocol/calls.ts'
 import { PutManyError, RaftError } from '../protocol/errors.ts'
-import { decodeJson, encodeJson } from '../protocol/json.ts'
 import { describeQueue, type Queue } from '../protocol/kv/queues.ts'
 import {
   type BytesLike,
@@ -33,7 +35,6 @@ import {
   toTransaction,
   writtenBy,
 } from '../protocol/kv/transaction.ts'
-import { checkOptions, type Rules } from '../protocol/options/check.ts'
 import {
   CLAIM_KINDS,
   type ClaimOperation,
@@ -74,7 +75,6 @@ import {
   writeWideOperation,
 } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
-import { bareToken } from '../protocol/text/token.ts'
 import type {
   GetOptions,
   GrantOptions,

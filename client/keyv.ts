@@ -9,10 +9,11 @@
  *   KEY                a key without a namespace, or a bare key of any namespace that 0.1.0 wrote: only those have no media type
  *   \0NAMESPACE        the namespace was cleared at this revision, which hides the older bare keys of 0.1.0 from it
  */
+
+import { checkOptions, type Rules, TEXT } from '../base/options/check.ts'
 import { textOf } from '../protocol/kv/transaction.ts'
-import { checkOptions, type Rules, TEXT } from '../protocol/options/check.ts'
 import type { Client, KvItem } from './client.ts'
-import { type CacheClient, SharedLeases } from './coordination/shared-leases.ts'
+import { type CacheClient, SharedLeases } from './coordination/ttl-fallback.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with. Default `keyv/`. */

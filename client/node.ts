@@ -2,7 +2,7 @@
  * The client library for Node, Bun and Deno: the same as for browsers. What a program leaves open, addresses or credentials, comes from the
  * environment and from the nodes of its user, as for commands.
  */
-import { checkOptions } from '../protocol/options/check.ts'
+import { checkOptions } from '../base/options/check.ts'
 import type { Client } from './client.ts'
 import { CONNECT_IN_NODE, type ConnectOptions, connectTo } from './connect-to.ts'
 import type { LocalAccess } from './connection/local-web-socket.ts'
@@ -89,5 +89,5 @@ function afterRefusal(
 }
 
 function surroundings() {
-  return import('../cli/connect/program-target.ts')
+  return import('../locate/program-target.ts')
 }

@@ -1,17 +1,10 @@
 /** A driver for the package unstorage: `createStorage({ driver: unstorageDriver(db) })`. */
 
+import { checkOptions, FUNCTION, lenient, NUMBER, type Rules, TEXT } from '../base/options/check.ts'
 import { RaftError } from '../protocol/errors.ts'
 import { textOf } from '../protocol/kv/transaction.ts'
-import {
-  checkOptions,
-  FUNCTION,
-  lenient,
-  NUMBER,
-  type Rules,
-  TEXT,
-} from '../protocol/options/check.ts'
 import type { Client } from './client.ts'
-import { SharedLeases } from './coordination/shared-leases.ts'
+import { SharedLeases } from './coordination/ttl-fallback.ts'
 
 export interface UnstorageDriverOptions {
   /** What all keys begin with. Default `unstorage/`. */

@@ -6,7 +6,7 @@
  */
 import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
-import { decodeJsonObject } from '../protocol/json.ts'
+import { decodeJsonObject } from '../base/json.ts'
 import { isHintUrl, isHostIPv4, isPort, urlOf } from './addresses.ts'
 import type { HyperDhtNode, KeyPair, Swarm, SwarmClass, SwarmStream } from './hyperdht-types.ts'
 import { SwarmSocket } from './swarm-socket.ts'

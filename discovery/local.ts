@@ -6,9 +6,9 @@ import { constants } from 'node:fs'
 import { lstat, open, readdir, unlink, utimes } from 'node:fs/promises'
 import { join } from 'node:path'
 import b4a from 'b4a'
-import { writeWhole } from '../protocol/files/draft.ts'
-import { makeOwnedDirectory } from '../protocol/files/owner.ts'
-import { decodeJsonObject } from '../protocol/json.ts'
+import { writeWhole } from '../base/files/atomic-file.ts'
+import { makeOwnedDirectory } from '../base/files/owner.ts'
+import { decodeJsonObject } from '../base/json.ts'
 import {
   type Endpoint,
   isHintUrl,

@@ -68,7 +68,7 @@ export const PEER_FRAMES = {
   /** JSON text of a founding message (founding/record.ts): records and soft fields. */
   founding: { code: 16, fields: { body: rest } },
   /**
-   * Requests forwarded to the leader; never forwarded again. `command`: a run of client writes (command-run.ts). `readIndex`: empty
+   * Requests forwarded to the leader; never forwarded again. `command`: a run of client writes (command-batch.ts). `readIndex`: empty
    * body. `change`: an encoded ChangeRequest.
    */
   forward: {

@@ -3,30 +3,30 @@
  * here; local-node.ts builds the node.
  */
 
-import { UsageError } from '../protocol/command-error.ts'
-import { loadNativeCode } from '../protocol/native-code.ts'
-import { withLocalPaths } from './local/given-options.ts'
-import { logReading, settleTopic, topicInText } from './local/settle-topic.ts'
-import type { LocalNode } from './local-node.ts'
-import { machineOf } from './machines/define-machine.ts'
+import { UsageError } from '../base/command-error.ts'
+import { loadNativeCode } from '../base/native-code.ts'
+import { dataRoot, isProgramFolder } from '../directory/directory.ts'
+import { logReading, settleTopic, topicInText } from '../directory/settle-topic.ts'
 import {
   gatherProgramOptions,
   type NodeOptions,
   type ProgramOptions,
   resolveOptions,
-} from './options/config.ts'
-import { createLog, type Log, type LogFunction, logInto } from './options/log.ts'
-import { parseTopic } from './options/topic.ts'
+} from '../options/config.ts'
+import { withLocalPaths } from '../options/given-options.ts'
+import { createLog, type Log, type LogFunction, logInto } from '../options/log.ts'
+import { parseTopic } from '../options/topic.ts'
+import type { LocalNode } from './local-node.ts'
+import { machineOf } from './machines/define-machine.ts'
 import type { StateMachine } from './state/machine.ts'
-import { dataRoot, isProgramFolder } from './storage/directory.ts'
 
 export type { Endpoint } from '../discovery/addresses.ts'
+export type { ProgramOptions } from '../options/config.ts'
+export type { LogFields, LogFunction } from '../options/log.ts'
 export { hideArguments } from './local/process-title.ts'
 export { StartError, type StartErrorCode } from './local/start-error.ts'
 export type { LocalNode, NodeEvents } from './local-node.ts'
 export { defineMachine } from './machines/define-machine.ts'
-export type { ProgramOptions } from './options/config.ts'
-export type { LogFields, LogFunction } from './options/log.ts'
 export type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
 export type { MachineDefinition } from './state/defined/defined-machine.ts'
 export type { Restorer, StateMachine } from './state/machine.ts'

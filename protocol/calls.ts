@@ -3,9 +3,10 @@
  * `["name", ...arguments]`, the result `{"value": ...}` or `{"error": "message"}`, as JSON in ASCII: state machines have no decoder for
  * other text.
  */
+
+import { decodeJsonObject } from '../base/json.ts'
+import { excessOfJson, JSON_DEPTH_MAX } from '../base/json-measure.ts'
 import { RaftError } from './errors.ts'
-import { decodeJsonObject } from './json.ts'
-import { excessOfJson, JSON_DEPTH_MAX } from './json-measure.ts'
 
 /** The list of the call is one more level. */
 const CALL_LIMITS = { depthMax: JSON_DEPTH_MAX + 1, valuesMax: Number.POSITIVE_INFINITY }

@@ -1,5 +1,6 @@
 /** What a failed call throws. The codes are stable: programs decide by them, never by the message. */
-import { decodeJsonObject } from './json.ts'
+import { decodeJsonObject } from '../base/json.ts'
+import { shareClass } from '../base/shared-class.ts'
 import {
   type ErrorBody,
   type ErrorCode,
@@ -9,7 +10,6 @@ import {
   QUERIES,
   type WatchRefusal,
 } from './protocol.ts'
-import { shareClass } from './shared-class.ts'
 
 /** Of a code that this client does not know. */
 const CODE_SHOWN_CHARS = 64

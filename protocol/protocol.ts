@@ -51,11 +51,11 @@ export * from './kv/expiry.ts'
 export * from './kv/items.ts'
 export * from './kv/keys.ts'
 export * from './kv/kv-operations.ts'
+export * from './kv/multi-key.ts'
 export * from './kv/operation-table.ts'
 export * from './kv/queries.ts'
 export * from './kv/ranges.ts'
 export * from './kv/results.ts'
-export * from './kv/wide-operations.ts'
 export * from './watch-protocol.ts'
 
 export const PROTOCOL_VERSION = 1

@@ -1,5 +1,5 @@
 /**
- * A step of the build: makes dist/node/functions/child.mjs, the program that runs a deployed function. It holds the packages that it
+ * A step of the build: makes dist/functions/child.mjs, the program that runs a deployed function. It holds the packages that it
  * imports, because its process may read no other file. Where packages lie depends on the package manager: pnpm reaches them through
  * symbolic links, and Yarn keeps them in archives that only its own loader opens.
  */
@@ -29,8 +29,8 @@ const defineRequire = "const require = (await import('node:module')).createRequi
 
 const { metafile } = await build({
   absWorkingDir: ROOT,
-  entryPoints: ['node/functions/child.ts'],
-  outfile: 'dist/node/functions/child.mjs',
+  entryPoints: ['functions/child.ts'],
+  outfile: 'dist/functions/child.mjs',
   tsconfig: 'tsconfig.build.json',
   bundle: true,
   platform: 'node',

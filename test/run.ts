@@ -25,6 +25,12 @@ const BUSY_SHARE = 0.7
 const IS_SHORT_RUN = process.argv.includes('--short')
 /** Compiled into dist, so that a change of one of them makes dist stale. */
 const SOURCES = [
+  'base',
+  'options',
+  'directory',
+  'locate',
+  'diagnosis',
+  'functions',
   'node',
   'discovery',
   'client',

@@ -4,9 +4,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
-import { parseBytes } from '../../node/options/config.ts'
+import { findCluster } from '../../locate/find-cluster.ts'
+import { parseBytes } from '../../options/config.ts'
 import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
 import { durationOf, openClient, timeoutOf } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'

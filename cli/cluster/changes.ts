@@ -1,5 +1,6 @@
 /** Commands that change the cluster: its members, its leader, and the settings that all nodes share. */
 
+import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import {
   addMember,
   type ChangeOptions,
@@ -11,7 +12,6 @@ import {
   transferLeadership,
 } from '../../client/admin.ts'
 import type { ChangeResult } from '../../client/client.ts'
-import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { harmless } from '../output/words.ts'

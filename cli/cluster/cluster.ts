@@ -3,7 +3,7 @@
  * cli/cluster/changes.ts.
  */
 import type { ChangeOptions } from '../../client/admin.ts'
-import { SETTING_FLAGS, settingOf } from '../../node/options/settings.ts'
+import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
 import {
   CommandError,
   failureOf,

@@ -1,8 +1,8 @@
 /** `raft-p2p dashboard`: prints a link that signs a browser in (docs/guide/dashboard.md). */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
+import { findCluster, namesAddresses } from '../../locate/find-cluster.ts'
 import { CommandError, type Run, report } from '../command.ts'
-import { findCluster, namesAddresses } from '../connect/find-cluster.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { roleOf } from './secrets.ts'
 

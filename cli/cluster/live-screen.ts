@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, NodeStatus } from '../../client/client.ts'
+import { findCluster } from '../../locate/find-cluster.ts'
 import {
   EXIT,
   failureOf,
@@ -13,7 +14,6 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
 import { durationOf, openClient, timeoutOf, viewOf } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'

@@ -7,8 +7,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
-import { freeBytesAt } from '../../node/storage/node-disk.ts'
+import { loadNativeCode } from '../../base/native-code.ts'
 import {
   durationText,
   FREE_BYTES_MIN,
@@ -17,8 +16,9 @@ import {
   shellWord,
   sizeText,
   step,
-} from '../../protocol/diagnosis/diagnosis.ts'
-import { loadNativeCode } from '../../protocol/native-code.ts'
+} from '../../diagnosis/diagnosis.ts'
+import { freeBytesAt } from '../../directory/node-disk.ts'
+import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
 
 export interface Check {
   readonly name: string

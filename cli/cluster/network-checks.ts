@@ -1,8 +1,8 @@
 /** What `doctor` says of a node's NAT, links and round trips when it finds no fault in them. */
 import type { NodeStatus } from '../../client/client.ts'
-import { durationText } from '../../protocol/diagnosis/diagnosis.ts'
-import { linkText, natText } from '../../protocol/diagnosis/reach.ts'
-import { farthestVoter } from '../../protocol/diagnosis/timeouts.ts'
+import { durationText } from '../../diagnosis/diagnosis.ts'
+import { linkText, natText } from '../../diagnosis/reach.ts'
+import { farthestVoter } from '../../diagnosis/timeouts.ts'
 import { type Check, check } from './machine-checks.ts'
 
 export function networkChecks(status: NodeStatus): Check[] {

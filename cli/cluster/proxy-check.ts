@@ -3,8 +3,8 @@
  * it marks their requests.
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
-import type { NodeDirectory } from '../../node/storage/directory.ts'
-import { step } from '../../protocol/diagnosis/diagnosis.ts'
+import { step } from '../../diagnosis/diagnosis.ts'
+import type { NodeDirectory } from '../../directory/directory.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { openNode } from '../connect/with-client.ts'
 import { type Check, check } from './machine-checks.ts'

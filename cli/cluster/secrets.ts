@@ -5,11 +5,22 @@
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
-import { newKeyPair } from '../../node/options/key-pair.ts'
-import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../node/options/topic.ts'
-import { dataRoot, takeDirectory, writeTopic } from '../../node/storage/directory.ts'
+import { dataRoot, takeDirectory, writeTopic } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import {
+  derive,
+  findCluster,
+  localNodes,
+  namesAddresses,
+  namesDirectory,
+  topicHere,
+  topicNamed,
+} from '../../locate/find-cluster.ts'
+import { withNodeSettings } from '../../locate/named-cluster.ts'
+import { refusesTopic } from '../../locate/named-topic.ts'
 import { openIdentity } from '../../node/storage/identity.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { newKeyPair } from '../../options/key-pair.ts'
+import { inviteOf, parseTopic, randomTopic, TOKEN_EPOCH_FIRST } from '../../options/topic.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
@@ -21,17 +32,6 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
-import {
-  derive,
-  findCluster,
-  localNodes,
-  namesAddresses,
-  namesDirectory,
-  topicHere,
-  topicNamed,
-} from '../connect/find-cluster.ts'
-import { withNodeSettings } from '../connect/named-cluster.ts'
-import { refusesTopic } from '../connect/named-topic.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
 import { withHint } from './changes.ts'

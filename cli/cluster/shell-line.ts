@@ -1,5 +1,5 @@
 /** How the shell reads STATUS, MEMBERS, LEADER and CONFIG. */
-import { UsageError } from '../../protocol/command-error.ts'
+import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
 import type { LineReader } from '../output/words.ts'
 import { alone, takeSwitch } from '../shell/arguments.ts'

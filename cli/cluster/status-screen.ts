@@ -8,8 +8,8 @@ import {
   type Finding,
   type Step,
   sizeText,
-} from '../../protocol/diagnosis/diagnosis.ts'
-import { linkText } from '../../protocol/diagnosis/reach.ts'
+} from '../../diagnosis/diagnosis.ts'
+import { linkText } from '../../diagnosis/reach.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
 import { harmless } from '../output/words.ts'

@@ -1,10 +1,10 @@
 /** status, members and leader: what the connected node knows of its cluster. */
 
+import { CommandError, EXIT } from '../../base/command-error.ts'
 import type { NodeStatus } from '../../client/client.ts'
-import { CommandError, EXIT } from '../../protocol/command-error.ts'
-import { admitCommand, awaitsAdmission, diagnose } from '../../protocol/diagnosis/diagnosis.ts'
-import { lostQuorumText } from '../../protocol/diagnosis/lost-disks.ts'
-import { linkText } from '../../protocol/diagnosis/reach.ts'
+import { admitCommand, awaitsAdmission, diagnose } from '../../diagnosis/diagnosis.ts'
+import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
+import { linkText } from '../../diagnosis/reach.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'

@@ -1,11 +1,7 @@
 /** `raft-p2p context`: adds, chooses, lists and removes contexts. It never prints a topic or a token. */
 import { resolve } from 'node:path'
-import { parseTopic } from '../../node/options/topic.ts'
-import { spelledTopic } from '../../protocol/secure/written-topic.ts'
-import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
-import { alignedLines } from '../output/tables.ts'
-import { connectUrls, wantedTopic } from './find-cluster.ts'
-import { namedTopic } from './named-topic.ts'
+import { connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
+import { namedTopic } from '../../locate/named-topic.ts'
 import {
   CLUSTER_FLAGS,
   CONTEXTS_MAX,
@@ -16,7 +12,11 @@ import {
   loadContexts,
   type SavedContexts,
   saveContexts,
-} from './saved-contexts.ts'
+} from '../../locate/saved-contexts.ts'
+import { parseTopic } from '../../options/topic.ts'
+import { spelledTopic } from '../../protocol/secure/written-topic.ts'
+import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
+import { alignedLines } from '../output/tables.ts'
 
 const NAME = /^\w[\w.-]{0,63}$/
 const HELP = 'See: raft-p2p context --help'

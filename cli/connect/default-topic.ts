@@ -3,9 +3,9 @@
  * several start at once, all use the same topic.
  */
 import { dirname } from 'node:path'
-import { randomTopic } from '../../node/options/topic.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { writeWhole } from '../../protocol/files/draft.ts'
+import { writeWhole } from '../../base/files/atomic-file.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { randomTopic } from '../../options/topic.ts'
 import { CommandError } from '../command.ts'
 
 /** Throws CommandError. */

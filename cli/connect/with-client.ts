@@ -1,14 +1,14 @@
 /** A connection to the cluster that the command line means, for the time of one command, and where the command prints. */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
-import type { NodeDirectory } from '../../node/storage/directory.ts'
+import type { NodeDirectory } from '../../directory/directory.ts'
+import { findCluster, localNodes, type Target } from '../../locate/find-cluster.ts'
+import { timeoutOf } from '../../locate/wanted.ts'
 import { CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import type { View } from '../output/types.ts'
-import { findCluster, localNodes, type Target } from './find-cluster.ts'
-import { timeoutOf } from './wanted.ts'
 
-export { durationOf, timeoutOf } from './wanted.ts'
+export { durationOf, timeoutOf } from '../../locate/wanted.ts'
 
 export interface ClientTarget
   extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {

@@ -1,16 +1,16 @@
 /** The backup that `snapshot restore` reads: what it says it is, and a verified copy in a snapshot folder. */
 import { createHash } from 'node:crypto'
+import type { Disk } from '../../directory/disk.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
 import { levelOfConfiguration, refuseNewerData } from '../../node/storage/data-level.ts'
-import type { Disk } from '../../node/storage/disk.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { openSnapshots } from '../../node/storage/snapshot-folder.ts'
+import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import {
   decodeSnapshotHeader,
   SNAPSHOT_HEADER_BYTES,
   snapshotHeaderBytes,
   snapshotVersion,
-} from '../../node/storage/snapshot-format.ts'
-import type { SnapshotOffer } from '../../node/storage/snapshots.ts'
+} from '../../node/storage/snapshots/snapshot-format.ts'
+import type { SnapshotOffer } from '../../node/storage/snapshots/snapshots.ts'
 import { promised } from '../../node/storage/storage.ts'
 import { CommandError, type Invocation } from '../command.ts'
 import { withOutput } from '../output/output-file.ts'

@@ -1,5 +1,5 @@
 /** The commands for data directories and backups. */
-import { JOIN_FLAGS } from '../../node/options/config.ts'
+import { JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { CLIENT, COMMON, DATA, flagsOf, TOPIC, YES } from '../flags.ts'
 

@@ -3,10 +3,10 @@
  * pledge (F5), so the whole identity goes: to the other nodes this is one more lost disk.
  */
 
+import { archive } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
 import { foundersOf } from '../../node/founding/record.ts'
-import { archive } from '../../node/storage/directory.ts'
 import { readIdentity } from '../../node/storage/identity.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { CommandError, type Run, report } from '../command.ts'
 import { confirm } from '../output/confirm.ts'
 import { harmless } from '../output/words.ts'

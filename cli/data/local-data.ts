@@ -1,22 +1,22 @@
 /** Finds the data directory that a command is about: `--data DIR` or the name of its node, else the only one on this machine that fits. */
 
-import { runsInOtherContainer } from '../../node/options/pid-namespace.ts'
 import {
   holdsNode,
   type NodeDirectory,
   readTopic,
   takeDirectory,
-} from '../../node/storage/directory.ts'
-import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { CommandError, dataFlag, type Invocation } from '../command.ts'
+} from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
 import {
   localNodes,
   namesAddresses,
   namesDirectory,
   pathsOf,
   topicHere,
-} from '../connect/find-cluster.ts'
+} from '../../locate/find-cluster.ts'
+import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
+import { CommandError, dataFlag, type Invocation } from '../command.ts'
 
 /** The only directory that `fits`. `isNamed`: the user gave it by `--data`. Throws CommandError when there is none, or more than one. */
 export async function theDirectory(

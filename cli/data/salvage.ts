@@ -1,6 +1,6 @@
 /** `raft-p2p recover --salvage`: reads what is intact in a damaged data directory, and says what is lost. It changes neither log nor identity. */
-import { LIMITS } from '../../node/options/config.ts'
-import { newKeyPair } from '../../node/options/key-pair.ts'
+
+import { nodeDisk } from '../../directory/node-disk.ts'
 import { newestRecord } from '../../node/raft/configuration.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { salvageState } from '../../node/snapshots/salvage.ts'
@@ -10,10 +10,11 @@ import {
   newIdentity,
   readIdentity,
 } from '../../node/storage/identity.ts'
-import { readIntactRuns } from '../../node/storage/intact-runs.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshot-folder.ts'
+import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshots/snapshot-folder.ts'
 import { StorageError } from '../../node/storage/storage.ts'
+import { readIntactRuns } from '../../node/storage/wal/intact-runs.ts'
+import { LIMITS } from '../../options/config.ts'
+import { newKeyPair } from '../../options/key-pair.ts'
 import type { Invocation } from '../command.ts'
 import { machineFor } from '../node/own-machine.ts'
 

@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto'
 import type { Client, Snapshot } from '../../client/client.ts'
+import { findCluster } from '../../locate/find-cluster.ts'
 import { CommandError, type Invocation, type Run, UsageError } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'

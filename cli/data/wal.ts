@@ -1,10 +1,10 @@
 /** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
 import { basename, dirname, resolve } from 'node:path'
+import { nodeDisk } from '../../directory/node-disk.ts'
 import { isPreviewLog, PREVIEW_SEGMENTS } from '../../node/preview/log.ts'
-import { dumpLog, logFolderOf } from '../../node/storage/dump.ts'
 import { LOG_FOLDER, readIdentity } from '../../node/storage/identity.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { StorageError } from '../../node/storage/storage.ts'
+import { dumpLog, logFolderOf } from '../../node/storage/wal/dump.ts'
 import { CommandError, EXIT, type Run, report } from '../command.ts'
 import { harmless } from '../output/words.ts'
 

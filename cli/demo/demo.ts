@@ -4,9 +4,9 @@
  */
 import { rmSync } from 'node:fs'
 import type { Client } from '../../client/client.ts'
+import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
 import { dashboardLink } from '../cluster/dashboard.ts'
 import { CommandError, type Io, type Run } from '../command.ts'
-import { findCluster, flagsToReach } from '../connect/find-cluster.ts'
 import { openClient } from '../connect/with-client.ts'
 import { alignedLines } from '../output/tables.ts'
 import { attachShell } from '../shell/repl.ts'

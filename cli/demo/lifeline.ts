@@ -3,7 +3,7 @@
  * to it, and the pipe closes when the demo ends.
  */
 import { basename, dirname, join } from 'node:path'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
 
 /** The demo sets this for its nodes only: the path of its folder. */
 export const LIFELINE_ENV = 'RAFT_P2P_DEMO_FOLDER'

@@ -1,8 +1,8 @@
 /** A function's own port and host names, as `deploy` and `dev` take them. */
 import { domainToASCII } from 'node:url'
-import type { Access } from '../../node/functions/access.ts'
-import type { FunctionRecord } from '../../node/functions/record.ts'
-import { functionNames, recordAt } from '../../node/functions/versions.ts'
+import type { Access } from '../../functions/host/access.ts'
+import type { FunctionRecord } from '../../functions/store/record.ts'
+import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { UsageError } from '../command.ts'
 
 /** As a `Host` header has it: in lower case and Punycode. Null: it is no host name. */

@@ -1,7 +1,7 @@
 /** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
 import { existsSync } from 'node:fs'
-import { accessOf } from '../../node/functions/access.ts'
-import { expandHome } from '../../protocol/text/read.ts'
+import { expandHome } from '../../base/text/read.ts'
+import { accessOf } from '../../functions/host/access.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { harmless } from '../output/words.ts'

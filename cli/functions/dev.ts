@@ -4,11 +4,12 @@ import { existsSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { parseEnv } from 'node:util'
-import { type Access, accessOf } from '../../node/functions/access.ts'
-import { FunctionHost } from '../../node/functions/host.ts'
-import type { Variables } from '../../node/functions/record.ts'
-import { failureText } from '../../protocol/command-error.ts'
-import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../protocol/text/read.ts'
+import { failureText } from '../../base/command-error.ts'
+import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import { type Access, accessOf } from '../../functions/host/access.ts'
+import { FunctionHost } from '../../functions/host/host.ts'
+import type { Variables } from '../../functions/store/record.ts'
+import { findCluster } from '../../locate/find-cluster.ts'
 import {
   CommandError,
   EXIT,
@@ -19,7 +20,6 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
 import { openClient } from '../connect/with-client.ts'
 import { harmless } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'

@@ -1,8 +1,8 @@
 /** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
 
-import type { Access } from '../../node/functions/access.ts'
-import { followLogs, type LogLine } from '../../node/functions/logs.ts'
-import { hostsOf } from '../../node/functions/presence.ts'
+import type { Access } from '../../functions/host/access.ts'
+import { followLogs, type LogLine } from '../../functions/host/logs.ts'
+import { hostsOf } from '../../functions/host/presence.ts'
 import { EXIT, type Invocation, report, switchFlag } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { harmless } from '../output/words.ts'

@@ -1,16 +1,21 @@
-/** `raft-p2p functions`: lists and changes the code that runs on the machines of the cluster (node/functions/). */
+/** `raft-p2p functions`: lists and changes the code that runs on the machines of the cluster (functions/). */
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
-import { type Access, accessOf } from '../../node/functions/access.ts'
-import { blobsPrefix } from '../../node/functions/blobs.ts'
-import { type FunctionRecord, isBinding, keyOf, keyOfPending } from '../../node/functions/record.ts'
-import { storedSecret } from '../../node/functions/secret-value.ts'
+import { type Access, accessOf } from '../../functions/host/access.ts'
+import { blobsPrefix } from '../../functions/store/blobs.ts'
+import {
+  type FunctionRecord,
+  isBinding,
+  keyOf,
+  keyOfPending,
+} from '../../functions/store/record.ts'
+import { storedSecret } from '../../functions/store/secret-value.ts'
 import {
   addVersion,
   earlierCode,
   exclusively,
   functionNames,
   recordAt,
-} from '../../node/functions/versions.ts'
+} from '../../functions/store/versions.ts'
 import { CommandError, type Invocation, type Run, report, UsageError } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { logs } from './function-logs.ts'

@@ -1,7 +1,7 @@
 /** The secret of `functions secret`. Never an argument: the process list and the history of the shell would show it. */
 import { isUtf8 } from 'node:buffer'
-import { declaredEncoding, decodeSource, encodingOf } from '../../protocol/text/decode.ts'
-import { INPUT_BYTES_MAX, readStreamBytes } from '../../protocol/text/read.ts'
+import { declaredEncoding, decodeSource, encodingOf } from '../../base/text/decode.ts'
+import { INPUT_BYTES_MAX, readStreamBytes } from '../../base/text/read.ts'
 import { type Invocation, switchFlag, UsageError } from '../command.ts'
 
 const CONTROL = /[^\P{Cc}\t\r\n]/u

@@ -1,7 +1,7 @@
 /** Checks the flags that `serve` and `join --functions` have for the host of functions. */
-import { networkOf } from '../../node/functions/caller.ts'
-import type { FunctionSettings } from '../../node/functions/deployed-function.ts'
-import { NOT_ON_BUN } from '../../node/functions/record.ts'
+import { networkOf } from '../../functions/caller.ts'
+import type { FunctionSettings } from '../../functions/host/deployed-function.ts'
+import { NOT_ON_BUN } from '../../functions/store/record.ts'
 import { UsageError } from '../command.ts'
 
 interface Given {

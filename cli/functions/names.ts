@@ -1,5 +1,5 @@
 /** The check of a function's name, for all commands. */
-import { isFunctionName } from '../../node/functions/record.ts'
+import { isFunctionName } from '../../functions/store/record.ts'
 import { UsageError } from '../command.ts'
 
 export function checkName(name: string): void {

@@ -1,8 +1,8 @@
 /** Makes a built project the next version of its function, for `deploy` and `dev`. */
-import type { Access } from '../../node/functions/access.ts'
-import { exportsOf } from '../../node/functions/function-process.ts'
-import { type FunctionRecord, isBinding } from '../../node/functions/record.ts'
-import { addVersion, presentOf } from '../../node/functions/versions.ts'
+import type { Access } from '../../functions/host/access.ts'
+import { exportsOf } from '../../functions/host/function-process.ts'
+import { type FunctionRecord, isBinding } from '../../functions/store/record.ts'
+import { addVersion, presentOf } from '../../functions/store/versions.ts'
 import { UsageError } from '../command.ts'
 import { checkAddressesAreFree } from './addresses.ts'
 import type { Project } from './project/project.ts'

@@ -1,8 +1,9 @@
 /** `raft-p2p serve`: runs the deployed functions beside a node. */
-import { parseHostPort } from '../../node/options/config.ts'
-import { parseDurationMs } from '../../protocol/duration.ts'
+
+import { parseDurationMs } from '../../base/duration.ts'
+import { findCluster } from '../../locate/find-cluster.ts'
+import { parseHostPort } from '../../options/config.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
 import { harmless } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -19,7 +20,7 @@ export const serve: Run = async (invocation) => {
   const hasPort = /(^|:)\d+$/.test(text)
   const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
   if (listen === null) throw new UsageError(`--listen takes HOST or HOST:PORT, not "${text}"`)
-  const { FunctionHost } = await import('../../node/functions/host.ts')
+  const { FunctionHost } = await import('../../functions/host/host.ts')
   const { urls, tls = {} } = await findCluster(invocation)
   const { io } = invocation
   const log = (name: string, line: string): void => {

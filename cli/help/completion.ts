@@ -2,8 +2,9 @@
  * `raft-p2p completion`: Tab for bash, zsh and fish. At each Tab the script of a shell hands the
  * words to this command, which answers from table.ts. So a saved script fits every later version.
  */
+
+import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
 import { type Run, report, UsageError } from '../command.ts'
-import { LOCAL, loadContexts } from '../connect/saved-contexts.ts'
 import { COMMANDS, type CommandSpec, GROUPS } from '../table.ts'
 
 /** Each shell completes names of files when this command offers nothing. */

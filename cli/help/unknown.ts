@@ -1,5 +1,5 @@
 /** The error for an unknown command. It must never suggest a command that destroys data. */
-import { distance } from '../../protocol/options/nearest.ts'
+import { distance } from '../../base/options/nearest.ts'
 import { CommandError } from '../command.ts'
 
 /** Users type what is suggested. These commands remove data or a member, or stop a node. */

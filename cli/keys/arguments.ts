@@ -1,7 +1,7 @@
 /** Reads the arguments and flags of the commands for keys, on the command line. */
-import { parseDurationMs } from '../../protocol/duration.ts'
+import { parseDurationMs } from '../../base/duration.ts'
+import { INPUT_BYTES_MAX, readTextStream } from '../../base/text/read.ts'
 import { KEY_TTL_MS_MAX } from '../../protocol/protocol.ts'
-import { INPUT_BYTES_MAX, readTextStream } from '../../protocol/text/read.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { wholeNumber } from '../output/words.ts'
 import type { Exchange } from './keys.ts'

@@ -2,7 +2,7 @@
  * The commands for keys, transactions, leases and state machines of one's own. A new one needs only an entry in KEY_COMMANDS: a short `run`
  * may stand right there, and a longer one is imported when it runs.
  */
-import type { FlagSpec } from '../../node/options/config.ts'
+import type { FlagSpec } from '../../options/config.ts'
 import { KV_OPERATION_TYPES, parsePlace } from '../../protocol/protocol.ts'
 import { switchFlag, textFlag, UsageError } from '../command.ts'
 import { type ClientCommand, type CommandSpec, clientCommand } from '../declaration.ts'

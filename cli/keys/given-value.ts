@@ -1,7 +1,7 @@
 /** The value of `put` and `append`: the words of the command line, stdin, or a file. */
 import { createReadStream } from 'node:fs'
-import { VALUE_BYTES_CEILING } from '../../node/options/config.ts'
-import { readStreamBytes } from '../../protocol/text/read.ts'
+import { readStreamBytes } from '../../base/text/read.ts'
+import { VALUE_BYTES_CEILING } from '../../options/config.ts'
 import { CommandError, type Invocation, textFlag, UsageError } from '../command.ts'
 
 export async function givenValue(invocation: Invocation): Promise<string | Uint8Array> {

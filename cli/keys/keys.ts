@@ -1,7 +1,7 @@
 /** The commands for keys, of the command line and the shell. Each prints its result and returns the exit code. */
 import pc from 'picocolors'
+import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
-import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
 import { tellingOutages } from '../output/outages.ts'
 import type { Action, View } from '../output/types.ts'

@@ -1,8 +1,8 @@
 /** The command lease, of the command line and the shell. */
 
+import { EXIT, UsageError } from '../../base/command-error.ts'
+import { parseDurationMs } from '../../base/duration.ts'
 import type { LeaseInfo } from '../../client/client.ts'
-import { EXIT, UsageError } from '../../protocol/command-error.ts'
-import { parseDurationMs } from '../../protocol/duration.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import type { Run } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'

@@ -1,7 +1,7 @@
 /** `list` of the command line and the shell. */
 import pc from 'picocolors'
+import { EXIT } from '../../base/command-error.ts'
 import type { Consistency, KvItem, ListOptions } from '../../client/client.ts'
-import { EXIT } from '../../protocol/command-error.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'

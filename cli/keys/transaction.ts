@@ -1,8 +1,9 @@
 /** The command txn: changes several keys together or not at all. */
+
+import { EXIT, UsageError } from '../../base/command-error.ts'
+import { parseJsonText } from '../../base/text/json-text.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
-import { EXIT, UsageError } from '../../protocol/command-error.ts'
 import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
-import { parseJsonText } from '../../protocol/text/json-text.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { jsonLine, linesOf } from './keys.ts'
 

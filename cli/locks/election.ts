@@ -1,7 +1,7 @@
 /** The command elect, of the command line and the shell: shows the elected process, or has this process elected. */
 
+import { CommandError, EXIT } from '../../base/command-error.ts'
 import type { Elected, LockOptions } from '../../client/client.ts'
-import { CommandError, EXIT } from '../../protocol/command-error.ts'
 import { jsonLine, success } from '../keys/keys.ts'
 import { tellingOutages } from '../output/outages.ts'
 import type { ShellClient, View } from '../output/types.ts'

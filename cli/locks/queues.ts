@@ -1,6 +1,7 @@
 /** `lock list` and `lock break`, of the command line and the shell. */
+
+import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type { Claimant, Queue } from '../../client/client.ts'
-import { CommandError, EXIT, UsageError } from '../../protocol/command-error.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { jsonLine, success } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'

@@ -1,5 +1,5 @@
 /** How the shell reads LOCK and ELECT. */
-import { UsageError } from '../../protocol/command-error.ts'
+import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
 import { textOfWord } from '../output/words.ts'
 import { showElected, standForElection, watchElected } from './election.ts'

@@ -1,5 +1,5 @@
 /** The commands that run, stop or retire the node of this machine. */
-import { JOIN_FLAGS } from '../../node/options/config.ts'
+import { JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { COMMON, DATA, flagsOf, TIMEOUT, TOPIC, YES } from '../flags.ts'
 

@@ -2,7 +2,7 @@
  * Keeps the node running when the system has no free file descriptor or buffer. Discovery libraries throw then, inside timers of their own.
  * Storage does not: its failures are StorageErrors, which the node handles. Any other uncaught exception is a bug and ends the process.
  */
-import type { Log } from '../../node/options/log.ts'
+import type { Log } from '../../options/log.ts'
 
 const EXHAUSTED: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOBUFS'])
 const QUIET_MS = 10_000

@@ -4,7 +4,7 @@
  */
 import pc from 'picocolors'
 import type { NodeStatus } from '../../client/client.ts'
-import { type Log, type LogFields, logInto } from '../../node/options/log.ts'
+import { type Log, type LogFields, logInto } from '../../options/log.ts'
 import { harmless } from '../output/words.ts'
 
 /** The steps behind what the sentences tell. `--log pretty` shows them. */

@@ -4,18 +4,21 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { logReading, type SettledTopic, settleTopic } from '../../node/local/settle-topic.ts'
+import { loadNativeCode } from '../../base/native-code.ts'
+import { dataRoot } from '../../directory/directory.ts'
+import { logReading, type SettledTopic, settleTopic } from '../../directory/settle-topic.ts'
+import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
+import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
+import { topicFrom } from '../../locate/named-topic.ts'
 import {
   LIMITS,
   type NodeOptions,
   printableConfig,
   resolveOptions,
   UsageError,
-} from '../../node/options/config.ts'
-import { createLog, type Log } from '../../node/options/log.ts'
-import { type ParsedTopic, parseTopic } from '../../node/options/topic.ts'
-import { dataRoot } from '../../node/storage/directory.ts'
-import { loadNativeCode } from '../../protocol/native-code.ts'
+} from '../../options/config.ts'
+import { createLog, type Log } from '../../options/log.ts'
+import { type ParsedTopic, parseTopic } from '../../options/topic.ts'
 import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
 import {
   CommandError,
@@ -28,9 +31,6 @@ import {
   warn,
 } from '../command.ts'
 import { ensureTopicFile } from '../connect/default-topic.ts'
-import { findCluster, flagsToReach } from '../connect/find-cluster.ts'
-import { clusterOfSettings, givenOptions, topicOfFlags } from '../connect/named-cluster.ts'
-import { topicFrom } from '../connect/named-topic.ts'
 import { openClient } from '../connect/with-client.ts'
 import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'

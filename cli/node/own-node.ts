@@ -1,19 +1,14 @@
 /** `stop`, `leave` and `rejoin`: what ends the node of this machine, or its place in the cluster. Data is archived, never deleted. */
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
+import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
+import { isLocked } from '../../directory/lock.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
-import {
-  archive,
-  hasLeft,
-  type NodeDirectory,
-  takeDirectory,
-} from '../../node/storage/directory.ts'
-import { isLocked } from '../../node/storage/lock.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { withHint } from '../cluster/changes.ts'
 import { CommandError, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
-import { localNodes } from '../connect/find-cluster.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
 import { confirmOnTerminal } from '../output/confirm.ts'

@@ -1,9 +1,9 @@
 /** `raft-p2p ready`: asks `/readyz` of the nodes of this machine or container, at whatever port and scheme they listen. For health checks. */
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import { runsInOtherContainer } from '../../node/options/pid-namespace.ts'
+import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
+import { localNodes } from '../../locate/find-cluster.ts'
 import { CommandError, type Run, report } from '../command.ts'
-import { localNodes } from '../connect/find-cluster.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 
 /** A node with `--data` that cannot write to the user's data folder leaves no record there. */

@@ -4,8 +4,8 @@
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import type { NodeOptions } from '../../node/options/config.ts'
-import type { Log } from '../../node/options/log.ts'
+import type { NodeOptions } from '../../options/config.ts'
+import type { Log } from '../../options/log.ts'
 import { hostSettings } from '../functions/host-settings.ts'
 import { ownCommand } from '../own-command.ts'
 

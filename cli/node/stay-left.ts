@@ -4,10 +4,10 @@
  */
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
+import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
 import type { LocalNode } from '../../node/local-node.ts'
-import type { Log } from '../../node/options/log.ts'
-import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../node/storage/directory.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
+import type { Log } from '../../options/log.ts'
 import { onEndingSignal } from '../signals.ts'
 
 function markIn(directory: string): string {

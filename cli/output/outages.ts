@@ -3,7 +3,7 @@
  * would look like a time without changes.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { failureOf } from '../../protocol/command-error.ts'
+import { failureOf } from '../../base/command-error.ts'
 import type { ShellClient, View } from './types.ts'
 import { harmless } from './words.ts'
 

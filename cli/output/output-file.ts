@@ -1,5 +1,5 @@
 /** The file that a command fills, or stdout for `-`. A file gets its name only when the command has succeeded. */
-import { Draft } from '../../protocol/files/draft.ts'
+import { Draft } from '../../base/files/atomic-file.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 import { unwritable } from './unwritable.ts'

@@ -1,5 +1,5 @@
 /** A progress bar on stderr, if that is a terminal. It is erased when the work ends, so the result stands alone. */
-import { sizeText } from '../../protocol/diagnosis/finding.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
 import type { Invocation } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 

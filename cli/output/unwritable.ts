@@ -1,6 +1,6 @@
 /** Why a file or stdout cannot be written, for the user. */
 import { dirname } from 'node:path'
-import { CommandError } from '../../protocol/command-error.ts'
+import { CommandError } from '../../base/command-error.ts'
 
 const HINTS: Readonly<Record<string, string>> = {
   EFTYPE: 'To write to a pipe or a device, give - as the file, and redirect stdout',

@@ -3,8 +3,8 @@
  * "...", with \" \\ \n \r \t \xNN \u{N} in it. The last argument of PUT and CAS is the rest of the line, exactly as it stands.
  */
 
-import { UsageError } from '../../protocol/command-error.ts'
-import { parseWholeNumber } from '../../protocol/text/numbers.ts'
+import { UsageError } from '../../base/command-error.ts'
+import { parseWholeNumber } from '../../base/text/numbers.ts'
 
 export interface Word {
   readonly bytes: Uint8Array

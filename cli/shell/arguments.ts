@@ -1,7 +1,8 @@
 /** Reads the arguments in a line of the shell. What is wrong with them is a UsageError. */
+
+import { UsageError } from '../../base/command-error.ts'
 import type { Expected } from '../../client/client.ts'
-import type { FlagSpec } from '../../node/options/config.ts'
-import { UsageError } from '../../protocol/command-error.ts'
+import type { FlagSpec } from '../../options/config.ts'
 import type { Work } from '../output/types.ts'
 import { type LineReader, type Word, wholeNumber } from '../output/words.ts'
 

@@ -1,6 +1,6 @@
 /** Finds the command that a line of the shell names: one of the table, one of the shell's own, or a dot command. */
 import pc from 'picocolors'
-import { EXIT, UsageError } from '../../protocol/command-error.ts'
+import { EXIT, UsageError } from '../../base/command-error.ts'
 import { wrapped } from '../cluster/status-screen.ts'
 import type { ReadLine, ShellSpec } from '../declaration.ts'
 import { jsonLine } from '../keys/keys.ts'

@@ -1,6 +1,6 @@
 /** Runs one line of the shell and shows its result or its failure. Never throws. */
 import pc from 'picocolors'
-import { EXIT, failureOf, failureText } from '../../protocol/command-error.ts'
+import { EXIT, failureOf, failureText } from '../../base/command-error.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { harmless } from '../output/words.ts'

@@ -1,8 +1,8 @@
 /** The lines that the user typed, in a file that only the user may read. Errors of the file are ignored. */
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { writeWhole } from '../../protocol/files/draft.ts'
-import { makeOwnedDirectory } from '../../protocol/files/owner.ts'
+import { writeWhole } from '../../base/files/atomic-file.ts'
+import { makeOwnedDirectory } from '../../base/files/owner.ts'
 
 export const HISTORY_LINES_MAX = 1000
 const LINE_CHARS_MAX = 4096

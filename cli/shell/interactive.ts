@@ -1,7 +1,7 @@
 /** The shell on a terminal: a prompt that shows the leader, history, and completion. Ctrl-C cancels a command, or else leaves the shell. */
 import { createInterface, type Interface } from 'node:readline'
 import pc from 'picocolors'
-import { EXIT } from '../../protocol/command-error.ts'
+import { EXIT } from '../../base/command-error.ts'
 import { leaderName } from '../cluster/status-screen.ts'
 import type { ShellOptions } from '../output/types.ts'
 import { harmless } from '../output/words.ts'

@@ -1,9 +1,9 @@
 /** `raft-p2p repl`: the interactive shell on a cluster. Without a terminal it runs the commands from stdin. */
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
-import { dataRoot } from '../../node/storage/directory.ts'
+import { dataRoot } from '../../directory/directory.ts'
+import { findCluster } from '../../locate/find-cluster.ts'
 import type { Io, Run } from '../command.ts'
-import { findCluster } from '../connect/find-cluster.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
 import type { DotCommand } from './shell.ts'
 

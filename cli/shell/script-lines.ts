@@ -1,7 +1,7 @@
 /** The lines of a script on stdin, each as soon as it has ended: another program may wait for the answer before it writes the next. */
-import { UsageError } from '../../protocol/command-error.ts'
-import { decodeSource, type Encoding, encodingOf } from '../../protocol/text/decode.ts'
-import { INPUT_BYTES_MAX, tooLarge } from '../../protocol/text/read.ts'
+import { UsageError } from '../../base/command-error.ts'
+import { decodeSource, type Encoding, encodingOf } from '../../base/text/decode.ts'
+import { INPUT_BYTES_MAX, tooLarge } from '../../base/text/read.ts'
 
 const NEWLINE = 0x0a
 const BOM_BYTES_MAX = 3

@@ -2,7 +2,7 @@
  * The shell: a client's calls as typed commands. On a terminal it is interactive. Otherwise it runs the commands that it reads, and
  * ends. It knows the cluster only through the client it is given, and never ends the process.
  */
-import { EXIT } from '../../protocol/command-error.ts'
+import { EXIT } from '../../base/command-error.ts'
 import type { ShellOptions, View } from '../output/types.ts'
 import { loadLineReaders } from './dispatch.ts'
 import { execute, type Session } from './execute.ts'

@@ -1,7 +1,7 @@
 /** Reads a file of key lines (key-lines.ts) as a stream, and refuses one that is damaged or cut. */
 import { isUtf8 } from 'node:buffer'
+import { encodingOf } from '../../base/text/decode.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
-import { encodingOf } from '../../protocol/text/decode.ts'
 import { CommandError } from '../command.ts'
 import { type KeyRecord, parseKeyLine, Tally, type Trailer } from './key-lines.ts'
 

@@ -2,15 +2,16 @@
  * One WebSocket to one node: from dialling to the end, with the requests that wait for answers on it. It knows nothing of retries and
  * sessions: when it ends, it returns the calls without an answer.
  */
+
+import { decodeJsonObject } from '../../base/json.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
-import { decodeJsonObject } from '../../protocol/json.ts'
 import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
 import type { Call } from './call.ts'
 import { WINDOW_MAX } from './flow-control.ts'
 import { sizeOfRequest } from './request-size.ts'
-import { StallWatch } from './stall-watch.ts'
+import { StallWatch } from './stall-monitor.ts'
 
 /** The class of a browser's WebSocket, of Node's, or of the package `ws`. */
 export type WebSocketConstructor = new (
@@ -102,7 +103,7 @@ export interface ConnectionOwner {
   leader(connection: Connection, leader: LeaderInfo): void
   /** Answers are due, and the node gives no sign of life. Once in each silence. */
   silent(connection: Connection): void
-  /** Calls that need a majority make no progress (stall-watch.ts). Repeated while that lasts. */
+  /** Calls that need a majority make no progress (stall-monitor.ts). Repeated while that lasts. */
   stalled(connection: Connection): void
   /** Exactly once, unless `close` was called. `unanswered` is in no order. */
   ended(connection: Connection, failure: ConnectionFailure, unanswered: Call[]): void

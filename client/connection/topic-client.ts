@@ -1,6 +1,7 @@
 /** Connects a client that knows the topic. Loaded late: it brings native code. */
+
+import { warn } from '../../base/options/warn.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import { warn } from '../../protocol/options/warn.ts'
 import { CAPABILITY_BYTES } from '../../protocol/secure/client-hello.ts'
 import { linkCapabilityOf, parseTopic, rootKeyOf } from '../../protocol/secure/topic.ts'
 import {

@@ -2,7 +2,7 @@
  * The leases that end with this process. The client tells them to the node, so that a node on the same machine ends them at once when the
  * process is gone (node/gateway/access/lease-holders.ts). Otherwise they end with their time to live.
  */
-import { encodeJson } from '../../protocol/json.ts'
+import { encodeJson } from '../../base/json.ts'
 import { HOLD_LEASES, HOLDS_CHANGES } from '../../protocol/protocol.ts'
 
 /** Nodes take no longer list. For further leases the time to live counts. */

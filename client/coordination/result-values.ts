@@ -1,8 +1,9 @@
 /** The result of a `once` function as it is stored, and as every caller gets it, the one that ran the function included. */
+
+import { warnOnce } from '../../base/options/check.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../protocol/kv/once-results.ts'
 import { textOf } from '../../protocol/kv/transaction.ts'
-import { warnOnce } from '../../protocol/options/check.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
 
 export type Result = Pick<KvItem, 'value' | 'mediaType'>

@@ -2,8 +2,9 @@
  * Runs a function at the ticks of a cron expression, on one of the processes that have registered it. One key holds the newest tick that a
  * process has taken, and a tick is taken by moving this key forward. So no tick is taken twice, without a lock or a lease.
  */
+
+import { warn } from '../../base/options/warn.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import { warn } from '../../protocol/options/warn.ts'
 import { linkedSignal } from '../signals.ts'
 import { type Clock, SYSTEM_CLOCK } from './clock.ts'
 import { retried } from './retry.ts'

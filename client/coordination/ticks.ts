@@ -2,7 +2,7 @@
  * When a schedule is due. A cron parser reads an expression in UTC, and this file moves its ticks into a time zone by the rules of Vixie
  * cron. croner's own `timezone` loses the hour that daylight saving repeats.
  */
-import { warn } from '../../protocol/options/warn.ts'
+import { warn } from '../../base/options/warn.ts'
 
 /** The first tick after a moment; null: there is none. `new Cron('0 3 * * *', { timezone: 'UTC' })` of the package croner is one. */
 export interface Ticks {

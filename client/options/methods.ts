@@ -11,7 +11,7 @@ import {
   type Rules,
   SIGNAL,
   TEXT,
-} from '../../protocol/options/check.ts'
+} from '../../base/options/check.ts'
 import { LIST_RANGE, PUT_ATTRIBUTES } from './transaction.ts'
 
 /** The last parameter of a method, if that is an object with an optional `signal`. */

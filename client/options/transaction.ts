@@ -1,13 +1,5 @@
 /** Checks a transaction as a program wrote it. A misspelt guard must not make a write without a condition, so it is refused. A harmless extra gets one warning. */
-import { COMPARE_TARGETS, RELATIONS } from '../../protocol/kv/comparisons.ts'
-import type {
-  Compare,
-  ListRange,
-  PutAttributes,
-  RangeLike,
-  Step,
-  TransactionParts,
-} from '../../protocol/kv/transaction.ts'
+
 import {
   ANY,
   checkFields,
@@ -19,7 +11,16 @@ import {
   type Rules,
   TEXT,
   warnOnce,
-} from '../../protocol/options/check.ts'
+} from '../../base/options/check.ts'
+import { COMPARE_TARGETS, RELATIONS } from '../../protocol/kv/comparisons.ts'
+import type {
+  Compare,
+  ListRange,
+  PutAttributes,
+  RangeLike,
+  Step,
+  TransactionParts,
+} from '../../protocol/kv/transaction.ts'
 import { couldBeGuardOrSteps } from './guards.ts'
 
 type Steps = readonly Step[]

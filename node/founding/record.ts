@@ -2,17 +2,8 @@
  * The durable founding record and the one founding message, and how they are read from untrusted JSON. Pure. A malformed message
  * is refused as a whole, never repaired.
  */
-import {
-  decodeConfigurationRecord,
-  encodeConfigurationRecord,
-  foundingConfiguration,
-  isFutureMember,
-  MEMBERS_MAX,
-  NAME_CHARS_MAX,
-  settingsOf,
-  URL_CHARS_MAX,
-} from '../raft/configuration.ts'
-import { fromHex, isHex, toHex } from '../raft/hex.ts'
+
+import { fromHex, isHex, toHex } from '../../base/pure/hex.ts'
 import {
   type Checked,
   flag,
@@ -23,7 +14,17 @@ import {
   oneOf,
   orNull,
   text,
-} from '../raft/shapes.ts'
+} from '../../base/pure/shapes.ts'
+import {
+  decodeConfigurationRecord,
+  encodeConfigurationRecord,
+  foundingConfiguration,
+  isFutureMember,
+  MEMBERS_MAX,
+  NAME_CHARS_MAX,
+  settingsOf,
+  URL_CHARS_MAX,
+} from '../raft/configuration.ts'
 import type { ConfigurationRecord, Member, PeerIdentity } from '../raft/types.ts'
 
 export type Settings = ConfigurationRecord['settings']

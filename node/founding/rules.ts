@@ -4,7 +4,7 @@
  * only another disk's record can do that.
  */
 
-import { mark } from '../raft/marks.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import {
   type Bound,

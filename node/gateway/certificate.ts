@@ -5,10 +5,10 @@
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
+import { decodeSource, encodingOf } from '../../base/text/decode.ts'
+import { INPUT_BYTES_MAX, readFileBytes } from '../../base/text/read.ts'
+import type { Log } from '../../options/log.ts'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
-import { decodeSource, encodingOf } from '../../protocol/text/decode.ts'
-import { INPUT_BYTES_MAX, readFileBytes } from '../../protocol/text/read.ts'
-import type { Log } from '../options/log.ts'
 
 const LOOK_MS = 5000
 /** Renewals are made weeks ahead, so that one that is so late has failed. */

@@ -8,7 +8,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { Chain, type Link } from './requests/chain.ts'
+import { Chain, type Link } from '../../base/pure/chain.ts'
 
 export interface ConnectionLimits {
   /** All connections together. */

@@ -19,7 +19,7 @@ import { useBinaryFrames } from '../../protocol/secure/binary-frames.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import type { ClientHello } from '../../protocol/secure/client-hello.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
-import type { TokenEpochs } from '../options/client-tokens.ts'
+import type { TokenEpochs } from '../local/client-tokens.ts'
 import type { Service, Traces } from '../service.ts'
 import {
   type Access,
@@ -38,16 +38,16 @@ import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { Connections, originOf, type Priority } from './connections.ts'
 import { LazyEtcd } from './etcd/lazy.ts'
-import { Exchange } from './http/exchange.ts'
+import { createDispatch, type Dispatch } from './http/router.ts'
+import type { FindDelegate } from './http/routes/locks.ts'
+import { Exchange } from './http/wire/exchange.ts'
 import {
   headBytesMaxFor,
   refusalOfUnparsed,
   UPGRADE_SETTINGS,
   useOriginForm,
-} from './http/incoming.ts'
-import type { FindDelegate } from './http/locks.ts'
-import { createDispatch, type Dispatch } from './http/routes.ts'
-import { Wire } from './http/wire.ts'
+} from './http/wire/incoming.ts'
+import { Wire } from './http/wire/wire.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import { createPort, type PortTls, secureContextOf } from './port.ts'
 import {

@@ -1,8 +1,9 @@
 /** The gateway's limits, each with its reason. A client that exceeds one gets an error, and the node keeps its memory. */
+
+import { LIMITS } from '../../options/config.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/protocol.ts'
 import { MESSAGE_BYTES_MAX, STEPS_MAX } from '../../protocol/request-limits.ts'
-import { LIMITS } from '../options/config.ts'
-import { READ_LIMITS } from './requests/read-turns.ts'
+import { READ_LIMITS } from './requests/read-scheduler.ts'
 import { OPENING_LIMITS } from './requests/session-openings.ts'
 
 /** What is read from the file of a backup at once, and the size of one answer. */

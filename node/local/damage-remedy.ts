@@ -1,6 +1,7 @@
 /** What to do about damaged data. It depends on whether another member has a copy: `rejoin` on the only member would leave an empty cluster. */
-import { dataFlag } from '../options/data-flag.ts'
-import type { Disk } from '../storage/disk.ts'
+
+import type { Disk } from '../../directory/disk.ts'
+import { dataFlag } from '../../options/data-flag.ts'
 import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
 import { StorageError } from '../storage/storage.ts'
 

@@ -1,7 +1,8 @@
 /** A data directory serves one topic and one cluster. Each function throws StartError when a node is started with another. */
-import { parseTopic } from '../options/topic.ts'
-import { readTopic, writeTopic } from '../storage/directory.ts'
-import { nodeDisk } from '../storage/node-disk.ts'
+
+import { readTopic, writeTopic } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { parseTopic } from '../../options/topic.ts'
 import { StartError } from './start-error.ts'
 
 export function claimTopic(path: string, topic: string): void {

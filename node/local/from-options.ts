@@ -1,16 +1,16 @@
 /** What the options of a node mean for its gateway, its founding and its discovery. */
 import { randomBytes } from 'node:crypto'
+import { toHex } from '../../base/pure/hex.ts'
+import { dataRoot } from '../../directory/directory.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
 import type { discover } from '../../discovery/all.ts'
+import { type NodeOptions, seedSettings } from '../../options/config.ts'
+import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
+import type { Log } from '../../options/log.ts'
+import { parseTopic } from '../../options/topic.ts'
 import { connectionPlaces, descriptorLimit } from '../gateway/descriptors.ts'
 import type { GatewayLimits } from '../gateway/limits.ts'
-import { type NodeOptions, seedSettings } from '../options/config.ts'
-import { whyPhraseMayNotPunch } from '../options/guessable.ts'
-import type { Log } from '../options/log.ts'
-import { parseTopic } from '../options/topic.ts'
-import { toHex } from '../raft/hex.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
-import { dataRoot } from '../storage/directory.ts'
 
 export function gatewayLimits(options: NodeOptions): Partial<GatewayLimits> {
   return {

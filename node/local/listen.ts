@@ -1,8 +1,9 @@
 /** Chooses the one port of a node. */
+
+import type { NodeOptions } from '../../options/config.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { NodeOptions } from '../options/config.ts'
-import { lastPort } from '../options/local-endpoint.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
+import { lastPort } from './local-endpoint.ts'
 import { StartError } from './start-error.ts'
 
 /** An explicit port is taken or the start fails; otherwise the port of last time, then the default, then any. */

@@ -1,5 +1,5 @@
 /** Why a node could not start. */
-import { shareClass } from '../../protocol/shared-class.ts'
+import { shareClass } from '../../base/shared-class.ts'
 
 export type StartErrorCode =
   | 'locked'

@@ -1,5 +1,5 @@
 /** `defineMachine`: the pure machine of node/machines/define-machine.ts, with functions that cannot see the host. */
-import { ANY, checkOptions, type Rules } from '../../protocol/options/check.ts'
+import { ANY, checkOptions, type Rules } from '../../base/options/check.ts'
 import { DefinedMachine, type MachineDefinition } from '../state/defined/defined-machine.ts'
 import type { StateMachine } from '../state/machine.ts'
 import { withFixedGlobals } from './fixed-globals.ts'

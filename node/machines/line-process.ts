@@ -6,7 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { dataRoot } from '../storage/directory.ts'
+import { dataRoot } from '../../directory/directory.ts'
 
 const NEWLINE = 0x0a
 const LINE_BYTES_MAX = 256 * 1024 * 1024

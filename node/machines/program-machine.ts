@@ -3,9 +3,10 @@
  * what a command does. A crash or a timeout may happen on one member alone, so it never skips a
  * command: the node stops.
  */
+
+import { decodeJsonObject } from '../../base/json.ts'
+import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
-import { decodeJsonObject } from '../../protocol/json.ts'
-import { encodeAsciiJson } from '../raft/ascii-json.ts'
 import { callIn } from '../state/defined/defined-machine.ts'
 import { hashItem, lanesOfHex, MultisetHash } from '../state/hash.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'

@@ -2,9 +2,9 @@
  * The program of `--machine-exec`, and its protocol (docs/guide/any-language.md). The node can rebuild
  * the program's state at any time from a `Journal`, so a process may end at any time.
  */
-import { decodeJsonObject } from '../../protocol/json.ts'
-import type { Log } from '../options/log.ts'
-import { encodeAsciiJson } from '../raft/ascii-json.ts'
+import { decodeJsonObject } from '../../base/json.ts'
+import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
+import type { Log } from '../../options/log.ts'
 import { versionedName } from '../state/defined/defined-machine.ts'
 import { MachineError } from '../state/machine.ts'
 import { LineProcess } from './line-process.ts'

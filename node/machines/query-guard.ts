@@ -5,8 +5,8 @@
  * process, the *twin*, which also runs each command. The first process, which gives all results and snapshots, then never sees a query,
  * and the twin is compared with it only now and then.
  */
-import { decodeJsonObject } from '../../protocol/json.ts'
-import { encodeAsciiJson } from '../raft/ascii-json.ts'
+import { decodeJsonObject } from '../../base/json.ts'
+import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import type { Journal, Program } from './program.ts'
 
 const SMALL_SNAPSHOT_BYTES = 32 * 1024

@@ -1,7 +1,7 @@
 /** The thread of watchdog.ts. It counts its own checks: a paused process does not seem to hang. */
 import { writeSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
-import { createLog } from '../options/log.ts'
+import { createLog } from '../../options/log.ts'
 import { MachineError } from '../state/machine.ts'
 import type { WatchdogParts } from './watchdog.ts'
 

@@ -3,7 +3,7 @@
  * and signal handlers too, so a second thread watches (watchdog-thread.ts).
  */
 import { Worker } from 'node:worker_threads'
-import type { NodeOptions } from '../options/config.ts'
+import type { NodeOptions } from '../../options/config.ts'
 import type { StateMachine } from '../state/machine.ts'
 
 export interface WatchdogParts extends Pick<NodeOptions, 'machineTimeoutMs' | 'logFormat'> {

@@ -4,9 +4,10 @@
  * what the leader has observed, and returns at most one change. It must never propose a change that the old or the new voters have no
  * live majority for, nor demote because a member left.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import type { ConfChange } from '../raft/change.ts'
 import { MEMBERS_MAX } from '../raft/configuration.ts'
-import { mark } from '../raft/marks.ts'
 import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member, MemberId, Newcomer } from '../raft/types.ts'
 

@@ -2,10 +2,8 @@
  * An operator's request for a change of members, and the leader's answer, as they travel between nodes: ASCII JSON, because they are
  * rare and every later version must read them. Pure; only this file checks the shapes.
  */
-import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
-import type { ChangeResult } from '../../protocol/status.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
-import { settingsOf } from '../raft/configuration.ts'
+
+import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import {
   type Checked,
   flag,
@@ -19,7 +17,10 @@ import {
   optional,
   type Shape,
   text,
-} from '../raft/shapes.ts'
+} from '../../base/pure/shapes.ts'
+import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
+import { settingsOf } from '../raft/configuration.ts'
 
 /** `transfer` changes no member: `id` names the next leader; without it that is the furthest voter. */
 export const CHANGE_VERBS = [

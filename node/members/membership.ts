@@ -2,11 +2,12 @@
  * The leader's part in changes of the members: the applicants, the member that an operator's id means, and the requests that wait for
  * a change. Pure. The rules of a change are in raft/change.ts and raft/reconfiguration.ts.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import { type ErrorCode, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import { type ConfChange, isJoint } from '../raft/change.ts'
 import type { ConfigurationAt } from '../raft/log.ts'
-import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ChangeOutcome, ChangeRefusal } from '../raft/reconfiguration.ts'
 import {

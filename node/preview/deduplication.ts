@@ -2,8 +2,9 @@
  * Which commands of the preview's log ran: a retried write stands in the log twice, and must be applied once. These are the preview's
  * rules for sessions and idempotency keys, with its limits, and without the replies. They must never follow changes of node/state/. Pure.
  */
+
+import { toHex } from '../../base/pure/hex.ts'
 import { ByteReader, MalformedError } from '../../protocol/bytes.ts'
-import { toHex } from '../raft/hex.ts'
 
 const SESSIONS_MAX = 16_384
 const SESSION_TTL_MS = 60 * 60 * 1000

@@ -1,9 +1,10 @@
 /** Recognises a data directory of the preview, and says what to do with it. Changes nothing. */
-import { dataFlag } from '../options/data-flag.ts'
-import { hasLeft } from '../storage/directory.ts'
-import type { Disk, HostDisk } from '../storage/disk.ts'
+
+import { hasLeft } from '../../directory/directory.ts'
+import type { Disk, HostDisk } from '../../directory/disk.ts'
+import { isLocked } from '../../directory/lock.ts'
+import { dataFlag } from '../../options/data-flag.ts'
 import { LOG_FOLDER, readIdentity } from '../storage/identity.ts'
-import { isLocked } from '../storage/lock.ts'
 import { StorageError } from '../storage/storage.ts'
 import { isPreviewLog } from './log.ts'
 

@@ -3,8 +3,10 @@
  * from which reseed.ts makes a new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys only decide
  * which entries of the log apply. It must never skip what it cannot read.
  */
+
+import { UsageError } from '../../base/command-error.ts'
+import type { Disk } from '../../directory/disk.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
-import { UsageError } from '../../protocol/command-error.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Entry } from '../raft/types.ts'
 import type { OldState } from '../snapshots/reseed.ts'
@@ -13,10 +15,13 @@ import { HISTORY_BYTES_MAX } from '../state/kv/history.ts'
 import { KvMachine } from '../state/kv/kv.ts'
 import { decodeLogTime } from '../state/log-clock.ts'
 import type { StateMachine } from '../state/machine.ts'
-import type { Disk } from '../storage/disk.ts'
 import { LOG_FOLDER } from '../storage/identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshot-folder.ts'
-import { type SnapshotInfo, type SnapshotStorage, snapshotFor } from '../storage/snapshots.ts'
+import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshots/snapshot-folder.ts'
+import {
+  type SnapshotInfo,
+  type SnapshotStorage,
+  snapshotFor,
+} from '../storage/snapshots/snapshots.ts'
 import { StorageError } from '../storage/storage.ts'
 import { Deduplication } from './deduplication.ts'
 import { readPreviewLog } from './log.ts'

@@ -3,20 +3,20 @@
  * writes, are never reused, and start every checksum from the storageId alone. Reads only: a torn last batch is left out, not repaired.
  */
 import { crc32 } from 'node:zlib'
+import { toHex } from '../../base/pure/hex.ts'
+import type { Disk } from '../../directory/disk.ts'
 import { readU64 } from '../raft/entry-codec.ts'
-import { toHex } from '../raft/hex.ts'
-import type { Disk } from '../storage/disk.ts'
-import type { SegmentFormat } from '../storage/dump.ts'
-import { listSegments } from '../storage/recovery.ts'
-import { corrupt, Replay } from '../storage/replay.ts'
+import type { Recovered } from '../storage/storage.ts'
+import type { SegmentFormat } from '../storage/wal/dump.ts'
+import { listSegments } from '../storage/wal/recovery.ts'
+import { corrupt, Replay } from '../storage/wal/replay.ts'
 import {
   findLaterRecord,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
   segmentNumber,
   storageSeed,
-} from '../storage/segment.ts'
-import type { Recovered } from '../storage/storage.ts'
+} from '../storage/wal/segment.ts'
 
 const MAGIC = 0x52503257_414c0d0an // "RP2WAL\r\n"
 const VERSION = 2

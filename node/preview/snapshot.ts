@@ -2,14 +2,15 @@
  * Snapshots and backups of the preview. The file format and its version number are today's; the pieces in it are not. They are told apart
  * by the fields of the first piece: every release writes `movedMs` and `maxStateBytes` there.
  */
+
+import { decodeAsciiJson } from '../../base/pure/ascii-json.ts'
+import { type Checked, integer, objectOf } from '../../base/pure/shapes.ts'
+import type { Disk } from '../../directory/disk.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
-import { decodeAsciiJson } from '../raft/ascii-json.ts'
-import { type Checked, integer, objectOf } from '../raft/shapes.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 import { PieceJoiner } from '../state/pieces.ts'
-import type { Disk } from '../storage/disk.ts'
-import { SnapshotReading } from '../storage/snapshot-format.ts'
-import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots.ts'
+import { SnapshotReading } from '../storage/snapshots/snapshot-format.ts'
+import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots/snapshots.ts'
 import { promised, StorageError } from '../storage/storage.ts'
 import { Deduplication } from './deduplication.ts'
 

@@ -2,9 +2,10 @@
  * Elections: the election timer, and pre-votes and votes, asked for and granted (paper 5.2 and 5.4.1; thesis 3.10, 4.2.3 and
  * 9.6). Decides when to ask for a role change. raft.ts makes the change.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import type { CoreView } from './checks.ts'
-import { type CandidateRank, FastPath, type FastPathOptions } from './fast-path.ts'
-import { mark } from './marks.ts'
+import { type CandidateRank, FastPath, type FastPathOptions } from './fast-failover.ts'
 import type {
   PreVote,
   PreVoteResponse,

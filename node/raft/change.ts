@@ -3,6 +3,8 @@
  * reconfiguration.ts decides whether the change may be made now. Every change of the voters passes through a joint configuration,
  * whatever its size, so that there is one rule and no special case (docs/internals/membership.md).
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,
@@ -11,7 +13,6 @@ import {
   RECORD_BYTES_MAX,
   REMOVED_MAX,
 } from './configuration.ts'
-import { mark } from './marks.ts'
 import {
   type AccessRecord,
   type Configuration,

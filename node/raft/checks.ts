@@ -2,7 +2,7 @@
  * The invariants of one consensus core: of a state, and from one state to the next. Production asserts the cheap ones once a
  * turn; the simulator asserts all. Only a test can check several nodes against each other (one leader a term, log matching).
  */
-import { invariant } from './assert.ts'
+import { invariant } from '../../base/pure/assert.ts'
 import type { RaftLog } from './log.ts'
 import type { Tracker } from './tracker.ts'
 import type { PeerId, Role, Term } from './types.ts'

@@ -2,7 +2,7 @@
  * The configuration entry: the members, and which of them vote. It is ASCII JSON, because it is rare and every later version must
  * read it. The core decodes it as soon as it is appended (paper, section 6).
  */
-import { decodeAsciiJson, encodeAsciiJson } from './ascii-json.ts'
+import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import {
   type Checked,
   flag,
@@ -14,7 +14,7 @@ import {
   optional,
   type Shape,
   text,
-} from './shapes.ts'
+} from '../../base/pure/shapes.ts'
 
 export const MEMBERS_MAX = 64
 /** Enough for years of replaced machines. A removed node that was forgotten comes back as a new member, which is harmless. */

@@ -2,9 +2,9 @@
  * The state of this node's disk: the hard state, the one save in flight, and the promises that wait for it. Only this class knows
  * whether a {term, vote} or an index is durable.
  */
-import { invariant } from './assert.ts'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { RaftLog } from './log.ts'
-import { mark } from './marks.ts'
 import type { Outgoing } from './messages.ts'
 import type { Save } from './ready.ts'
 import { SaveGate } from './save-gate.ts'

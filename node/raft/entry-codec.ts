@@ -2,7 +2,7 @@
  * The bytes of an entry, shared by the log on disk and the Append message: u8 kind, u64 term, u64 index, u32 payload length,
  * payload. Big-endian. An entry is written in place, so that a batch is one buffer.
  */
-import { invariant } from './assert.ts'
+import { invariant } from '../../base/pure/assert.ts'
 import type { Entry, EntryKind } from './types.ts'
 
 const KINDS: readonly EntryKind[] = ['command', 'configuration', 'noop', 'time']

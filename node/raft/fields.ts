@@ -3,8 +3,9 @@
  * twice. Reading checks every length before it slices, and throws MalformedFrame and nothing else: a peer is hostile until its bytes were
  * read.
  */
+
+import { toHex, writeHex } from '../../base/pure/hex.ts'
 import { readU64, writeU64 } from './entry-codec.ts'
-import { toHex, writeHex } from './hex.ts'
 
 export class MalformedFrame extends Error {
   override readonly name = 'MalformedFrame'

@@ -3,12 +3,12 @@
  * ends, so that its progress, read rounds and transfer never outlive the term.
  */
 
-import { invariant } from './assert.ts'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { ConfChange } from './change.ts'
 import { isJoint } from './change.ts'
 import { PAYLOAD_BYTES_MAX } from './entry-codec.ts'
 import { type RaftLog, sliceOf } from './log.ts'
-import { mark } from './marks.ts'
 import type { AppendResponse, HeartbeatResponse, RaftMessage } from './messages.ts'
 import type { Progress, WindowLimits } from './progress.ts'
 import { type ReadReady, ReadRounds } from './read-rounds.ts'

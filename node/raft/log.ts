@@ -8,9 +8,9 @@
  *   firstIndex .. appliedIndex .. commitIndex | ..       committed | not yet
  *   firstIndex .. unloadedIndex | .. lastIndex           on disk only | in memory too
  */
-import { invariant } from './assert.ts'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { decodeConfigurationRecord } from './configuration.ts'
-import { mark } from './marks.ts'
 import type { ConfigurationRecord, Entry, EntryId, Index, Term } from './types.ts'
 
 /** A configuration and the entry that brought it. Index 0 stands for "none yet". */

@@ -7,8 +7,8 @@
  *
  * Invariant: matchIndex < nextIndex. Entries up to matchIndex are durable on the follower.
  */
-import { invariant } from './assert.ts'
-import { mark } from './marks.ts'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { Index } from './types.ts'
 
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'

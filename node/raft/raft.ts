@@ -5,14 +5,14 @@
  *
  * Only becomeFollower, becomePreCandidate, becomeCandidate and becomeLeader change the role.
  */
-import { invariant, unreachable } from './assert.ts'
+import { invariant, unreachable } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { Campaign, type CampaignOptions, type Transitions } from './campaign.ts'
 import type { ConfChange } from './change.ts'
 import { InvariantChecker } from './checks.ts'
 import { Durability } from './durability.ts'
 import { Leadership, type LeadershipOptions, NOT_LEADER, type ProposeResult } from './leadership.ts'
 import { RaftLog } from './log.ts'
-import { mark } from './marks.ts'
 import {
   type Append,
   appendRejected,

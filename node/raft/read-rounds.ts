@@ -3,8 +3,8 @@
  * when a quorum has answered the round. One round is under way at a time. Reads that arrive during a round share the next one, so that
  * a late answer to an old round never confirms a newer read (rule 26).
  */
-import { invariant } from './assert.ts'
-import { mark } from './marks.ts'
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { Index } from './types.ts'
 
 export interface ReadReady {

@@ -3,10 +3,11 @@
  * this term is committed (rule 5). A joint configuration is appended only after both majorities have answered (rule 34), and is
  * left automatically. change.ts computes the next configuration.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import { type ConfChange, isJoint, leaveJoint, nextRecord } from './change.ts'
 import { encodeConfigurationRecord } from './configuration.ts'
 import type { RaftLog } from './log.ts'
-import { mark } from './marks.ts'
 import type { Progress } from './progress.ts'
 import { voteResult } from './quorum.ts'
 import type { Tracker } from './tracker.ts'

@@ -2,8 +2,9 @@
  * The snapshots that the core knows of (paper, section 7; thesis 5): the newest one on this node's disk, which a leader offers to
  * followers that are behind its log, and the leader's offer that the driver should fetch. The bytes never pass through here.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import type { ConfigurationAt, RaftLog } from './log.ts'
-import { mark } from './marks.ts'
 import type { InstallSnapshot } from './messages.ts'
 import type { EntryId, Index, PeerId } from './types.ts'
 

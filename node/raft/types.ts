@@ -31,7 +31,7 @@ export interface EntryId {
 }
 
 /**
- * `command`: the client commands of one turn (state/command-run.ts). `configuration`: an encoded ConfigurationRecord, in force from the moment it is
+ * `command`: the client commands of one turn (state/command-batch.ts). `configuration`: an encoded ConfigurationRecord, in force from the moment it is
  * appended. `noop`: the first entry of each leader. `time`: log time, ms as a u64, by which sessions, keys and leases expire; a
  * leader appends it only when something is due, or in front of a command that needs the present time.
  */

@@ -1,5 +1,5 @@
 /** Decides whether a node grants its vote (paper 5.2 and 5.4.1, thesis 4.2.3 and 9.6). */
-import { type CandidateRank, ranksBelow } from './fast-path.ts'
+import { type CandidateRank, ranksBelow } from './fast-failover.ts'
 import type { RaftLog } from './log.ts'
 import type { RequestVote } from './messages.ts'
 import type { VoteRefusal } from './ready.ts'

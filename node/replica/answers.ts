@@ -1,9 +1,10 @@
 /** Sends the result to the client or peer that made the request. Pure. */
+
+import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { type ErrorCode, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import type { ForwardReply } from '../frames.ts'
 import { type ChangeAnswer, encodeChangeAnswer } from '../members/change-request.ts'
-import { encodeAsciiJson } from '../raft/ascii-json.ts'
 import type { Index, PeerId } from '../raft/types.ts'
 import type { AppliedState } from '../state/applied-state.ts'
 import type { Outbox } from './replica-effects.ts'

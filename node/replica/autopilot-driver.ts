@@ -4,6 +4,8 @@
  * must not replace a healthy voter. Pure. All decisions belong to autopilot.ts.
  */
 
+import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
 import {
   type Advice,
@@ -14,8 +16,6 @@ import {
   type MemberSight,
 } from '../members/autopilot.ts'
 import type { MemberChanges } from '../members/membership.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
-import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import { CAUGHT_UP_ENTRIES } from '../raft/reconfiguration.ts'
 import {

@@ -8,8 +8,8 @@
  * there is only an alarm.
  */
 
+import { mark } from '../../base/pure/marks.ts'
 import type { StateHash } from '../../protocol/status.ts'
-import { mark } from '../raft/marks.ts'
 import { type Quorum, voteResult } from '../raft/quorum.ts'
 import {
   type Configuration,

@@ -1,10 +1,19 @@
 /** What the leader tells its followers of the members, for `status` and readiness. It decides nothing. Pure. */
+
+import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
+import { mark } from '../../base/pure/marks.ts'
+import {
+  type Checked,
+  flag,
+  integer,
+  listOf,
+  objectOf,
+  optional,
+  text,
+} from '../../base/pure/shapes.ts'
 import type { PeerFrame } from '../frames.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { MEMBERS_MAX } from '../raft/configuration.ts'
-import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
-import { type Checked, flag, integer, listOf, objectOf, optional, text } from '../raft/shapes.ts'
 import { type MemberId, type PeerId, peerIdOf, type Term } from '../raft/types.ts'
 
 /** A follower lags when it has not applied a view's commitIndex before the next view comes, this many times in a row. */

@@ -3,7 +3,7 @@
  * It knows no state machine: it calls `serve` for each read that is ready.
  */
 
-import { mark } from '../raft/marks.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Index } from '../raft/types.ts'
 import type { ForwardedRequest, Requester } from './answers.ts'

@@ -5,12 +5,13 @@
  * A request that is repeated before its entry is applied joins its first copy instead of entering the log twice. Otherwise a slow
  * cluster would get more work for being slow.
  */
+
+import { PassingMap } from '../../base/churn-map.ts'
+import { mark } from '../../base/pure/marks.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
-import { PassingMap } from '../../protocol/passing-map.ts'
 import type { Command } from '../../protocol/protocol.ts'
-import { mark } from '../raft/marks.ts'
 import type { EntryId, Index, Term } from '../raft/types.ts'
-import { bytesInRun } from '../state/command-run.ts'
+import { bytesInRun } from '../state/command-batch.ts'
 
 export interface Proposal<Requester> {
   readonly bytes: Uint8Array

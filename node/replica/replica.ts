@@ -3,15 +3,15 @@
  * effects out. It must never know its driver, the time of day, or how frames travel.
  */
 
+import { invariant } from '../../base/pure/assert.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { Command } from '../../protocol/protocol.ts'
 import type { StateHash } from '../../protocol/status.ts'
 import type { ForwardReply, PeerFrame } from '../frames.ts'
 import { decodeChangeAnswer } from '../members/change-request.ts'
 import { nextDueMs } from '../members/member-secret.ts'
 import { type Applicant, MemberChanges } from '../members/membership.ts'
-import { invariant } from '../raft/assert.ts'
 import type { ConfigurationAt, RaftLog } from '../raft/log.ts'
-import { mark } from '../raft/marks.ts'
 import { Raft, type RaftOptions } from '../raft/raft.ts'
 import type { SnapshotAt } from '../raft/snapshots.ts'
 import {
@@ -23,7 +23,7 @@ import {
   peerIdOf,
 } from '../raft/types.ts'
 import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
-import { bytesInRun, encodeRun, RUN_BYTES_MAX, readRun } from '../state/command-run.ts'
+import { bytesInRun, encodeRun, RUN_BYTES_MAX, readRun } from '../state/command-batch.ts'
 import { LogClock } from '../state/log-clock.ts'
 import type { StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
@@ -40,7 +40,7 @@ import {
   type ServiceAnswer,
   type ServiceRequest,
 } from './request-table.ts'
-import { RoleWatch } from './role-watch.ts'
+import { RoleWatch } from './role-monitor.ts'
 import { Staleness } from './staleness.ts'
 import { WriteIntake } from './write-intake.ts'
 

@@ -3,13 +3,13 @@
  * which requests wait for them. A refused write is not in the log. Pure.
  */
 
+import { mark } from '../../base/pure/marks.ts'
 import type { Command } from '../../protocol/protocol.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
-import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ConfigurationRecord, EntryId } from '../raft/types.ts'
 import { type AppliedState, readCommand } from '../state/applied-state.ts'
-import { bytesInRun, COMMAND_BYTES_MAX, encodeRun, RUN_BYTES_MAX } from '../state/command-run.ts'
+import { bytesInRun, COMMAND_BYTES_MAX, encodeRun, RUN_BYTES_MAX } from '../state/command-batch.ts'
 import { type LogClock, STAMP_AGE_MS_MAX } from '../state/log-clock.ts'
 import { StateQuota } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'

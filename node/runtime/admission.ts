@@ -4,6 +4,8 @@
  * node was removed.
  */
 
+import { mark } from '../../base/pure/marks.ts'
+import { tickMsFor } from '../../options/config.ts'
 import type { PeerFrame } from '../frames.ts'
 import {
   type ClientAccess,
@@ -13,8 +15,6 @@ import {
   revokedAccess,
 } from '../members/member-secret.ts'
 import { RemovalClaims } from '../members/removal-claims.ts'
-import { tickMsFor } from '../options/config.ts'
-import { mark } from '../raft/marks.ts'
 import {
   type AccessRecord,
   type ConfigurationRecord,
@@ -24,9 +24,9 @@ import {
 } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Hello, Link } from '../transport/transport.ts'
-import type { Alarms } from './alarms.ts'
 import { KnownPeers } from './known-peers.ts'
 import { hashOfInvitation } from './member-proof.ts'
+import type { Alarms } from './monitors/alarms.ts'
 import type { OwnRemoval } from './own-removal.ts'
 import type { RuntimeParts } from './parts.ts'
 

@@ -3,7 +3,7 @@
  * however long it was (rule 47: timers run before sockets after a stall). The caller passes the timers, so that the simulator runs the
  * same clock.
  */
-import { mark } from '../raft/marks.ts'
+import { mark } from '../../base/pure/marks.ts'
 
 export interface Clock {
   /** Called once in every turn with work: runs a tick that is nearly due, and restarts the timer. */

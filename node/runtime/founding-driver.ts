@@ -3,7 +3,7 @@
  * promises. It must never let a message that shows a record leave before that record is durable.
  */
 
-import { decodeJson } from '../../protocol/json.ts'
+import { decodeJson } from '../../base/json.ts'
 import { Founding, type FoundingDrain, type FoundingOptions } from '../founding/founding.ts'
 import {
   type FoundingMessage,
@@ -16,7 +16,7 @@ import { levelOfConfiguration } from '../storage/data-level.ts'
 import { type Identity, noteFeatureLevel } from '../storage/identity.ts'
 import type { LogStorage, Save, StorageError } from '../storage/storage.ts'
 import type { Hello, Link, Transport } from '../transport/transport.ts'
-import type { Alarms } from './alarms.ts'
+import type { Alarms } from './monitors/alarms.ts'
 import type { PeerBook } from './peer-book.ts'
 
 /** What a log starts from: recovered, or the batch that founding has just written. */

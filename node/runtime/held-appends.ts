@@ -13,8 +13,9 @@
  *
  * An Append never waits beside or behind another frame: that may be the answer to a read which needs it.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
-import { mark } from '../raft/marks.ts'
 import type { Append, Heartbeat } from '../raft/messages.ts'
 
 /** One wait. A link is busy when the next entries followed its last notice within this time. */

@@ -6,9 +6,9 @@
  * of it. n4 shows the secret, which n2 has in its own log. Part of the runtime; it never decides which node becomes a member.
  */
 
+import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
 import { EARLIER_SECRETS_MAX } from '../raft/configuration.ts'
-import { mark } from '../raft/marks.ts'
 import {
   type AccessRecord,
   type Configuration,

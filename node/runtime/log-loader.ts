@@ -2,7 +2,7 @@
  * Reads entries back from the disk for a leader whose follower needs them. Example: n3 was away for a minute. n1 has applied the entries
  * of that minute and dropped them from memory, and no snapshot covers them yet.
  */
-import { mark } from '../raft/marks.ts'
+import { mark } from '../../base/pure/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Index } from '../raft/types.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'

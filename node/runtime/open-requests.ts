@@ -1,6 +1,6 @@
 /** The requests that the replica has and has not answered: who waits for each answer, and since when. */
 
-import { PassingMap } from '../../protocol/passing-map.ts'
+import { PassingMap } from '../../base/churn-map.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'

@@ -1,18 +1,18 @@
 /** What a Runtime gets from the world around it: from local-node.ts in production, from the simulator in tests. */
 
+import type { LIMITS } from '../../options/config.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
 import type { Meter } from '../metrics/meter.ts'
 import type { Readings } from '../metrics/report.ts'
-import type { LIMITS } from '../options/config.ts'
 import type { AutopilotDefaults } from '../replica/autopilot-driver.ts'
 import type { StateMachine } from '../state/machine.ts'
 import type { Identity } from '../storage/identity.ts'
-import type { SnapshotStorage } from '../storage/snapshots.ts'
+import type { SnapshotStorage } from '../storage/snapshots/snapshots.ts'
 import type { LogStorage } from '../storage/storage.ts'
 import type { MemberStreams } from '../transport/member-streams.ts'
 import type { Transport } from '../transport/transport.ts'
-import type { Gauges } from './member-reports.ts'
-import type { Surroundings } from './reach-watch.ts'
+import type { Gauges } from './monitors/member-reports.ts'
+import type { Surroundings } from './monitors/reach-monitor.ts'
 import type { StatusParts } from './status.ts'
 
 export interface RuntimeParts {

@@ -1,6 +1,6 @@
 /** What a replica is made from: the flags of this node, the settings of the cluster, and what was recovered from disk. */
 
-import { tickMsFor } from '../options/config.ts'
+import { tickMsFor } from '../../options/config.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import { Random } from '../raft/random.ts'
 import { type PeerIdentity, peerIdOf } from '../raft/types.ts'

@@ -6,6 +6,7 @@
  * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
  */
 
+import { LIMITS, tickMsFor } from '../../options/config.ts'
 import {
   compacted,
   type ErrorBody,
@@ -22,14 +23,13 @@ import {
   raiseFeatureLevel,
 } from '../members/feature-level.ts'
 import type { ClientAccess } from '../members/member-secret.ts'
-import { LIMITS, tickMsFor } from '../options/config.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { Save } from '../raft/ready.ts'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
+import { TurnWaits } from '../replica/claim-waiters.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import { Replica } from '../replica/replica.ts'
 import type { UrgentEffects } from '../replica/replica-effects.ts'
-import { TurnWaits } from '../replica/turn-waits.ts'
 import { Watches } from '../replica/watch-history.ts'
 import type {
   Alarm,
@@ -52,23 +52,23 @@ import { noteFeatureLevel } from '../storage/identity.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
 import type { Link, PeerFrame, Refusal, TransportEvents } from '../transport/transport.ts'
 import { Admission } from './admission.ts'
-import { Alarms } from './alarms.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'
 import { heartbeatIn } from './held-appends.ts'
-import { LeaderContact } from './leader-contact.ts'
 import { LeaderNews } from './leader-news.ts'
 import { LogLoader } from './log-loader.ts'
-import { describeLostQuorum, LostQuorumNews } from './lost-quorum.ts'
-import { MemberReports } from './member-reports.ts'
-import { MemberVerbs } from './member-verbs.ts'
+import { MemberVerbs } from './member-admin.ts'
+import { Alarms } from './monitors/alarms.ts'
+import { LeaderContact } from './monitors/leader-contact.ts'
+import { describeLostQuorum, LostQuorumNews } from './monitors/lost-quorum.ts'
+import { MemberReports } from './monitors/member-reports.ts'
+import { OwnCopy } from './monitors/own-copy.ts'
+import { QuorumWatch } from './monitors/quorum-monitor.ts'
+import { ReachWatch } from './monitors/reach-monitor.ts'
 import { OpenRequests } from './open-requests.ts'
 import { otherMachineIn } from './other-machine.ts'
-import { Outbox } from './outbox.ts'
-import { OwnCopy } from './own-copy.ts'
 import type { RuntimeLimits, RuntimeParts } from './parts.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
-import { QuorumWatch } from './quorum-watch.ts'
-import { ReachWatch } from './reach-watch.ts'
+import { Outbox } from './peer-sender.ts'
 import { appliedOptions, replicaOptions } from './replica-options.ts'
 import { SideFiles } from './side-files.ts'
 import { buildStatus, type StatusParts, whyNotReady } from './status.ts'

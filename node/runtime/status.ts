@@ -1,7 +1,7 @@
 /** Builds the object of `GET /v1/status` (docs/reference/http.md). Reads only. */
 
-import { lostQuorumText } from '../../protocol/diagnosis/lost-disks.ts'
-import { unlinkedText } from '../../protocol/diagnosis/reach.ts'
+import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
+import { unlinkedText } from '../../diagnosis/reach.ts'
 import type { LostQuorum } from '../../protocol/status.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { type Member, peerIdOf } from '../raft/types.ts'

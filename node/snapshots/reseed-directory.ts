@@ -3,9 +3,9 @@
  * archive the old ones, move the new ones in, the identity last. The caller holds the directory's lock.
  */
 
+import { archive } from '../../directory/directory.ts'
+import type { Disk } from '../../directory/disk.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
-import { archive } from '../storage/directory.ts'
-import type { Disk } from '../storage/disk.ts'
 import {
   IDENTITY_FILE,
   type IdentityRecord,
@@ -15,8 +15,8 @@ import {
   readIdentity,
   writeIdentity,
 } from '../storage/identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshot-folder.ts'
-import { createWal } from '../storage/wal.ts'
+import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshots/snapshot-folder.ts'
+import { createWal } from '../storage/wal/wal.ts'
 import { type NewCluster, type OldState, writeCluster } from './reseed.ts'
 
 /** Holds the new files until the old ones are archived. */

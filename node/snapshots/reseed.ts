@@ -17,7 +17,7 @@ import {
   type StateRestorer,
 } from '../state/applied-state.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
-import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots.ts'
+import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots/snapshots.ts'
 import { type LogStorage, promised, StorageError } from '../storage/storage.ts'
 import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
 

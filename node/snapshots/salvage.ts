@@ -7,9 +7,9 @@ import { newestRecord } from '../raft/configuration.ts'
 import type { Entry, EntryId } from '../raft/types.ts'
 import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
-import type { IntactLog } from '../storage/intact-runs.ts'
-import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots.ts'
+import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots/snapshots.ts'
 import { StorageError } from '../storage/storage.ts'
+import type { IntactLog } from '../storage/wal/intact-runs.ts'
 import { loadSnapshot, type OldState, replayOnto } from './reseed.ts'
 
 const EMPTY: EntryId = { term: 0, index: 0 }

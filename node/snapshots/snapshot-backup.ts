@@ -2,11 +2,16 @@
  * Backups on demand. A backup is an ordinary snapshot file: the request waits for a snapshot that holds everything applied when it was
  * made, and then reads that file.
  */
+
+import { LIMITS } from '../../options/config.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
-import { LIMITS } from '../options/config.ts'
 import type { Index } from '../raft/types.ts'
 import type { Backup, Service } from '../service.ts'
-import type { SnapshotInfo, SnapshotReader, SnapshotStorage } from '../storage/snapshots.ts'
+import type {
+  SnapshotInfo,
+  SnapshotReader,
+  SnapshotStorage,
+} from '../storage/snapshots/snapshots.ts'
 import { StorageError } from '../storage/storage.ts'
 
 interface Waiting {

@@ -3,10 +3,11 @@
  * state at a start. Callbacks, no promises, no clock: the simulator drives it too. It must never remove a file or entries before their
  * replacement is durable and was read back (rule 54).
  */
+
+import { mark } from '../../base/pure/marks.ts'
+import type { LIMITS } from '../../options/limits.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { PeerFrame } from '../frames.ts'
-import type { LIMITS } from '../options/limits.ts'
-import { mark } from '../raft/marks.ts'
 import type { Save } from '../raft/ready.ts'
 import type { SnapshotAt, SnapshotOffer } from '../raft/snapshots.ts'
 import type { Index, PeerId } from '../raft/types.ts'
@@ -17,7 +18,7 @@ import type {
   SnapshotOffer as FileOffer,
   SnapshotInfo,
   SnapshotStorage,
-} from '../storage/snapshots.ts'
+} from '../storage/snapshots/snapshots.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
 import { Backups } from './snapshot-backup.ts'
 import { type Loaded, loadNewest, SnapshotFetching } from './snapshot-fetching.ts'

@@ -3,10 +3,11 @@
  * it. A snapshot holds only committed entries, so a change of leader does not stop the transfer. It must never report a state that was
  * not verified.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import type { PeerFrame } from '../frames.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
-import { mark } from '../raft/marks.ts'
 import type { SnapshotAt, SnapshotOffer } from '../raft/snapshots.ts'
 import type { Index, PeerId } from '../raft/types.ts'
 import type { SnapshotStatus } from '../service.ts'
@@ -16,7 +17,7 @@ import {
   type SnapshotReceiver,
   type SnapshotStorage,
   snapshotFor,
-} from '../storage/snapshots.ts'
+} from '../storage/snapshots/snapshots.ts'
 import { type LogStorage, StorageError } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }

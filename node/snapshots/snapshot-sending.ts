@@ -2,11 +2,16 @@
  * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a file gets a *hold*: the file stays, even
  * after a newer snapshot and while the link is down, and so does the log that the follower needs next. It must never queue more for a peer than that peer has asked for.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
-import { mark } from '../raft/marks.ts'
 import type { Index, PeerId } from '../raft/types.ts'
 import type { SnapshotStatus } from '../service.ts'
-import type { SnapshotInfo, SnapshotReader, SnapshotStorage } from '../storage/snapshots.ts'
+import type {
+  SnapshotInfo,
+  SnapshotReader,
+  SnapshotStorage,
+} from '../storage/snapshots/snapshots.ts'
 import { StorageError } from '../storage/storage.ts'
 
 type Pull = PeerFrame & { readonly type: 'snapshotPull' }

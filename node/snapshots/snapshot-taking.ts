@@ -6,8 +6,8 @@
  * snapshot are removed then, and a snapshot that cannot be read would be all that is left.
  */
 
+import { mark } from '../../base/pure/marks.ts'
 import { encodeConfigurationRecord } from '../raft/configuration.ts'
-import { mark } from '../raft/marks.ts'
 import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { Captured } from '../replica/replica.ts'
 import type { SnapshotStatus } from '../service.ts'
@@ -18,7 +18,7 @@ import type {
   SnapshotMeta,
   SnapshotStorage,
   SnapshotWriter,
-} from '../storage/snapshots.ts'
+} from '../storage/snapshots/snapshots.ts'
 import { StorageError } from '../storage/storage.ts'
 import { loadState } from './snapshot-fetching.ts'
 

@@ -2,6 +2,10 @@
  * Everything that applying the log has made: the machine's state, the sessions, the idempotency keys, log time, and the hashes noted
  * on the way. Index and state change in one step. Pure.
  */
+
+import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
+import { mark } from '../../base/pure/marks.ts'
+import { type Checked, hex, integer, listOf, objectOf, optional } from '../../base/pure/shapes.ts'
 import { ByteWriter, MalformedError, orNull } from '../../protocol/bytes.ts'
 import {
   type Command,
@@ -10,12 +14,9 @@ import {
   operationOf,
 } from '../../protocol/protocol.ts'
 import type { StateHash } from '../../protocol/status.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../raft/ascii-json.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
-import { mark } from '../raft/marks.ts'
-import { type Checked, hex, integer, listOf, objectOf, optional } from '../raft/shapes.ts'
 import type { Entry, Index } from '../raft/types.ts'
-import { RunReader } from './command-run.ts'
+import { RunReader } from './command-batch.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
 import { LEASES_MAX } from './kv/leases.ts'
 import { decodeLogTime } from './log-clock.ts'

@@ -4,8 +4,9 @@
  * checkpoint. Each node measures on its monotonic clock from the last time entry on, so log time never runs ahead of that clock (rule 49).
  * After a long stall or a restart log time is behind, and sessions and leases live longer. Pure.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
-import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, EntryId } from '../raft/types.ts'
 

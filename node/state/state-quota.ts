@@ -2,6 +2,8 @@
  * Keeps the replicated state within `max-state`: the leader asks here before a write enters the log. Writes under way count too, so
  * that a thousand in one turn cannot exceed the limit (rule 55). Pure.
  */
+
+import { mark } from '../../base/pure/marks.ts'
 import {
   type Command,
   GROWTH_PER_BYTE,
@@ -10,7 +12,6 @@ import {
   operationOf,
   VALUE_BYTES_MAX,
 } from '../../protocol/protocol.ts'
-import { mark } from '../raft/marks.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { AppliedState } from './applied-state.ts'
 

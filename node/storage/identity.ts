@@ -4,11 +4,8 @@
  * could forget its pledge (F3), or its boot counter could fall (rule 39).
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { decodeJsonObject } from '../../protocol/json.ts'
-import { blankRecord, type FoundingRecord, parseFoundingRecord } from '../founding/record.ts'
-import { FEATURE_LEVEL } from '../members/feature-level.ts'
-import { isFeatureLevel, isMember, MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'
-import { toHex } from '../raft/hex.ts'
+import { decodeJsonObject } from '../../base/json.ts'
+import { toHex } from '../../base/pure/hex.ts'
 import {
   type Checked,
   flag,
@@ -19,9 +16,12 @@ import {
   optional,
   orNull,
   text,
-} from '../raft/shapes.ts'
+} from '../../base/pure/shapes.ts'
+import type { Disk } from '../../directory/disk.ts'
+import { blankRecord, type FoundingRecord, parseFoundingRecord } from '../founding/record.ts'
+import { FEATURE_LEVEL } from '../members/feature-level.ts'
+import { isFeatureLevel, isMember, MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'
 import { refuseNewerData } from './data-level.ts'
-import type { Disk } from './disk.ts'
 import { StorageError } from './storage.ts'
 
 export const IDENTITY_FILE = 'identity.json'

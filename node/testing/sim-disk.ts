@@ -4,7 +4,7 @@
  * of the unsynced renames. A failed fsync leaves its sectors marked clean, so that no later fsync saves them (docs/internals/wal.md, assumption 4).
  * `DiskFate` decides about delays and failures.
  */
-import type { Disk, DiskFile, DiskReader, FileStat } from '../storage/disk.ts'
+import type { Disk, DiskFile, DiskReader, FileStat } from '../../directory/disk.ts'
 import { StorageError } from '../storage/storage.ts'
 import type { Dice } from './dice.ts'
 

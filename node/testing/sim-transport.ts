@@ -3,7 +3,7 @@
  * decided by the network (sim-network.ts).
  */
 import type { PeerIdentity } from '../raft/types.ts'
-import { KnownStarts } from '../transport/known-starts.ts'
+import { KnownStarts } from '../transport/links/known-starts.ts'
 import type {
   Hello,
   Link,

@@ -3,7 +3,6 @@
  * partitions: the production node, over simulated links, disks and clocks. One seed, one story; nothing here waits for real time.
  */
 
-import { encodeCall, readResult } from '../../protocol/calls.ts'
 import {
   ANY,
   checkOptions,
@@ -12,7 +11,8 @@ import {
   MS,
   NUMBER,
   type Rules,
-} from '../../protocol/options/check.ts'
+} from '../../base/options/check.ts'
+import { encodeCall, readResult } from '../../protocol/calls.ts'
 import {
   type Consistency,
   decodeOutcome,

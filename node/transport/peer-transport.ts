@@ -10,16 +10,22 @@ import type { Channel } from '../../protocol/secure/channel.ts'
 import { TopicProof } from '../../protocol/secure/topic-proof.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import type { PeerIdentity } from '../raft/types.ts'
-import { Dialer, type DialTarget } from './dialer.ts'
-import { ExchangeTurns } from './exchange-turns.ts'
-import { KeyDialer } from './key-dialer.ts'
-import { COPY_BOOT_COUNTER } from './known-starts.ts'
+import { Dialer, type DialTarget } from './carriers/dialer.ts'
+import { KeyDialer } from './carriers/key-dialer.ts'
+import type { KeyedNetwork, KeyedNetworkEvents, Network } from './carriers/network.ts'
+import { UnreachedNodes } from './carriers/unreached.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
-import { LinkAddresses, type Route } from './link-addresses.ts'
-import { LinkTable } from './link-table.ts'
-import type { KeyedNetwork, KeyedNetworkEvents, Network } from './network.ts'
-import { type AcceptClient, type DialResult, type LinkOptions, PeerLink } from './peer-link.ts'
-import { Relaying } from './relaying.ts'
+import { ExchangeTurns } from './links/handshake-limit.ts'
+import { COPY_BOOT_COUNTER } from './links/known-starts.ts'
+import { LinkAddresses, type Route } from './links/link-addresses.ts'
+import { LinkTable } from './links/link-table.ts'
+import {
+  type AcceptClient,
+  type DialResult,
+  type LinkOptions,
+  PeerLink,
+} from './links/peer-link.ts'
+import { Relaying } from './relay/relaying.ts'
 import type {
   DialHint,
   Hello,
@@ -30,7 +36,6 @@ import type {
   Transport,
   TransportEvents,
 } from './transport.ts'
-import { UnreachedNodes } from './unreached.ts'
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000

@@ -7,10 +7,10 @@ import type { Hint } from '../../discovery/discovery.ts'
 import type { Carrier } from '../../protocol/carriers.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { PeerIdentity } from '../raft/types.ts'
-import type { Hello } from './hello.ts'
+import type { Hello } from './links/hello.ts'
 
 export type { PeerFrame } from '../frames.ts'
-export type { Hello } from './hello.ts'
+export type { Hello } from './links/hello.ts'
 
 export interface Link {
   /** Unique within this process, never reused. */

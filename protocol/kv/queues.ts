@@ -1,5 +1,5 @@
 /** The queues of locks and elections as people see them: who holds, and who waits. Pure. */
-import { decodeJsonObject } from '../json.ts'
+import { decodeJsonObject } from '../../base/json.ts'
 import type { ClaimKind, ListedQueue } from './claims.ts'
 import type { KvItem } from './items.ts'
 import { textOf } from './transaction.ts'

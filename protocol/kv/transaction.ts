@@ -11,13 +11,13 @@ import { ttlMistake } from './expiry.ts'
 import type { KvItem } from './items.ts'
 import { type KeyRange, rangeOf } from './keys.ts'
 import { decodeKvResult, type KvOperation, type KvResult } from './kv-operations.ts'
-import { decodeKvGot, decodeKvList, type ItemQuery, type KvList } from './queries.ts'
 import {
   decodeRangeDeleteResult,
   type Transaction,
   type TransactionResult,
   type TransactionStep,
-} from './wide-operations.ts'
+} from './multi-key.ts'
+import { decodeKvGot, decodeKvList, type ItemQuery, type KvList } from './queries.ts'
 
 export const LIST_LIMIT_DEFAULT = 1_000
 const U32_MAX = 0xffff_ffff

@@ -4,7 +4,7 @@
  *
  *   WebSocketByteStream    a WebSocket as a stream of bytes
  *   NoiseChannel           the Channel of production: Noise over these bytes. Tests have one in memory
- *   PeerLink               between two nodes: frames (node/transport/peer-link.ts)
+ *   PeerLink               between two nodes: frames (node/transport/links/peer-link.ts)
  *   WebSocketOverChannel   between a client and a node: the client protocol, as over a plain WebSocket
  */
 

@@ -4,7 +4,7 @@
  * (web-socket-over-channel.ts). The first byte tells these messages from the frames between nodes.
  */
 
-import { decodeJsonObject, encodeJson } from '../json.ts'
+import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 
 /** Of a topic's link capability. */
 export const CAPABILITY_BYTES = 32

@@ -2,9 +2,9 @@
  * Finds the topic in what a person wrote or pasted: in quotes, after a comment, in an assignment or in JSON. Any text is a valid phrase,
  * so a misread topic would silently be another cluster: what is damaged or ambiguous is refused. No message quotes the text.
  */
-import { failureOf } from '../command-error.ts'
-import { decodeText } from '../text/decode.ts'
-import { INPUT_BYTES_MAX } from '../text/read.ts'
+import { failureOf } from '../../base/command-error.ts'
+import { decodeText } from '../../base/text/decode.ts'
+import { INPUT_BYTES_MAX } from '../../base/text/read.ts'
 import { type ParsedTopic, parseTopic, TOPIC_PREFIX, TopicError, WRONG_TOPIC } from './topic.ts'
 
 export interface WrittenTopic {

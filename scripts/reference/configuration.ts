@@ -7,7 +7,7 @@ import {
   PROGRAM_SPECS,
   REPLICATED_SETTINGS,
   SPECS,
-} from '../../node/options/config.ts'
+} from '../../options/config.ts'
 import { code, fenced, mismatches, type Page, table } from './markdown.ts'
 import type { Source } from './source.ts'
 

@@ -1,7 +1,7 @@
 /** docs/reference/errors.md: every error code by where it occurs, and the exit codes. */
 import * as ts from 'typescript/unstable/ast'
-import { MEANINGS } from '../../node/gateway/http/problem.ts'
-import { CommandError, EXIT, failureOf } from '../../protocol/command-error.ts'
+import { CommandError, EXIT, failureOf } from '../../base/command-error.ts'
+import { MEANINGS } from '../../node/gateway/http/wire/problem.ts'
 import { ERROR_CODES, errorBody } from '../../protocol/protocol.ts'
 import { ERROR_MEANINGS, EXIT_MEANINGS } from './error-codes.ts'
 import { code, mismatches, type Page, table } from './markdown.ts'

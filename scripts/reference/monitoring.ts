@@ -2,7 +2,7 @@
 import * as ts from 'typescript/unstable/ast'
 import type { RaftEvent } from '../../node/raft/ready.ts'
 import { replicaEventOf } from '../../node/replica/replica-effects.ts'
-import { KIND_OF } from '../../node/runtime/alarms.ts'
+import { KIND_OF } from '../../node/runtime/monitors/alarms.ts'
 import { ALARMS } from './alarms.ts'
 import { declared } from './declarations.ts'
 import { LOG_EVENTS } from './log-events.ts'

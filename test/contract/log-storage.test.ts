@@ -1,10 +1,10 @@
 /** What every LogStorage must do, run against the log in memory and the log on disk. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { nodeDisk } from '../../directory/node-disk.ts'
 import type { Entry } from '../../node/raft/types.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { type LogStorage, type Save, StorageError } from '../../node/storage/storage.ts'
-import { openWal } from '../../node/storage/wal.ts'
+import { openWal } from '../../node/storage/wal/wal.ts'
 import { MemoryLog } from '../support/storage/memory-log.ts'
 import {
   close,

@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
-import { openSnapshots } from '../../node/storage/snapshot-folder.ts'
-import { PIECE_BYTES_MAX } from '../../node/storage/snapshot-format.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
+import { PIECE_BYTES_MAX } from '../../node/storage/snapshots/snapshot-format.ts'
 import {
   type SnapshotInfo,
   type SnapshotMeta,
@@ -12,7 +12,7 @@ import {
   type SnapshotReceiver,
   type SnapshotStorage,
   snapshotFor,
-} from '../../node/storage/snapshots.ts'
+} from '../../node/storage/snapshots/snapshots.ts'
 import type { StorageError } from '../../node/storage/storage.ts'
 import { type MemoryFiles, MemorySnapshots } from '../support/storage/memory-snapshots.ts'
 import { temporaryDirectory } from '../support/storage/storage.ts'

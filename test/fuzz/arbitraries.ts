@@ -24,7 +24,7 @@ import {
   type Member,
   TERM_MAX,
 } from '../../node/raft/types.ts'
-import type { ControlFrame, WireFrame } from '../../node/transport/codec.ts'
+import type { ControlFrame, WireFrame } from '../../node/transport/links/codec.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
 import { ERROR_CODES } from '../../protocol/protocol.ts'
 import { codePoint, printable } from '../support/code-point.ts'

@@ -7,15 +7,10 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { founderOf, makeOffer, parseFoundingRecord } from '../../node/founding/record.ts'
-import {
-  gatherOptions,
-  parseNodeUrl,
-  parsePeerUrl,
-  resolveOptions,
-} from '../../node/options/config.ts'
-import { parseTopic, TopicError } from '../../node/options/topic.ts'
 import { openIdentity, readIdentity } from '../../node/storage/identity.ts'
-import { decodeHello, encodeHello } from '../../node/transport/hello.ts'
+import { decodeHello, encodeHello } from '../../node/transport/links/hello.ts'
+import { gatherOptions, parseNodeUrl, parsePeerUrl, resolveOptions } from '../../options/config.ts'
+import { parseTopic, TopicError } from '../../options/topic.ts'
 import { printable } from '../support/code-point.ts'
 import { clusterId, url } from './arbitraries.ts'
 import { anyText } from './decoders/mutations.ts'

@@ -3,7 +3,7 @@
  * from it. What leaves the codec is all that can reach the core, so each message goes through it first.
  */
 import * as assert from 'uvu/assert'
-import { InvariantError } from '../../node/raft/assert.ts'
+import { InvariantError } from '../../base/pure/assert.ts'
 import { checkDeeply } from '../../node/raft/checks.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
@@ -11,8 +11,8 @@ import { Raft } from '../../node/raft/raft.ts'
 import { Random } from '../../node/raft/random.ts'
 import type { Save } from '../../node/raft/ready.ts'
 import { type Entry, type Index, type PeerId, peerIdOf, type Term } from '../../node/raft/types.ts'
-import { decodeRecord, encodeRecord, recordBytes } from '../../node/storage/segment.ts'
-import { decodeBatch, encodeBatch, MalformedFrame } from '../../node/transport/codec.ts'
+import { decodeRecord, encodeRecord, recordBytes } from '../../node/storage/wal/segment.ts'
+import { decodeBatch, encodeBatch, MalformedFrame } from '../../node/transport/links/codec.ts'
 import {
   configurationOf,
   type DiskImage,

@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { InvariantError } from '../../node/raft/assert.ts'
+import { InvariantError } from '../../base/pure/assert.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,

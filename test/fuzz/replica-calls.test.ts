@@ -15,9 +15,9 @@ import type { Save } from '../../node/raft/ready.ts'
 import { type Entry, type PeerId, peerIdOf } from '../../node/raft/types.ts'
 import { Replica } from '../../node/replica/replica.ts'
 import type { Pending, ServiceRequest } from '../../node/replica/request-table.ts'
-import { encodeRun } from '../../node/state/command-run.ts'
+import { encodeRun } from '../../node/state/command-batch.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
-import { decodeBatch, encodeBatch } from '../../node/transport/codec.ts'
+import { decodeBatch, encodeBatch } from '../../node/transport/links/codec.ts'
 import {
   ERROR_CODES,
   encodeCommand,

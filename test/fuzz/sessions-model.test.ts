@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { RaftLog } from '../../node/raft/log.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
-import { encodeRun } from '../../node/state/command-run.ts'
+import { encodeRun } from '../../node/state/command-batch.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Sessions } from '../../node/state/sessions/sessions.ts'
 import {

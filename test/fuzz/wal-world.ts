@@ -4,9 +4,9 @@
  * that was not.
  */
 import * as assert from 'uvu/assert'
-import { dumpLog } from '../../node/storage/dump.ts'
 import type { LogStorage, Save, StorageError } from '../../node/storage/storage.ts'
-import { openWal } from '../../node/storage/wal.ts'
+import { dumpLog } from '../../node/storage/wal/dump.ts'
+import { openWal } from '../../node/storage/wal/wal.ts'
 import {
   difference,
   EMPTY_LOG,

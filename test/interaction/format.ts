@@ -21,7 +21,7 @@ import {
   type PeerId,
   peerIdOf,
 } from '../../node/raft/types.ts'
-import { readRun } from '../../node/state/command-run.ts'
+import { readRun } from '../../node/state/command-batch.ts'
 import { decodeLogTime } from '../../node/state/log-clock.ts'
 import {
   type Command,

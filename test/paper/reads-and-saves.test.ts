@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../node/frames.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
-import { encodeRun } from '../../node/state/command-run.ts'
+import { encodeRun } from '../../node/state/command-batch.ts'
 import {
   append,
   entriesOf,

@@ -8,9 +8,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { openStretchCache } from '../../node/options/topic-cache.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { openStretchCache } from '../../directory/topic-cache.ts'
 import type { NodeStatus } from '../../node/service.ts'
-import { nodeDisk } from '../../node/storage/node-disk.ts'
 import { patience, throwIfLate } from '../support/patience.ts'
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))

@@ -5,13 +5,13 @@
  */
 
 import { encodeChangeRequest } from '../../node/members/change-request.ts'
-import { readSettings, type Settings } from '../../node/options/settings.ts'
 import type { ServiceRequest } from '../../node/service.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { type MachineHooks, SimMachine } from '../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../node/testing/sim-network.ts'
 import { Timeline } from '../../node/testing/timeline.ts'
+import { readSettings, type Settings } from '../../options/settings.ts'
 import { SimFailure } from './failure.ts'
 import { admittedBy, HostileClient } from './hostile-frames.ts'
 

@@ -1,6 +1,6 @@
 /** What a world says in the bytes of production. */
 
-import { decodeBatch, encodeBatch } from '../../node/transport/codec.ts'
+import { decodeBatch, encodeBatch } from '../../node/transport/links/codec.ts'
 import type { PeerFrame } from '../../node/transport/transport.ts'
 import { encodeCommand, encodeKvQuery, NO_SESSION_KEY } from '../../protocol/protocol.ts'
 

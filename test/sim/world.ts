@@ -2,8 +2,9 @@
  * One simulated world: machines that run the production node, a network and disks that fail, clients that write and read, and the
  * checks that watch all of it. First cruel, then kind: nothing false may ever happen, and after healing there must be progress.
  */
+
+import { listenToMarks } from '../../base/pure/marks.ts'
 import { isJoint } from '../../node/raft/change.ts'
-import { listenToMarks } from '../../node/raft/marks.ts'
 import type { Raft } from '../../node/raft/raft.ts'
 import { Dice } from '../../node/testing/dice.ts'
 import { type MachineHooks, SimMachine, type SimProcess } from '../../node/testing/sim-machine.ts'

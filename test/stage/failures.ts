@@ -5,7 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
-import { diagnose, type Finding } from '../../protocol/diagnosis/diagnosis.ts'
+import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { putUntilAcknowledged, Running } from '../process/harness.ts'
 import { createLab } from '../process/netns.ts'

@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { diagnose, type Finding } from '../../protocol/diagnosis/diagnosis.ts'
+import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import { randomTopic } from '../../protocol/secure/topic.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import {

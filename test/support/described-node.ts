@@ -5,7 +5,7 @@
 import type { ValidateFunction } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import * as assert from 'uvu/assert'
-import { STORE_ROUTES } from '../../node/gateway/http/store-routes.ts'
+import { STORE_ROUTES } from '../../node/gateway/http/routes/store-routes.ts'
 
 /** As `DescribedNode.names` has them. */
 export const STORE_OPERATIONS = Object.values(STORE_ROUTES).map(

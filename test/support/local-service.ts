@@ -3,7 +3,7 @@
  * meet (no leader, slow answers) is set by hand.
  */
 
-import { TurnWaits } from '../../node/replica/turn-waits.ts'
+import { TurnWaits } from '../../node/replica/claim-waiters.ts'
 import { Watches } from '../../node/replica/watch-history.ts'
 import type {
   Backup,

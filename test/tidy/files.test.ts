@@ -26,7 +26,9 @@ const tidy = suite('files')
 
 tidy('names are kebab-case, and nothing is called utils', () => {
   const inCode = files.filter((path) =>
-    /^(protocol|client|discovery|node|cli|web|test|bench|docs)\//.test(path),
+    /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli|web|test|bench|docs)\//.test(
+      path,
+    ),
   )
   // Hosts of repositories show a page of this name beside the files of its folder.
   const named = inCode.filter((path) => path !== 'docs/README.md')
@@ -52,7 +54,11 @@ tidy('no path of one machine', () => {
 
 tidy('every source file says what it is', () => {
   const silent = typescript
-    .filter((path) => /^(protocol|client|discovery|node|cli|web)\//.test(path))
+    .filter((path) =>
+      /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli|web)\//.test(
+        path,
+      ),
+    )
     .filter((path) => !/^(#!.*\n)?\s*(\/\*\*|\/\/)/.test(read(path)))
   assert.equal(silent, [])
 })

@@ -4,7 +4,8 @@ import * as assert from 'uvu/assert'
 import { matches, readTable, refusal, rowOf } from './import-table.ts'
 import { codeOnly, importsOf, projectFiles, read } from './source.ts'
 
-const CODE = /^(protocol|client|discovery|node|cli)\/.*\.ts$/
+const CODE =
+  /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli)\/.*\.ts$/
 const IMPURE =
   /\b(Date|Math\.random|Promise|async|await|console|setTimeout|setInterval|setImmediate|queueMicrotask|process|performance|globalThis|crypto)\b/
 
@@ -65,7 +66,7 @@ imports('in node/storage only node-disk.ts touches node:fs', () => {
   const users = code
     .filter((path) => path.startsWith('node/storage/'))
     .filter((path) => importsOf(path, read(path)).some(({ target }) => /^node:fs/.test(target)))
-  assert.equal(users, ['node/storage/node-disk.ts'])
+  assert.equal(users, ['directory/node-disk.ts'])
 })
 
 imports('nothing of the product imports test or bench', () => {
@@ -89,7 +90,7 @@ imports('every package that the product imports is a dependency', () => {
   }
   // The build puts it into the program of a function, and emits that folder in no other form.
   const isBundled = (path: string, target: string): boolean =>
-    path.startsWith('node/functions/worker/') && target === '@hono/node-server'
+    path.startsWith('functions/worker/') && target === '@hono/node-server'
   const undeclared = code.flatMap((path) =>
     importsOf(path, read(path))
       .filter(({ specifier, target }) => !/^(\.|node:)/.test(specifier) && !dependencies[target])

@@ -14,7 +14,11 @@ const named = [...new Set([...prose.matchAll(/`([^`\n]+)`/g)].map(([, name = '']
 
 const files = projectFiles()
 const sources = files
-  .filter((path) => /^(protocol|client|discovery|node|cli)\/.*\.ts$/.test(path))
+  .filter((path) =>
+    /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli)\/.*\.ts$/.test(
+      path,
+    ),
+  )
   .map((path) => ({ code: codeOnly(read(path)), text: withoutComments(read(path)) }))
 
 const architecture = suite('ARCHITECTURE.md')
@@ -87,7 +91,9 @@ links('every link leads to a file, and to a heading in it', () => {
 links('every source file and folder that a page names with its path exists', () => {
   const named = pages.flatMap((page) =>
     [
-      ...read(page).matchAll(/`((?:protocol|client|discovery|node|cli|test|bench)\/[\w./-]*)`/g),
+      ...read(page).matchAll(
+        /`((?:base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli|test|bench)\/[\w./-]*)`/g,
+      ),
     ].map(([, path = '']) => ({ page, path })),
   )
   assert.ok(named.length > 100, `${named.length} paths`)

@@ -3,7 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
-const PRODUCT = /^(protocol|client|discovery|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+const PRODUCT =
+  /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g
@@ -14,14 +15,14 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'client/coordination/clock.ts': [3, 'cron ticks; a lease also runs out during a suspend'],
   'client/coordination/ticks.ts': [1, 'whether a cron expression ever matches'],
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
-  'node/functions/bindings/kv-namespace.ts': [1, 'a KV expiration is a time since 1970'],
+  'functions/bindings/kv-namespace.ts': [1, 'a KV expiration is a time since 1970'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
-  'node/gateway/http/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
+  'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
   'node/metrics/report.ts': [1, 'process_start_time_seconds'],
-  'node/options/log.ts': [1, 'the time of a log line'],
-  'node/storage/lock-holder.ts': [2, 'compares the start of a process with the time of a file'],
-  'protocol/files/draft.ts': [1, 'the age of a file that another process wrote'],
+  'options/log.ts': [1, 'the time of a log line'],
+  'directory/lock-holder.ts': [2, 'compares the start of a process with the time of a file'],
+  'base/files/atomic-file.ts': [1, 'the age of a file that another process wrote'],
   'web/dashboard/live-cluster.ts': [1, 'the time shown beside an event'],
   'web/dashboard/steady-clock.ts': [2, 'notices a suspend, and labels the time axis'],
 }

@@ -1,10 +1,10 @@
 /**
- * The deployed functions (node/functions/record.ts). Any client with a write token can change
+ * The deployed functions (functions/store/record.ts). Any client with a write token can change
  * their keys, and the page checks no signature. So a record may hold anything.
  */
 import { useMemo, useState } from 'preact/hooks'
+import { decodeJsonObject } from '../../base/json.ts'
 import type { Client, ReadOptions } from '../../client/client.ts'
-import { decodeJsonObject } from '../../protocol/json.ts'
 import { bytesOf } from '../../protocol/kv/transaction.ts'
 import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'

@@ -1,7 +1,7 @@
 /** The top of each view: whether the cluster works, what is wrong, and what to run. */
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { type Diagnosis, diagnose, type Finding } from '../../protocol/diagnosis/diagnosis.ts'
+import { type Diagnosis, diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { Command, timeText } from './elements.tsx'
 import type { LiveCluster } from './live-cluster.ts'

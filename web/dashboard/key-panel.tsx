@@ -4,7 +4,7 @@
  */
 import { useMemo, useState } from 'preact/hooks'
 import type { Client, KvItem, Step } from '../../client/client.ts'
-import { sizeText } from '../../protocol/diagnosis/diagnosis.ts'
+import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { Card, Confirmation, Problem, Table } from './elements.tsx'
 import { CHANGES_MAX, problemOf, type Store, useChanges, useReading } from './hooks.ts'
 import { historyOf } from './key-reads.ts'

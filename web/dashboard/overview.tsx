@@ -1,7 +1,7 @@
 /** The first view: the ring, the figures of the log, what has happened, and the charts. */
 
-import { sizeText } from '../../protocol/diagnosis/diagnosis.ts'
-import { missingLink } from '../../protocol/diagnosis/links.ts'
+import { sizeText } from '../../diagnosis/diagnosis.ts'
+import { missingLink } from '../../diagnosis/links.ts'
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
 import { Chart, type Line } from './chart.tsx'

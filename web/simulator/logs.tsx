@@ -1,9 +1,9 @@
 /** The newest entries of each log as a row, drawn as in the paper: the term above the command. */
 import { signal } from '@preact/signals'
-import { unreachable } from '../../node/raft/assert.ts'
+import { unreachable } from '../../base/pure/assert.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { Entry } from '../../node/raft/types.ts'
-import { readRun } from '../../node/state/command-run.ts'
+import { readRun } from '../../node/state/command-batch.ts'
 import type { StageNode } from '../../node/testing/scenario/stage-node.ts'
 import { decodeCommand } from '../../protocol/protocol.ts'
 import type { Props } from './player.ts'

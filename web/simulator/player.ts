@@ -3,6 +3,7 @@
  * touches the cluster. It adds an action to the scenario, so that the link always repeats the run.
  */
 import { signal } from '@preact/signals'
+import { UsageError } from '../../base/command-error.ts'
 import type { Line } from '../../node/testing/scenario/journal.ts'
 import { Playback } from '../../node/testing/scenario/playback.ts'
 import {
@@ -15,7 +16,6 @@ import {
   type Scenario,
 } from '../../node/testing/scenario/scenario.ts'
 import type { Stage } from '../../node/testing/scenario/stage.ts'
-import { UsageError } from '../../protocol/command-error.ts'
 
 /** A page without a link opens here, where the logs have entries. */
 const OPENING_MS = 2500

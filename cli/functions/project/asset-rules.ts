@@ -3,7 +3,7 @@ import {
   expressionOf,
   type HeaderRule,
   type RedirectRule,
-} from '../../../node/functions/bindings/asset-manifest.ts'
+} from '../../../functions/bindings/asset-manifest.ts'
 
 const STATUSES = [200, 301, 302, 303, 307, 308]
 const ADDRESS = /^(\/|https?:\/\/)/

@@ -1,7 +1,7 @@
 /** What the keys of a wrangler file mean here. Each key is used, known to be harmless, or refused by name. */
 import { dirname, resolve } from 'node:path'
-import type { Assets, Compatibility, Cron } from '../../../node/functions/record.ts'
-import { distance } from '../../../protocol/options/nearest.ts'
+import { distance } from '../../../base/options/nearest.ts'
+import type { Assets, Compatibility, Cron } from '../../../functions/store/record.ts'
 import { UsageError } from '../../command.ts'
 import { hostNameIn } from '../addresses.ts'
 import type { BundleOptions, ModuleRule } from './bundle.ts'

@@ -4,7 +4,7 @@
  */
 import { Cron as Croner } from 'croner'
 import { ticksOf } from '../../../client/coordination/ticks.ts'
-import type { Cron } from '../../../node/functions/record.ts'
+import type { Cron } from '../../../functions/store/record.ts'
 import { UsageError } from '../../command.ts'
 
 interface Field {

@@ -2,16 +2,16 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { type BlobId, idOfBlob } from '../../../node/functions/blobs.ts'
+import { encodeJson } from '../../../base/json.ts'
+import { type BlobId, idOfBlob } from '../../../functions/store/blobs.ts'
 import {
   type Assets,
   CODE_BYTES_MAX,
   type FunctionRecord,
   NO_BINDINGS,
-} from '../../../node/functions/record.ts'
-import { packSource, type Source } from '../../../node/functions/source.ts'
-import type { Upload } from '../../../node/functions/uploads.ts'
-import { encodeJson } from '../../../protocol/json.ts'
+} from '../../../functions/store/record.ts'
+import { packSource, type Source } from '../../../functions/store/source.ts'
+import type { Upload } from '../../../functions/store/uploads.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { checkName } from '../names.ts'
 import { assetFilesIn } from './asset-files.ts'

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse, TomlError } from 'smol-toml'
-import { parseJsonText } from '../../../protocol/text/json-text.ts'
-import { INPUT_BYTES_MAX, readTextFile } from '../../../protocol/text/read.ts'
+import { parseJsonText } from '../../../base/text/json-text.ts'
+import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import { UsageError } from '../../command.ts'
 
 /** In wrangler's order of precedence. */

@@ -7,7 +7,7 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
-import type { TokenEpochs, Tokens } from '../../options/client-tokens.ts'
+import type { TokenEpochs, Tokens } from '../../local/client-tokens.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
 import type { IsSameUser } from './same-user.ts'
 

@@ -6,7 +6,7 @@
  * renewal to each event id, which the browser sends back in Last-Event-ID. A renewal counts only together with its ticket.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { TokenEpochs } from '../../options/client-tokens.ts'
+import type { TokenEpochs } from '../../local/client-tokens.ts'
 import { type Refusal, refuse } from '../requests/refusal.ts'
 import { type Caller, TOKEN_EXPIRED } from './access.ts'
 

@@ -3,9 +3,9 @@
  * the protobuf library, at the first such request.
  */
 import type { Socket } from 'node:net'
-import type { TokenEpochs } from '../../options/client-tokens.ts'
+import type { TokenEpochs } from '../../local/client-tokens.ts'
 import type { Service } from '../../service.ts'
-import type { Exchange } from '../http/exchange.ts'
+import type { Exchange } from '../http/wire/exchange.ts'
 import { GrpcConnection } from './grpc-connection.ts'
 import { serveJson } from './json.ts'
 import type { Backend, FrontParts } from './rpc.ts'

@@ -1,11 +1,11 @@
 /** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and the status exactly once. */
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
-import type { Reader } from '../requests/read-turns.ts'
+import type { Reader } from '../requests/read-scheduler.ts'
 import { decodeMessage, encodeMessage, joinMessages, requestBytesMax } from './codec.ts'
+import type { Taken } from './http2/frame-writer.ts'
 import { WINDOW_DEFAULT } from './http2/frames.ts'
 import { encodeHeaders } from './http2/hpack.ts'
-import type { Taken } from './http2/outbox.ts'
 import type { Http2Stream, StreamListener } from './http2/stream.ts'
 import { Intake, MessageReader } from './inbox.ts'
 import { type FrontParts, type Method, type Streaming, StreamRpc, type Unary } from './rpc.ts'

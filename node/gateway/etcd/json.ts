@@ -1,8 +1,8 @@
 /** etcd's JSON gateway: `POST /v3/...`, `/version` and `/health`, from the handlers that serve gRPC. */
 import type { Caller } from '../access/access.ts'
-import { corsHeaders } from '../http/browsers.ts'
-import type { Exchange } from '../http/exchange.ts'
-import type { StreamSource } from '../http/wire.ts'
+import { corsHeaders } from '../http/wire/browsers.ts'
+import type { Exchange } from '../http/wire/exchange.ts'
+import type { StreamSource } from '../http/wire/wire.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { callerOf } from './callers.ts'
 import { ETCD_VERSION } from './cluster.ts'

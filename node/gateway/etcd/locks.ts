@@ -17,7 +17,7 @@ import {
   type TxnResult,
   type WatchEvent,
 } from '../../../protocol/etcd/messages.ts'
-import type { EtcdWatchAnswer } from '../requests/etcd-watch.ts'
+import type { EtcdWatchAnswer } from '../requests/etcd/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { detached, type Rpc, type Streaming, type StreamRpc, type Unary } from './rpc.ts'
 import {

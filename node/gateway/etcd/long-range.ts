@@ -8,7 +8,7 @@ import {
   SORT_ORDER,
   SORT_TARGET,
 } from '../../../protocol/etcd/messages.ts'
-import { refuseEtcd } from '../requests/etcd-checks.ts'
+import { refuseEtcd } from '../requests/etcd/etcd-checks.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { detached, type UnaryRpc } from './rpc.ts'
 import { keyValueOf } from './schema.ts'

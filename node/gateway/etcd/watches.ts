@@ -1,7 +1,7 @@
 /** The Watch service: many watches on one stream. Each is a cursor into the history, so a client that reads slowly costs no memory. */
 import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
-import type { EtcdWatch } from '../requests/etcd-watch.ts'
+import type { EtcdWatch } from '../requests/etcd/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
 import type { Streaming, StreamRpc } from './rpc.ts'
 import { bigintOf, bytesOf, int64Of, keyValueOf, numberOf, type Requests } from './schema.ts'

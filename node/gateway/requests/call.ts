@@ -1,9 +1,9 @@
 /**
- * One request of a front end while it is under way: what it waits for, and its account in the read budget (read-turns.ts). It waits for one
+ * One request of a front end while it is under way: what it waits for, and its account in the read budget (read-scheduler.ts). It waits for one
  * thing at a time, and each wait rejects with a Refusal when the call is given up.
  */
 import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
-import type { Reader, ReadTurns } from './read-turns.ts'
+import type { Reader, ReadTurns } from './read-scheduler.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
 
 const CROWDED = 'too many reads wait for their answers'
@@ -99,7 +99,7 @@ export class Call {
     }, maybeApplied)
   }
 
-  /** Runs a long read in slices (read-turns.ts). */
+  /** Runs a long read in slices (read-scheduler.ts). */
   inSlices(work: Generator<number, void>): Promise<void> {
     return this.wait((resolve, reject, onAbandon) => {
       function* guarded(): Generator<number, void> {

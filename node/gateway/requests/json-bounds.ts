@@ -1,5 +1,5 @@
 /** Bounds on the JSON of clients, checked before it is parsed. */
-import { excessOfJson, JSON_DEPTH_MAX } from '../../../protocol/json-measure.ts'
+import { excessOfJson, JSON_DEPTH_MAX } from '../../../base/json-measure.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { refuse } from './refusal.ts'
 

@@ -2,7 +2,7 @@
  * The key-value store as a front end sees it: typed requests and results, and a Refusal for all that fails. Every check, limit, session and
  * the read budget lie behind it, so a front end only parses and prints. It must never know the protocol of a front end.
  *
- * Results that may be large go to a `print` function of the caller, which runs inside the read budget (read-turns.ts). WebSocket clients
+ * Results that may be large go to a `print` function of the caller, which runs inside the read budget (read-scheduler.ts). WebSocket clients
  * send requests that are already encoded, in sessions of their own: they share the checks and the budget, and skip this interface.
  */
 import { encodeBriefly } from '../../../protocol/bytes.ts'
@@ -45,9 +45,9 @@ import {
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
-import { EtcdStore } from './etcd-store.ts'
+import { EtcdStore } from './etcd/etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
-import { ReadTurns } from './read-turns.ts'
+import { ReadTurns } from './read-scheduler.ts'
 import { conditionFailed, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'

@@ -10,7 +10,7 @@ import {
   type WatchCursor,
 } from '../../../protocol/protocol.ts'
 import type { Service, WatchRead } from '../../service.ts'
-import type { Reader } from './read-turns.ts'
+import type { Reader } from './read-scheduler.ts'
 import { errorBody } from './refusal.ts'
 
 const NO_QUERY = new Uint8Array(0)

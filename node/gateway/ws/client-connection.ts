@@ -2,8 +2,9 @@
  * One client's WebSocket: frames of protocol/protocol.ts in, answers out. A client may be hostile: what it can make the node keep is
  * bounded by the limits, and a malformed frame ends it.
  */
+
+import { decodeJson, encodeJson } from '../../../base/json.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
-import { decodeJson, encodeJson } from '../../../protocol/json.ts'
 import {
   type Answer,
   type ErrorBody,
@@ -15,23 +16,23 @@ import {
 } from '../../../protocol/protocol.ts'
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
-import type { TokenEpochs } from '../../options/client-tokens.ts'
+import type { TokenEpochs } from '../../local/client-tokens.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import { refusalWithout, TOKEN_EXPIRED, withoutAdmin } from '../access/access.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { answerTurn } from '../requests/claim-poll.ts'
 import { hasTooManyRequests } from '../requests/item-counts.ts'
 import { requireBoundedJson } from '../requests/json-bounds.ts'
-import type { Reader, ReadTurns } from '../requests/read-turns.ts'
+import type { Reader, ReadTurns } from '../requests/read-scheduler.ts'
 import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
 import { type Checks, refusalOf, requireBound, requireSize } from '../requests/request-checks.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
-import { answerTurn } from '../requests/turn-answers.ts'
 import { answerWatch, type Push, pushWithin } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
-import { type ClientSocket, Outbox } from './outbox.ts'
-import { type Asked, CROWDED, Runs } from './runs.ts'
+import { type ClientSocket, Outbox } from './client-writer.ts'
+import { type Asked, CROWDED, Runs } from './request-batches.ts'
 
 /** The last is HTTP's 401 in the range that is free for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const

@@ -1,16 +1,16 @@
 /** All WebSocket clients of the node, and what they share: news of the leader, pings, tokens, reports and the room for requests. */
-import { encodeJson } from '../../../protocol/json.ts'
+import { encodeJson } from '../../../base/json.ts'
 import type { Answer } from '../../../protocol/protocol.ts'
-import type { TokenEpochs } from '../../options/client-tokens.ts'
+import type { TokenEpochs } from '../../local/client-tokens.ts'
 import type { LeaderInfo, Service } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
-import type { ReadTurns } from '../requests/read-turns.ts'
+import type { ReadTurns } from '../requests/read-scheduler.ts'
 import type { Checks } from '../requests/request-checks.ts'
 import { RequestShares } from '../requests/request-shares.ts'
 import { type AdmittedClient, ClientConnection, type Report } from './client-connection.ts'
-import type { ClientSocket } from './outbox.ts'
+import type { ClientSocket } from './client-writer.ts'
 
-export type { ClientSocket } from './outbox.ts'
+export type { ClientSocket } from './client-writer.ts'
 
 export class Clients {
   readonly #service: Service

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { SUBPROTOCOL } from '../../../protocol/protocol.ts'
-import { type ProblemOptions, problemOf } from '../http/problem.ts'
+import { type ProblemOptions, problemOf } from '../http/wire/problem.ts'
 import type { Refusal } from '../requests/refusal.ts'
 
 const CLOSE_TRY_LATER = 1013

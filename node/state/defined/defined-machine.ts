@@ -5,8 +5,9 @@
  * All members run the same commands on the same state, and must get the same result. So a command is given everything that differs between
  * machines, such as the time, as an argument. What JSON cannot hold is refused: it would be another value after a restart.
  */
+
+import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../../raft/ascii-json.ts'
 import type { Restorer, StateMachine } from '../machine.ts'
 import { DEPTH_MAX, type JsonState } from './json-state.ts'
 import { PatchedState } from './patched-state.ts'

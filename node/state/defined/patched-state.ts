@@ -6,7 +6,7 @@
  * NODE_ENV decides whether a named property of an array is refused or dropped.
  */
 import { applyPatches, enablePatches, freeze, type Patch, produceWithPatches } from 'immer'
-import { encodeAsciiJson } from '../../raft/ascii-json.ts'
+import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
 import {
   asJson,

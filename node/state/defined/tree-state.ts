@@ -2,7 +2,7 @@
  * The state of `defineMachine` from feature level 2 on. A function runs on drafts, as it would on a deep copy. When a command returns,
  * all that it touched is validated first and written second, so it costs what it touched and a refusal leaves nothing behind. Pure.
  */
-import { encodeAsciiJson } from '../../raft/ascii-json.ts'
+import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { type Call, Draft, draftOf, NAMED_ELEMENT, SYMBOL_KEY } from './draft.ts'
 import {
   asJson,

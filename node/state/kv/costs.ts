@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { extraWorkOfKey, growthOfKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
-import { extraWorkOfWide, growthOfWide } from './wide-operations.ts'
+import { extraWorkOfWide, growthOfWide } from './multi-key.ts'
 
 /** Items that a list in a transaction may answer, and how many of them take as long as one write. */
 const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES

@@ -42,11 +42,11 @@ import { applyEtcd, queryEtcd } from './etcd/requests.ts'
 import type { Change } from './history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
+import { runWide } from './multi-key.ts'
 import { answer, rangePageOf } from './queries.ts'
 import { queuesOf, turnOf } from './queues.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
-import { runWide } from './wide-operations.ts'
 
 const NOTHING = new Uint8Array(0)
 /** Fewer keys stay in the CPU's cache. */

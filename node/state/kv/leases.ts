@@ -8,6 +8,8 @@
  * A client is granted a lease. A put with `ttlMs` joins the shared lease of its deadline instead (deadlines.ts), which exists while it has
  * keys, takes any number of them, and counts against no limit.
  */
+
+import { mark } from '../../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
   DEADLINE_MS_MAX,
@@ -18,7 +20,6 @@ import {
   type LeaseList,
   sharedLeaseOf,
 } from '../../../protocol/protocol.ts'
-import { mark } from '../../raft/marks.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'

@@ -6,7 +6,7 @@
  * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first low key is empty, and its block
  * is always there. A block of more than one item needs at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
  *
- * Two ways lead to a key: the place where it was last seen (key-places.ts), and the ordered search for the block that holds it.
+ * Two ways lead to a key: the place where it was last seen (key-locations.ts), and the ordered search for the block that holds it.
  */
 import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange } from '../../../protocol/protocol.ts'
@@ -15,7 +15,7 @@ import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { BLOCK_BYTES_MAX, Block, DIRECTORY_ENTRY_BYTES, spare } from './block.ts'
 import { Clones } from './clones.ts'
-import { KeyPlaces } from './key-places.ts'
+import { KeyPlaces } from './key-locations.ts'
 import {
   type Encoded,
   keyOfEncoded,

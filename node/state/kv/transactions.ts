@@ -14,8 +14,8 @@ import {
 } from '../../../protocol/protocol.ts'
 import { valueAfter, writeKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
+import { deletableIn, runWide } from './multi-key.ts'
 import { answer, listOf } from './queries.ts'
-import { deletableIn, runWide } from './wide-operations.ts'
 
 /** Finds out what each step would do before the first one runs, so that a refused step leaves no half of a transaction behind. */
 export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Array {

@@ -6,9 +6,10 @@
  * Keys lie in parts. Each part has the log time after which no key was added to it, and expires as a whole. A part that a clone
  * shares never changes again: the next key begins a new part.
  */
+
+import { mark } from '../../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import { decodeOutcome, encodeOutcome, KEYED_HEADER_BYTES } from '../../../protocol/protocol.ts'
-import { mark } from '../../raft/marks.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { MAX_STATE_BYTES, stateLimits } from '../state-limits.ts'
 import { packBytes, unpackBytes } from './kept-reply.ts'

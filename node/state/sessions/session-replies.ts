@@ -1,6 +1,6 @@
 /**
  * The replies of one session by sequence, in the order in which they were added. Not a Map, for the reason in
- * protocol/passing-map.ts: most replies are forgotten within milliseconds. Pure.
+ * base/churn-map.ts: most replies are forgotten within milliseconds. Pure.
  */
 import { type KeptReply, keepReply } from './kept-reply.ts'
 

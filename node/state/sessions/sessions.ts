@@ -9,6 +9,8 @@
  * Invariant: sessions stand in the order of `lastUsedMs`, those used since the last move
  * of log time behind all others. So the first one tells when something is due.
  */
+
+import { mark } from '../../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
   type Command,
@@ -18,7 +20,6 @@ import {
   type Outcome,
   SESSION_KEY_BYTES,
 } from '../../../protocol/protocol.ts'
-import { mark } from '../../raft/marks.ts'
 import { hashItem, hashRecord, type Lanes, MultisetHash } from '../hash.ts'
 import { MAX_STATE_BYTES, stateLimits } from '../state-limits.ts'
 import { bytesOfReply, type KeptReply } from './kept-reply.ts'

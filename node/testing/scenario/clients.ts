@@ -2,6 +2,8 @@
  * The clients of a scenario. Each has a session and makes one call at a time, straight to the
  * service of a node. No partition stands between a client and a node.
  */
+
+import { invariant } from '../../../base/pure/assert.ts'
 import {
   decodeKvResult,
   decodeOutcome,
@@ -9,7 +11,6 @@ import {
   encodeCommand,
   SESSION_KEY_BYTES,
 } from '../../../protocol/protocol.ts'
-import { invariant } from '../../raft/assert.ts'
 import type { ServiceRequest } from '../../service.ts'
 import type { Dice } from '../dice.ts'
 import { ADD, counterIn, READ } from './counter.ts'

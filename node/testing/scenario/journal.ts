@@ -1,5 +1,5 @@
 /** What happened in a scenario, a sentence for each event. The page and the terminal show it. */
-import { unreachable } from '../../raft/assert.ts'
+import { unreachable } from '../../../base/pure/assert.ts'
 import type { StageNode } from './stage-node.ts'
 
 export interface Line {

@@ -2,7 +2,7 @@
  * Plays a scenario, a millisecond at a time. The state at a time depends only on the scenario, not
  * on the steps that led there: the page and `raft-p2p simulate` show the same run.
  */
-import { invariant } from '../../raft/assert.ts'
+import { invariant } from '../../../base/pure/assert.ts'
 import { type Action, RUN_MS_MAX, type Scenario } from './scenario.ts'
 import { Stage } from './stage.ts'
 import type { StageNode } from './stage-node.ts'

@@ -3,8 +3,8 @@
  * (docs/guide/simulator.md). Links come from strangers, so every part has a bound. A formatted scenario
  * has no character that a shell reads between single quotes.
  */
-import { UsageError } from '../../../protocol/command-error.ts'
-import { parseDurationMs } from '../../../protocol/duration.ts'
+import { UsageError } from '../../../base/command-error.ts'
+import { parseDurationMs } from '../../../base/duration.ts'
 import { FAULTS, type Verb } from './faults.ts'
 import { STORIES, type StoryName } from './stories.ts'
 

@@ -10,8 +10,9 @@ import { DECODERS, EXEMPT } from './decoders.ts'
 /** The simulator's own code decodes nothing that comes from outside. */
 const sources = projectFiles().filter(
   (path) =>
-    /^(protocol|client|discovery|node|cli)\/.*\.ts$/.test(path) &&
-    !path.startsWith('node/testing/'),
+    /^(base|options|directory|locate|diagnosis|functions|protocol|client|discovery|node|cli)\/.*\.ts$/.test(
+      path,
+    ) && !path.startsWith('node/testing/'),
 )
 
 const EXPORTED = /^export (?:async )?(?:function\*?|const|class) (\w+)/gm

@@ -2,10 +2,10 @@
 
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { parseArguments } from '../../../node/gateway/http/admin.ts'
+import { parseArguments } from '../../../node/gateway/http/routes/admin.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
-import { UsageError } from '../../../node/options/config.ts'
-import { readSettings } from '../../../node/options/settings.ts'
+import { UsageError } from '../../../options/config.ts'
+import { readSettings } from '../../../options/settings.ts'
 import { printable } from '../../support/code-point.ts'
 import { anyText } from './mutations.ts'
 import { type AnyRow, row, throwing } from './rows.ts'
@@ -43,7 +43,7 @@ const settings = fc
 export const ADMIN_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, Record<string, unknown>>({
     name: 'arguments of a privileged verb',
-    covers: ['node/gateway/http/admin.ts#parseArguments'],
+    covers: ['node/gateway/http/routes/admin.ts#parseArguments'],
     kind: 'bytes',
     inner: 'json',
     values: replaceArguments,
@@ -59,7 +59,7 @@ export const ADMIN_DECODERS: readonly AnyRow[] = [
   }),
   row<unknown, Record<string, number | string>>({
     name: 'replicated settings',
-    covers: ['node/options/settings.ts#readSettings'],
+    covers: ['options/settings.ts#readSettings'],
     kind: 'json',
     values: settings,
     encode: (all) => all,

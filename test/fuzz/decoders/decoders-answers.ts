@@ -1,9 +1,9 @@
 /** What a node says to a client, as the client reads it: frames on a link, and the JSON in them. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { decodeJsonObject } from '../../../base/json.ts'
 import { Connection, type Introduction } from '../../../client/connection/connection.ts'
 import { readErrorBody } from '../../../protocol/errors.ts'
-import { decodeJsonObject } from '../../../protocol/json.ts'
 import { type Answer, ERROR_CODES, writeAnswer } from '../../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../../protocol/status.ts'
 import { frameOf } from '../../support/client-messages.ts'
@@ -179,7 +179,7 @@ export const ANSWER_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Record<string, unknown>>({
     name: 'JSON object',
-    covers: ['protocol/json.ts#decodeJsonObject', 'protocol/json.ts#decodeJson'],
+    covers: ['base/json.ts#decodeJsonObject', 'base/json.ts#decodeJson'],
     kind: 'bytes',
     inner: 'json',
     values: fc.dictionary(fc.string(), fc.jsonValue(), { noNullPrototype: true }),

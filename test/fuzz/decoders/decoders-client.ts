@@ -1,14 +1,14 @@
 /** The decoders of `client/`: the wire format, its reader, addresses, and the lines of the shell. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { UsageError } from '../../../base/command-error.ts'
+import { encodeJson } from '../../../base/json.ts'
 import { LineReader, textOf, unquote, wordFor } from '../../../cli/output/words.ts'
 import { findCommand, loadLineReaders } from '../../../cli/shell/dispatch.ts'
 import { Addresses, clientUrl } from '../../../client/connection/addresses.ts'
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../../protocol/bytes.ts'
 import { readResult } from '../../../protocol/calls.ts'
-import { UsageError } from '../../../protocol/command-error.ts'
 import { RaftError } from '../../../protocol/errors.ts'
-import { encodeJson } from '../../../protocol/json.ts'
 import {
   type Answer,
   type Command,

@@ -4,16 +4,12 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { openStretchCache } from '../../../node/options/topic-cache.ts'
+import { type Endpoint, readEndpoint, readTopic, writeTopic } from '../../../directory/directory.ts'
+import { type DirectoryRecord, parseDirectoryRecord } from '../../../directory/local-nodes.ts'
+import { openStretchCache } from '../../../directory/topic-cache.ts'
 import type { EntryId } from '../../../node/raft/types.ts'
-import {
-  type Endpoint,
-  readEndpoint,
-  readTopic,
-  writeTopic,
-} from '../../../node/storage/directory.ts'
 import { type IdentityRecord, openIdentity, readIdentity } from '../../../node/storage/identity.ts'
-import { type DirectoryRecord, parseDirectoryRecord } from '../../../node/storage/local-nodes.ts'
+import { type Save, StorageError } from '../../../node/storage/storage.ts'
 import {
   decodeRecord,
   decodeRecordHeader,
@@ -29,8 +25,7 @@ import {
   recordBytes,
   type SegmentHeader,
   storageSeed,
-} from '../../../node/storage/segment.ts'
-import { type Save, StorageError } from '../../../node/storage/storage.ts'
+} from '../../../node/storage/wal/segment.ts'
 import { codePoint } from '../../support/code-point.ts'
 import {
   clusterId,
@@ -49,7 +44,7 @@ import { joined } from './mutations.ts'
 import { type AnyRow, always, orNull, row } from './rows.ts'
 
 const ENCODER = new TextEncoder()
-const SEGMENT = 'node/storage/segment.ts'
+const SEGMENT = 'node/storage/wal/segment.ts'
 const SEED = storageSeed('00112233445566778899aabbccddeeff')
 const END_MAGIC = 0x52503245
 
@@ -333,7 +328,7 @@ const FILES: readonly AnyRow[] = [
   }),
   row<Uint8Array, Endpoint>({
     name: 'endpoint file',
-    covers: ['node/storage/directory.ts#readEndpoint'],
+    covers: ['directory/directory.ts#readEndpoint'],
     kind: 'bytes',
     inner: 'json',
     values: fc.oneof(
@@ -346,7 +341,7 @@ const FILES: readonly AnyRow[] = [
   }),
   row<Uint8Array, DirectoryRecord>({
     name: 'record of a data directory',
-    covers: ['node/storage/local-nodes.ts#parseDirectoryRecord'],
+    covers: ['directory/local-nodes.ts#parseDirectoryRecord'],
     kind: 'bytes',
     inner: 'json',
     values: fc.record({ path: fc.string().map((rest) => `/${rest}`), discovery: hex(16) }),
@@ -356,7 +351,7 @@ const FILES: readonly AnyRow[] = [
   }),
   row<Uint8Array, string>({
     name: 'topic file',
-    covers: ['node/storage/directory.ts#readTopic'],
+    covers: ['directory/directory.ts#readTopic'],
     kind: 'bytes',
     values: phrase,
     encode: (topic) => {
@@ -370,7 +365,7 @@ const FILES: readonly AnyRow[] = [
   }),
   row<Uint8Array, string[]>({
     name: 'cache of stretched phrases',
-    covers: ['node/options/topic-cache.ts#openStretchCache'],
+    covers: ['directory/topic-cache.ts#openStretchCache'],
     kind: 'bytes',
     inner: 'json',
     values: hex(64).map((key) => [key]),

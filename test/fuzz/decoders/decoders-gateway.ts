@@ -6,16 +6,16 @@ import * as assert from 'uvu/assert'
 import type { WebSocket } from 'ws'
 import { type Caller, createClaims } from '../../../node/gateway/access/access.ts'
 import { readHeldLeases } from '../../../node/gateway/access/lease-holders.ts'
-import { etagOf, readStatus, writeCondition } from '../../../node/gateway/http/conditions.ts'
-import { problemOf } from '../../../node/gateway/http/problem.ts'
+import { etagOf, readStatus, writeCondition } from '../../../node/gateway/http/routes/conditions.ts'
+import { problemOf } from '../../../node/gateway/http/wire/problem.ts'
 import {
   decodePercent,
   parseTarget,
   type Target,
   wordOf,
-} from '../../../node/gateway/http/request-target.ts'
+} from '../../../node/gateway/http/wire/request-target.ts'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
-import { ReadTurns } from '../../../node/gateway/requests/read-turns.ts'
+import { ReadTurns } from '../../../node/gateway/requests/read-scheduler.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import {
   checkCommand,
@@ -146,7 +146,7 @@ function callerOf(value: unknown) {
 const HTTP: readonly AnyRow[] = [
   row<string, Target>({
     name: 'request target',
-    covers: ['node/gateway/http/request-target.ts#parseTarget'],
+    covers: ['node/gateway/http/wire/request-target.ts#parseTarget'],
     kind: 'text',
     values: fc
       .record({
@@ -174,7 +174,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<string, Uint8Array>({
     name: 'percent-encoded bytes',
-    covers: ['node/gateway/http/request-target.ts#decodePercent'],
+    covers: ['node/gateway/http/wire/request-target.ts#decodePercent'],
     kind: 'text',
     values: bytes,
     encode: percent,
@@ -187,7 +187,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<unknown, Condition | RevisionSet>({
     name: 'condition of a write',
-    covers: ['node/gateway/http/conditions.ts#writeCondition'],
+    covers: ['node/gateway/http/routes/conditions.ts#writeCondition'],
     kind: 'json',
     values: writeHeaders,
     encode: headersFor,
@@ -196,7 +196,7 @@ const HTTP: readonly AnyRow[] = [
   }),
   row<unknown, number>({
     name: 'condition of a read',
-    covers: ['node/gateway/http/conditions.ts#readStatus'],
+    covers: ['node/gateway/http/routes/conditions.ts#readStatus'],
     kind: 'json',
     values: fc.constant(304),
     encode: () => ({ 'if-none-match': 'W/"3", "17"' }),

@@ -1,9 +1,9 @@
 /** The decoders of what the two ends of a new link say before frames travel: the topic proof, hellos, and the addresses in them. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { parsePeerUrl } from '../../../node/options/config.ts'
-import { decodeHello, encodeHello } from '../../../node/transport/hello.ts'
+import { decodeHello, encodeHello } from '../../../node/transport/links/hello.ts'
 import type { Hello } from '../../../node/transport/transport.ts'
+import { parsePeerUrl } from '../../../options/config.ts'
 import {
   type ClientHello,
   decodeClientHello,
@@ -32,7 +32,10 @@ const hello: fc.Arbitrary<Hello> = fc.record({
 export const LINK_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, Hello>({
     name: 'hello',
-    covers: ['node/transport/hello.ts#decodeHello', 'node/raft/configuration.ts#isFeatureLevel'],
+    covers: [
+      'node/transport/links/hello.ts#decodeHello',
+      'node/raft/configuration.ts#isFeatureLevel',
+    ],
     kind: 'bytes',
     inner: 'json',
     values: hello,
@@ -45,7 +48,7 @@ export const LINK_DECODERS: readonly AnyRow[] = [
   }),
   row<string, string>({
     name: 'address of a peer',
-    covers: ['node/options/config.ts#parsePeerUrl'],
+    covers: ['options/config.ts#parsePeerUrl'],
     kind: 'text',
     values: url.map((text) => parsePeerUrl(text) as string),
     encode: (text) => text,

@@ -2,6 +2,9 @@
 
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { parseDurationMs } from '../../../base/duration.ts'
+import { parseJsonText } from '../../../base/text/json-text.ts'
+import { parseWholeNumber } from '../../../base/text/numbers.ts'
 import type { Endpoint } from '../../../discovery/addresses.ts'
 import {
   gatherOptions,
@@ -13,8 +16,7 @@ import {
   printableConfig,
   resolveOptions,
   UsageError,
-} from '../../../node/options/config.ts'
-import { parseDurationMs } from '../../../protocol/duration.ts'
+} from '../../../options/config.ts'
 import {
   type ParsedTopic,
   parseTopic,
@@ -22,13 +24,11 @@ import {
   TopicError,
 } from '../../../protocol/secure/topic.ts'
 import { meantTopic, writtenTopic } from '../../../protocol/secure/written-topic.ts'
-import { parseJsonText } from '../../../protocol/text/json-text.ts'
-import { parseWholeNumber } from '../../../protocol/text/numbers.ts'
 import { clusterId, nodeKey, url } from '../arbitraries.ts'
 import { anyText } from './mutations.ts'
 import { type AnyRow, orNull, row, throwing } from './rows.ts'
 
-const CONFIG = 'node/options/config.ts'
+const CONFIG = 'options/config.ts'
 const AROUND = { topic: 'demo', isPhrase: true, isTty: false }
 
 // --- single values ----------------------------------------------------------------------------------------------------
@@ -45,7 +45,7 @@ const quantity = fc
 const VALUES: readonly AnyRow[] = [
   row<string, number>({
     name: 'duration',
-    covers: ['protocol/duration.ts#parseDurationMs'],
+    covers: ['base/duration.ts#parseDurationMs'],
     kind: 'text',
     values: fc.oneof(fc.nat(), fc.maxSafeNat()),
     encode: (ms) => `${ms}ms`,
@@ -55,7 +55,7 @@ const VALUES: readonly AnyRow[] = [
   }),
   row<string, number>({
     name: 'size in bytes',
-    covers: ['protocol/text/numbers.ts#parseBytes'],
+    covers: ['base/text/numbers.ts#parseBytes'],
     kind: 'text',
     values: fc.maxSafeNat(),
     encode: String,
@@ -65,7 +65,7 @@ const VALUES: readonly AnyRow[] = [
   }),
   row<string, number>({
     name: 'whole number',
-    covers: ['protocol/text/numbers.ts#parseWholeNumber'],
+    covers: ['base/text/numbers.ts#parseWholeNumber'],
     kind: 'text',
     values: fc.maxSafeNat(),
     encode: String,

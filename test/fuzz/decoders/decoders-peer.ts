@@ -1,6 +1,8 @@
 /** The decoders of what other nodes send: entries, configurations, frames, hellos, founding, the leader's view. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
+import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
+import { isHex } from '../../../base/pure/hex.ts'
 import {
   blankRecord,
   entry1Bytes,
@@ -20,7 +22,6 @@ import {
   encodeChangeAnswer,
   encodeChangeRequest,
 } from '../../../node/members/change-request.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../../../node/raft/ascii-json.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,
@@ -32,14 +33,13 @@ import {
   writeEntry,
   writeU64,
 } from '../../../node/raft/entry-codec.ts'
-import { isHex } from '../../../node/raft/hex.ts'
 import type { RaftMessage } from '../../../node/raft/messages.ts'
 import { type ConfigurationRecord, type Entry, peerIdOf } from '../../../node/raft/types.ts'
 import { decodeReach, encodeReach } from '../../../node/replica/autopilot-driver.ts'
 import { isLeaderView, type LeaderView } from '../../../node/replica/leader-view.ts'
-import { Alarms } from '../../../node/runtime/alarms.ts'
 import { FoundingDriver, type FoundingDriverParts } from '../../../node/runtime/founding-driver.ts'
-import { decodeReport, type SentReport } from '../../../node/runtime/member-reports.ts'
+import { Alarms } from '../../../node/runtime/monitors/alarms.ts'
+import { decodeReport, type SentReport } from '../../../node/runtime/monitors/member-reports.ts'
 import { PeerBook } from '../../../node/runtime/peer-book.ts'
 import {
   type Batch,
@@ -47,7 +47,7 @@ import {
   encodeBatch,
   FRAMES_MAX,
   MalformedFrame,
-} from '../../../node/transport/codec.ts'
+} from '../../../node/transport/links/codec.ts'
 import type { Link } from '../../../node/transport/transport.ts'
 import {
   append,
@@ -158,7 +158,7 @@ const ENTRIES: readonly AnyRow[] = [
   }),
   row<Uint8Array, unknown>({
     name: 'ASCII JSON',
-    covers: ['node/raft/ascii-json.ts#decodeAsciiJson'],
+    covers: ['base/pure/ascii-json.ts#decodeAsciiJson'],
     kind: 'bytes',
     inner: 'json',
     values: fc.jsonValue(),
@@ -172,7 +172,7 @@ const ENTRIES: readonly AnyRow[] = [
   }),
   row<unknown, unknown>({
     name: 'hex digits',
-    covers: ['node/raft/hex.ts#isHex'],
+    covers: ['base/pure/hex.ts#isHex'],
     kind: 'json',
     values: hex(16),
     encode: (text) => text,
@@ -246,7 +246,7 @@ const memberIds = fc.array(fc.integer({ min: 1, max: 99 }), { maxLength: 5 })
 const LINKS: readonly AnyRow[] = [
   row<Uint8Array, Batch>({
     name: 'batch of frames',
-    covers: ['node/transport/codec.ts#decodeBatch', 'node/raft/fields.ts#read'],
+    covers: ['node/transport/links/codec.ts#decodeBatch', 'node/raft/fields.ts#read'],
     kind: 'bytes',
     values: fc.record({
       clusterId: fc.option(clusterId),
@@ -265,7 +265,7 @@ const LINKS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Batch>({
     name: 'Append of a leader',
-    covers: ['node/transport/codec.ts#decodeBatch'],
+    covers: ['node/transport/links/codec.ts#decodeBatch'],
     kind: 'bytes',
     values: append.map((message) => ({ clusterId: null, frames: [{ type: 'raft', message }] })),
     encode: ({ frames }) => encodeBatch(null, frames),
@@ -305,7 +305,7 @@ const LINKS: readonly AnyRow[] = [
   }),
   row<Uint8Array, SentReport>({
     name: 'report of a member',
-    covers: ['node/runtime/member-reports.ts#decodeReport'],
+    covers: ['node/runtime/monitors/member-reports.ts#decodeReport'],
     kind: 'bytes',
     inner: 'json',
     values: fc.tuple(u64, memberIds, fc.string()).map(([count, ids, text]) => ({

@@ -13,13 +13,13 @@ import {
   SNAPSHOT_TRAILER_BYTES,
   SnapshotReading,
   type SnapshotTrailer,
-} from '../../../node/storage/snapshot-format.ts'
-import type { SnapshotMeta } from '../../../node/storage/snapshots.ts'
+} from '../../../node/storage/snapshots/snapshot-format.ts'
+import type { SnapshotMeta } from '../../../node/storage/snapshots/snapshots.ts'
 import { bytes, clusterId, u32, u64 } from '../arbitraries.ts'
 import { joined } from './mutations.ts'
 import { type AnyRow, type Outcome, row } from './rows.ts'
 
-const FORMAT = 'node/storage/snapshot-format.ts'
+const FORMAT = 'node/storage/snapshots/snapshot-format.ts'
 
 const view = (all: Uint8Array): DataView => new DataView(all.buffer, all.byteOffset, all.byteLength)
 

@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
 import { AppliedState } from '../../../node/state/applied-state.ts'
-import { encodeRun, readRun } from '../../../node/state/command-run.ts'
+import { encodeRun, readRun } from '../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { decodeLogTime, encodeLogTime } from '../../../node/state/log-clock.ts'
 import type { StateMachine } from '../../../node/state/machine.ts'
@@ -165,7 +165,7 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Uint8Array[]>({
     name: 'the commands of one entry',
-    covers: ['node/state/command-run.ts#readRun', 'node/state/command-run.ts#RunReader'],
+    covers: ['node/state/command-batch.ts#readRun', 'node/state/command-batch.ts#RunReader'],
     kind: 'bytes',
     values: fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 6 }),
     encode: encodeRun,

@@ -1,15 +1,15 @@
 /** The decoders of text files and of the JSON that people write. */
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { UsageError } from '../../../protocol/command-error.ts'
-import { decodeText } from '../../../protocol/text/decode.ts'
-import { parseJsonText } from '../../../protocol/text/json-text.ts'
+import { UsageError } from '../../../base/command-error.ts'
+import { decodeText } from '../../../base/text/decode.ts'
+import { parseJsonText } from '../../../base/text/json-text.ts'
 import { type AnyRow, row, throwing } from './rows.ts'
 
 export const TEXT_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, string>({
     name: 'text in a file',
-    covers: ['protocol/text/decode.ts#decodeText'],
+    covers: ['base/text/decode.ts#decodeText'],
     kind: 'bytes',
     values: fc.string({ unit: 'grapheme' }),
     encode: (text) => new TextEncoder().encode(text),
@@ -18,7 +18,7 @@ export const TEXT_DECODERS: readonly AnyRow[] = [
   }),
   row<string, unknown>({
     name: 'JSON that people write',
-    covers: ['protocol/text/json-text.ts#parseJsonText'],
+    covers: ['base/text/json-text.ts#parseJsonText'],
     kind: 'text',
     inner: 'json',
     values: fc.jsonValue({ maxDepth: 3, stringUnit: 'grapheme' }),

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { COMMANDS } from '../../../cli/table.ts'
-import { JOIN_FLAGS } from '../../../node/options/config.ts'
-import { VERSION } from '../../../node/options/version.ts'
+import { JOIN_FLAGS } from '../../../options/config.ts'
+import { VERSION } from '../../../options/version.ts'
 import {
   CLI,
   cleanUp,

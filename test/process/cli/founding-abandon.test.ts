@@ -4,10 +4,10 @@
 /** A founder waits for a partner that is lost: it names the partner, and can start over. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 import { blankRecord, makeOffer } from '../../../node/founding/record.ts'
-import { newKeyPair } from '../../../node/options/key-pair.ts'
 import { openIdentity } from '../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../node/storage/node-disk.ts'
+import { newKeyPair } from '../../../options/key-pair.ts'
 import { cleanUp, NodeProcess, QUICK_ELECTIONS, raft, temporaryDirectory } from '../harness.ts'
 import { onTerminal } from './terminal.ts'
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { randomTopic } from '../../../node/options/topic.ts'
+import { randomTopic } from '../../../options/topic.ts'
 import {
   cleanUp,
   eventually,

@@ -4,7 +4,7 @@ import { lstatSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { randomTopic } from '../../../node/options/topic.ts'
+import { randomTopic } from '../../../options/topic.ts'
 import {
   cleanUp,
   eventually,

@@ -2,8 +2,8 @@
 /** A stranger who knows the topic, and is no member, tries to end nodes with frames that only members may send. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { deriveTopic } from '../../../node/options/topic.ts'
 import type { PeerFrame } from '../../../node/transport/transport.ts'
+import { deriveTopic } from '../../../options/topic.ts'
 import { heartbeat, SocketLab, type TestPeer } from '../../support/network/transport-lab.ts'
 import {
   agreed,

@@ -5,9 +5,9 @@ import { randomBytes } from 'node:crypto'
 import { cpSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 import { blankRecord } from '../../../node/founding/record.ts'
 import { readIdentity, writeIdentity } from '../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../node/storage/node-disk.ts'
 import {
   agreed,
   cleanUp,

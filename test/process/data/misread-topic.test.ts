@@ -7,7 +7,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
 import { createNode } from '../../../node/node.ts'
-import { randomTopic } from '../../../node/options/topic.ts'
+import { randomTopic } from '../../../options/topic.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import {
   CLI,

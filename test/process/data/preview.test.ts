@@ -14,10 +14,10 @@ import {
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { toHex } from '../../../base/pure/hex.ts'
 import { connect } from '../../../client/node.ts'
 import { createNode } from '../../../node/node.ts'
-import { deriveTopic } from '../../../node/options/topic.ts'
-import { toHex } from '../../../node/raft/hex.ts'
+import { deriveTopic } from '../../../options/topic.ts'
 import {
   filesIn,
   listAll,

@@ -3,10 +3,10 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { connect } from '../../../client/node.ts'
-import { type Access, accessOf } from '../../../node/functions/access.ts'
-import { type FunctionStatus, hostsOf } from '../../../node/functions/presence.ts'
-import { NO_BINDINGS } from '../../../node/functions/record.ts'
-import { addVersion, type Draft } from '../../../node/functions/versions.ts'
+import { type Access, accessOf } from '../../../functions/host/access.ts'
+import { type FunctionStatus, hostsOf } from '../../../functions/host/presence.ts'
+import { NO_BINDINGS } from '../../../functions/store/record.ts'
+import { addVersion, type Draft } from '../../../functions/store/versions.ts'
 import {
   eventually,
   type LogEvent,

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { isLocked } from '../../../node/storage/lock.ts'
-import { nodeDisk } from '../../../node/storage/node-disk.ts'
+import { isLocked } from '../../../directory/lock.ts'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 import {
   agreed,
   cleanUp,

@@ -10,7 +10,7 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { VERSION } from '../../../node/options/version.ts'
+import { VERSION } from '../../../options/version.ts'
 import {
   cleanUp,
   DEADLINE_MS,

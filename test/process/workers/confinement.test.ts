@@ -6,8 +6,8 @@ import Module, { builtinModules, isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { BUILT_INS } from '../../../node/functions/worker/built-ins.ts'
-import { fileStatementIn } from '../../../node/functions/worker/sql-files.ts'
+import { BUILT_INS } from '../../../functions/worker/built-ins.ts'
+import { fileStatementIn } from '../../../functions/worker/sql-files.ts'
 import { TYPESCRIPT } from '../../runner/run-file.ts'
 import { cleanUp, ROOT, type RuntimeName, temporaryDirectory } from '../harness.ts'
 import { FunctionNode } from '../machines/function-node.ts'
@@ -67,7 +67,7 @@ confined('every module of the list that this Node has is loaded', async () => {
 confined('a module outside the list is refused on every route', () => {
   const routes = 'registerHooks' in Module ? ROUTES : ['process.getBuiltinModule(name)']
   const program = `
-    const { allowBuiltIns } = await import(${JSON.stringify(join(ROOT, 'node/functions/worker/built-ins.ts'))})
+    const { allowBuiltIns } = await import(${JSON.stringify(join(ROOT, 'functions/worker/built-ins.ts'))})
     const require = (await import('node:module')).createRequire('file:///a.js')
     allowBuiltIns(new Set(['module', 'os']))
     for (const name of ['node:os', 'node:dgram']) for (const load of [${routes.map((route) => `async () => ${route}`)}])

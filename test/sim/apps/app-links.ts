@@ -4,7 +4,7 @@
  */
 import type { WebSocketConstructor } from '../../../client/connection/connection.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../../../node/gateway/limits.ts'
-import { ReadTurns } from '../../../node/gateway/requests/read-turns.ts'
+import { ReadTurns } from '../../../node/gateway/requests/read-scheduler.ts'
 import { KEY_VALUE_CHECKS } from '../../../node/gateway/requests/request-checks.ts'
 import { type ClientSocket, Clients } from '../../../node/gateway/ws/clients.ts'
 import type { Service } from '../../../node/service.ts'

@@ -4,7 +4,7 @@ import {
   decodeSegmentHeader,
   recordSeed,
   SEGMENT_HEADER_BYTES,
-} from '../../../node/storage/segment.ts'
+} from '../../../node/storage/wal/segment.ts'
 import { ALWAYS_PPM, type Dice } from '../../../node/testing/dice.ts'
 import { DATA_DIRECTORY, type SimMachine } from '../../../node/testing/sim-machine.ts'
 import type { FaultKind } from '../options.ts'

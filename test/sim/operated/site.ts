@@ -1,6 +1,6 @@
 /** The machines of an operated cluster, their network, and a client that remembers its acknowledged writes. */
 import type { EntryId } from '../../../node/raft/types.ts'
-import type { Gauges } from '../../../node/runtime/member-reports.ts'
+import type { Gauges } from '../../../node/runtime/monitors/member-reports.ts'
 import type { NodeStatus, ServiceAnswer, ServiceRequest } from '../../../node/service.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { DATA_DIRECTORY, type MachineHooks, SimMachine } from '../../../node/testing/sim-machine.ts'

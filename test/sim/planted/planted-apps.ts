@@ -70,7 +70,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a node that is out of touch keeps its watches',
-    file: 'node/runtime/leader-contact.ts',
+    file: 'node/runtime/monitors/leader-contact.ts',
     find: '    if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null\n',
     replace: '    if (quorumLost === null) return null\n',
     preset: 'apps',
@@ -132,7 +132,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a range delete removes claims',
-    file: 'node/state/kv/wide-operations.ts',
+    file: 'node/state/kv/multi-key.ts',
     find: 'if (!keyspace.isProtected(item)) keys.push',
     replace: 'keys.push',
     preset: 'apps',
@@ -140,7 +140,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a release does not wake the next caller',
-    file: 'node/replica/turn-waits.ts',
+    file: 'node/replica/claim-waiters.ts',
     find: 'unpackBytes(name), placesMax)',
     replace: 'unpackBytes(name), 0 * placesMax)',
     preset: 'apps',
@@ -231,7 +231,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a client stays with a node that answers but does not serve',
-    file: 'client/connection/stall-watch.ts',
+    file: 'client/connection/stall-monitor.ts',
     find: "    if (this.#phase === 'stalled') this.#stalled()\n",
     replace: '',
     preset: 'apps',

@@ -61,7 +61,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a replaced entry is read back from the disk',
-    file: 'node/storage/batch-places.ts',
+    file: 'node/storage/wal/batch-locations.ts',
     find: '    if (before !== undefined) before.lastIndex = batch.firstIndex - 1\n',
     replace: '',
     breaks: 'docs/internals/wal.md',
@@ -69,7 +69,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'the log calls a batch durable before the fsync has ended',
-    file: 'node/storage/wal.ts',
+    file: 'node/storage/wal/wal.ts',
     find: '    segment.file.write([pending.bytes], segment.position, (error) => {\n      this.#writing = false\n',
     replace:
       '    const bytes = pending.bytes.slice()\n    segment.file.write([bytes], segment.position, () => {})\n' +
@@ -86,14 +86,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'recovery does not write the last batch again',
-    file: 'node/storage/recovery.ts',
+    file: 'node/storage/wal/recovery.ts',
     find: '  const start = last?.at ?? at\n',
     replace: '  const start = last === null ? at : at\n',
     breaks: 'docs/internals/wal.md, recovery 5',
   },
   {
     name: 'a batch that found no room is left to be read back',
-    file: 'node/storage/wal.ts',
+    file: 'node/storage/wal/wal.ts',
     find: '      leftover !== null &&\n      (leftover.segment',
     replace: '      leftover !== null &&\n      leftover.position < 0 &&\n      (leftover.segment',
     preset: 'hell',
@@ -102,14 +102,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a segment is used again before its entries are compacted',
-    file: 'node/storage/wal.ts',
+    file: 'node/storage/wal/wal.ts',
     find: 'oldest.lastIndex <= this.#floor &&',
     replace: 'oldest.lastIndex <= this.#last.index &&',
     breaks: 'docs/internals/wal.md, compaction',
   },
   {
     name: 'a segment gets its new header under its old name',
-    file: 'node/storage/wal.ts',
+    file: 'node/storage/wal/wal.ts',
     find: '    this.#disk.move(oldest.path, unfinished, unnamed)\n',
     replace:
       '    const head = this.#headOf({ number, sizeBytes, isReused: true })\n' +
@@ -118,7 +118,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a segment is used again before it has its new name',
-    file: 'node/storage/wal.ts',
+    file: 'node/storage/wal/wal.ts',
     find: '    const headed = next(() => this.#disk.move(unfinished, path, named))\n',
     replace:
       '    const headed = next(() => named(null))\n    this.#disk.soon(() => this.#disk.move(unfinished, path, () => {}))\n',
@@ -126,7 +126,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a torn last batch is taken for a whole one',
-    file: 'node/storage/segment.ts',
+    file: 'node/storage/wal/segment.ts',
     find: '  if (view.getUint32(bodyEnd) !== checksum || view.getUint32(bodyEnd + 4) !== END_MAGIC) {\n',
     replace: '  if (view.getUint32(bodyEnd) !== checksum && header.bodyBytes < 64) {\n',
     breaks: 'rule 12',

@@ -6,7 +6,7 @@ const breaks = 'docs/internals/links.md'
 export const CARRIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'carriers: no node offers to relay',
-    file: 'node/transport/relaying.ts',
+    file: 'node/transport/relay/relaying.ts',
     find: 'if (limits.relayBytesPerSecond === 0) return',
     replace: 'if (limits.relayBytesPerSecond >= 0) return',
     breaks,
@@ -14,7 +14,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'carriers: a node that reaches itself at a private address reports wrong-key',
-    file: 'node/transport/link-table.ts',
+    file: 'node/transport/links/link-table.ts',
     find: 'if (!isStray && this.#isNewRefusal(link, reason))',
     replace: 'if (this.#isNewRefusal(link, reason))',
     breaks,
@@ -22,7 +22,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'carriers: a relayed link is never replaced by a direct one',
-    file: 'node/transport/dialer.ts',
+    file: 'node/transport/carriers/dialer.ts',
     find: '!this.#options.isLinkedDirectly(key)',
     replace: '!this.#options.isLinked(key)',
     breaks,
@@ -30,7 +30,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'carriers: frames on the new link overtake those on the old one',
-    file: 'node/transport/link-table.ts',
+    file: 'node/transport/links/link-table.ts',
     find: '    to.hold()\n',
     replace: '',
     breaks,
@@ -38,7 +38,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'carriers: a link closes before the other end has left it',
-    file: 'node/transport/link-exit.ts',
+    file: 'node/transport/links/link-exit.ts',
     find: "this.#unanswered.size === 0 && this.#heard.has('done')",
     replace: "this.#heard.has('bulk')",
     breaks,
@@ -54,7 +54,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'carriers: the loss of a relay starts an election',
-    file: 'node/transport/link-table.ts',
+    file: 'node/transport/links/link-table.ts',
     find: "isDoubtful ? 'relay-lost' : reason",
     replace: 'isDoubtful ? reason : reason',
     breaks: 'rule 17',
@@ -62,7 +62,7 @@ export const CARRIER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'carriers: a relay hides the end of the leader',
-    file: 'node/transport/relaying.ts',
+    file: 'node/transport/relay/relaying.ts',
     find: 'isLast && GONE.has(reason)',
     replace: 'false',
     breaks,

@@ -17,7 +17,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
   },
   {
     name: 'etcd: a read-only request is answered without a quorum',
-    file: 'node/gateway/requests/etcd-store.ts',
+    file: 'node/gateway/requests/etcd/etcd-store.ts',
     find: "return isStale ? 'stale' : 'linearizable'",
     replace: "return 'stale'",
   },
@@ -36,14 +36,14 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
   },
   {
     name: 'etcd: a watch reports progress before it has read its events',
-    file: 'node/gateway/requests/etcd-watch.ts',
+    file: 'node/gateway/requests/etcd/etcd-watch.ts',
     find: 'const quiet = this.#isWaiting ?',
     replace: 'const quiet = this.revision > 0 ?',
     check: 'etcd-watch',
   },
   {
     name: 'etcd: a watch tells the whole prefix of its range',
-    file: 'node/gateway/requests/etcd-watch.ts',
+    file: 'node/gateway/requests/etcd/etcd-watch.ts',
     find: ' && isInRange(event.item.key, this.#range)',
     replace: '',
     check: 'etcd-watch',

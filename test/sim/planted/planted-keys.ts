@@ -77,7 +77,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'expiry: a put in a transaction counts from the last time entry',
-    file: 'protocol/kv/wide-operations.ts',
+    file: 'protocol/kv/multi-key.ts',
     find: 'return hasInSteps() || hasInSteps()',
     replace: 'return false',
     breaks: 'docs/guide/keys.md, keys that expire',

@@ -99,7 +99,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a copy of a node is refused in silence',
-    file: 'node/runtime/alarms.ts',
+    file: 'node/runtime/monitors/alarms.ts',
     find: "  clone: 'clone',\n",
     replace: '',
     breaks: 'rule 37',

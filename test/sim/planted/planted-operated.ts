@@ -6,7 +6,7 @@ const breaks = 'docs/operating/troubleshooting.md'
 export const OPERATED_BUGS: readonly PlantedBug[] = [
   {
     name: 'operated: a voter that is behind counts as ready',
-    file: 'protocol/diagnosis/diagnosis.ts',
+    file: 'diagnosis/diagnosis.ts',
     find: 'isFull || backlogOf(status, voter) !== undefined',
     replace: 'isFull',
     breaks,
@@ -14,7 +14,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'operated: empty disks are taken for stopped nodes',
-    file: 'node/runtime/lost-quorum.ts',
+    file: 'node/runtime/monitors/lost-quorum.ts',
     find: 'successorsOf(gone, applicants)',
     replace: 'successorsOf(gone, applicants.slice(0, 0))',
     breaks,
@@ -22,7 +22,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'operated: recover is advised on the shortest log',
-    file: 'node/runtime/lost-quorum.ts',
+    file: 'node/runtime/monitors/lost-quorum.ts',
     find: 'b.term - a.term || b.index - a.index',
     replace: 'a.term - b.term || a.index - b.index',
     breaks,
@@ -31,7 +31,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'operated: a refused copy forgets it at a restart',
-    file: 'node/runtime/own-copy.ts',
+    file: 'node/runtime/monitors/own-copy.ts',
     find: 'identity.update({ isCopy: true })',
     replace: 'identity.update({})',
     breaks: 'rule 37',
@@ -47,7 +47,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'operated: a --peer address is given up',
-    file: 'node/transport/dialer.ts',
+    file: 'node/transport/carriers/dialer.ts',
     find: 'return isMember || isConfigured',
     replace: 'return isMember',
     breaks: 'docs/internals/links.md',

@@ -6,6 +6,7 @@
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import type { Runtime } from '../../../node/runtime/runtime.ts'
 import type { ServiceRequest } from '../../../node/service.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
@@ -13,7 +14,6 @@ import { Dice } from '../../../node/testing/dice.ts'
 import { type MachineHooks, SimMachine } from '../../../node/testing/sim-machine.ts'
 import type { SimNetwork } from '../../../node/testing/sim-network.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
-import { diagnose } from '../../../protocol/diagnosis/diagnosis.ts'
 import {
   decodeOutcome,
   decodeSessionId,

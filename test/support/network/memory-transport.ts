@@ -4,9 +4,9 @@
  * lets time pass, in an order that depends on nothing but the calls. `runFreely` does both by the wall clock.
  */
 import { createHash } from 'node:crypto'
+import type { DialTarget } from '../../../node/transport/carriers/dialer.ts'
+import type { Network } from '../../../node/transport/carriers/network.ts'
 import type { Clock } from '../../../node/transport/clock.ts'
-import type { DialTarget } from '../../../node/transport/dialer.ts'
-import type { Network } from '../../../node/transport/network.ts'
 import { PeerTransport, type TransportOptions } from '../../../node/transport/peer-transport.ts'
 import type { Transport } from '../../../node/transport/transport.ts'
 import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts'

@@ -1,6 +1,6 @@
 /** A Channel over a byte stream without Noise, for networks in virtual time: messages have a length in front, and keys are believed. */
 import { createHash } from 'node:crypto'
-import type { MakeProof } from '../../../node/transport/peer-link.ts'
+import type { MakeProof } from '../../../node/transport/links/peer-link.ts'
 import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts'
 import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'
 

@@ -1,7 +1,7 @@
 /** Somebody at a node's peer path who says what a test wants. */
 import { WebSocket } from 'ws'
-import { decodeBatch, encodeBatch, type WireFrame } from '../../../node/transport/codec.ts'
-import { encodeHello } from '../../../node/transport/hello.ts'
+import { decodeBatch, encodeBatch, type WireFrame } from '../../../node/transport/links/codec.ts'
+import { encodeHello } from '../../../node/transport/links/hello.ts'
 import type { Hello } from '../../../node/transport/transport.ts'
 import { NoiseChannel } from '../../../protocol/secure/noise-channel.ts'
 import { TopicProof } from '../../../protocol/secure/topic-proof.ts'

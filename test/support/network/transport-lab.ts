@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import { newKeyPair } from '../../../node/options/key-pair.ts'
 import type { TransportLimits } from '../../../node/transport/limits.ts'
 import type { TransportOptions } from '../../../node/transport/peer-transport.ts'
 import type {
@@ -16,6 +15,7 @@ import {
   createTransport,
   type WebSocketTransport,
 } from '../../../node/transport/web-socket-transport.ts'
+import { newKeyPair } from '../../../options/key-pair.ts'
 import { throwIfLate } from '../patience.ts'
 import { MemoryNetwork } from './memory-transport.ts'
 

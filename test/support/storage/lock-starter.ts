@@ -3,8 +3,8 @@
  * `release` gives it up and prints `released`. Ends with its stdin.
  */
 import { createInterface } from 'node:readline'
-import { acquireLock, type DirectoryLock } from '../../../node/storage/lock.ts'
-import { nodeDisk } from '../../../node/storage/node-disk.ts'
+import { acquireLock, type DirectoryLock } from '../../../directory/lock.ts'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 
 let held: DirectoryLock | null = null
 

@@ -9,7 +9,7 @@ import {
   encodeSnapshotTrailer,
   SNAPSHOT_TRAILER_BYTES,
   SnapshotReading,
-} from '../../../node/storage/snapshot-format.ts'
+} from '../../../node/storage/snapshots/snapshot-format.ts'
 import {
   SNAPSHOT_READ_BYTES_MAX,
   type SnapshotInfo,
@@ -21,7 +21,7 @@ import {
   type SnapshotStorage,
   type SnapshotWriter,
   snapshotInfo,
-} from '../../../node/storage/snapshots.ts'
+} from '../../../node/storage/snapshots/snapshots.ts'
 import { StorageError } from '../../../node/storage/storage.ts'
 
 /** By checksum. A restart hands the same maps to the next MemorySnapshots. */

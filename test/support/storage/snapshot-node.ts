@@ -1,6 +1,5 @@
 /** A node's snapshot driver on files in memory, with a leader that offers it a later state. Nothing happens unless the test says so. */
 import * as assert from 'uvu/assert'
-import { LIMITS } from '../../../node/options/limits.ts'
 import { encodeConfigurationRecord } from '../../../node/raft/configuration.ts'
 import { RaftLog } from '../../../node/raft/log.ts'
 import { type Entry, peerIdOf } from '../../../node/raft/types.ts'
@@ -11,7 +10,12 @@ import { metaOf } from '../../../node/snapshots/snapshot-taking.ts'
 import { AppliedState } from '../../../node/state/applied-state.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import type { StateMachine } from '../../../node/state/machine.ts'
-import type { SnapshotInfo, SnapshotMeta, SnapshotWriter } from '../../../node/storage/snapshots.ts'
+import type {
+  SnapshotInfo,
+  SnapshotMeta,
+  SnapshotWriter,
+} from '../../../node/storage/snapshots/snapshots.ts'
+import { LIMITS } from '../../../options/limits.ts'
 import { configurationOf, memberIdentity } from '../raft/raft-cluster.ts'
 import { MemorySnapshots } from './memory-snapshots.ts'
 

@@ -5,9 +5,9 @@
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import type { Disk, DiskFile } from '../../../directory/disk.ts'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 import type { Entry, HardState } from '../../../node/raft/types.ts'
-import type { Disk, DiskFile } from '../../../node/storage/disk.ts'
-import { nodeDisk } from '../../../node/storage/node-disk.ts'
 import { type LogStorage, type Save, StorageError } from '../../../node/storage/storage.ts'
 
 export const STORAGE_ID = '00112233445566778899aabbccddeeff'

@@ -2,9 +2,9 @@
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { UsageError } from '../../../base/command-error.ts'
 import { harmless, LineReader, shown, wordFor } from '../../../cli/output/words.ts'
 import { linesOf } from '../../../cli/shell/script-lines.ts'
-import { UsageError } from '../../../protocol/command-error.ts'
 import { codePoint } from '../../support/code-point.ts'
 
 const words = suite('words of a line')

@@ -7,9 +7,9 @@ import { PassThrough, Readable } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { failureOf, type Invocation, type Io } from '../../../cli/command.ts'
-import { saveContexts, withContext } from '../../../cli/connect/saved-contexts.ts'
 import { COMMANDS, type CommandSpec } from '../../../cli/table.ts'
-import { envNameOf } from '../../../node/options/config.ts'
+import { saveContexts, withContext } from '../../../locate/saved-contexts.ts'
+import { envNameOf } from '../../../options/config.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const FOLDER = temporaryDirectory()

@@ -2,14 +2,14 @@
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { parseDurationMs } from '../../../base/duration.ts'
+import { parseBytes, parseWholeNumber } from '../../../base/text/numbers.ts'
+import { bareToken } from '../../../base/text/token.ts'
 import { secretIn } from '../../../cli/functions/given-secret.ts'
 import { LineReader, wordFor } from '../../../cli/output/words.ts'
 import { findCommand, loadLineReaders } from '../../../cli/shell/dispatch.ts'
 import { linesOf } from '../../../cli/shell/script-lines.ts'
-import { secretValue, storedSecret } from '../../../node/functions/secret-value.ts'
-import { parseDurationMs } from '../../../protocol/duration.ts'
-import { parseBytes, parseWholeNumber } from '../../../protocol/text/numbers.ts'
-import { bareToken } from '../../../protocol/text/token.ts'
+import { secretValue, storedSecret } from '../../../functions/store/secret-value.ts'
 
 const SEEDED = { seed: 24, numRuns: 500 }
 const space = fc.constantFrom('', ' ')

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { createDiscovery } from '../../../discovery/all.ts'
 import type { Discovery, DiscoveryEvents, DiscoveryName } from '../../../discovery/discovery.ts'
 import { isAddressHere, isOnlyHere, mayHint, namesHere } from '../../../discovery/hint-rules.ts'
-import { Dialer } from '../../../node/transport/dialer.ts'
+import { Dialer } from '../../../node/transport/carriers/dialer.ts'
 import { lookupElsewhere } from '../../../node/transport/web-socket-transport.ts'
 import { eventually, newPair, SocketLab } from '../../support/network/transport-lab.ts'
 

@@ -4,8 +4,8 @@ import * as assert from 'uvu/assert'
 import { decodeRecord, encodeRecord } from '../../../discovery/dht-record.ts'
 import { judgeNat, NAT_KINDS, UNKNOWN_NAT } from '../../../discovery/nat.ts'
 import { mayPunch } from '../../../node/local/from-options.ts'
-import { gatherOptions, resolveOptions } from '../../../node/options/config.ts'
-import type { Log } from '../../../node/options/log.ts'
+import { gatherOptions, resolveOptions } from '../../../options/config.ts'
+import type { Log } from '../../../options/log.ts'
 
 const OWN = { hosts: ['192.168.1.2'], port: 5000 }
 

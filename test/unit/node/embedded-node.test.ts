@@ -3,6 +3,8 @@
 import { readdirSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { archive } from '../../../directory/directory.ts'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 import {
   createNode,
   defineMachine,
@@ -10,8 +12,6 @@ import {
   type NodeHooks,
   UsageError,
 } from '../../../node/node.ts'
-import { archive } from '../../../node/storage/directory.ts'
-import { nodeDisk } from '../../../node/storage/node-disk.ts'
 import { Counter } from '../../support/counter.ts'
 import { failure, until, within } from '../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'

@@ -6,7 +6,7 @@ import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
 import { printLeader, showMembers } from '../../../cli/cluster/status.ts'
 import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
-import { diagnose } from '../../../protocol/diagnosis/diagnosis.ts'
+import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import type {
   DialFailure,
   MemberReport,

@@ -3,8 +3,9 @@
  * because its stream objects alone cost more CPU time than etcd needs for a whole read (docs/internals/decisions.md).
  */
 import type { Socket } from 'node:net'
-import { PassingMap } from '../../../../protocol/passing-map.ts'
+import { PassingMap } from '../../../../base/churn-map.ts'
 import { FrameReader } from './frame-reader.ts'
+import { Outbox } from './frame-writer.ts'
 import {
   ConnectionError,
   ERROR,
@@ -20,7 +21,6 @@ import {
   WINDOW_MAX,
 } from './frames.ts'
 import { HEADER_LIST_BYTES_MAX, HeaderDecoder, tooManyHeaders } from './hpack.ts'
-import { Outbox } from './outbox.ts'
 import { requestHeadersOf } from './request-headers.ts'
 import { Http2Stream } from './stream.ts'
 

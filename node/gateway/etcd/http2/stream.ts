@@ -1,6 +1,7 @@
 /** One request of an HTTP/2 connection and its response, with the flow control of both. */
+
+import type { Outbox, Sender, Taken } from './frame-writer.ts'
 import { ERROR, type ErrorName, TYPE, uint32Bytes, WINDOW_DEFAULT, WINDOW_MAX } from './frames.ts'
-import type { Outbox, Sender, Taken } from './outbox.ts'
 import type { RequestHeaders } from './request-headers.ts'
 
 export interface StreamListener {

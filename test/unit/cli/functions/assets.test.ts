@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { buildProject } from '../../../../cli/functions/project/project.ts'
-import { StaticAssets } from '../../../../node/functions/bindings/assets.ts'
-import type { Assets } from '../../../../node/functions/record.ts'
+import { StaticAssets } from '../../../../functions/bindings/assets.ts'
+import type { Assets } from '../../../../functions/store/record.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 
 const assets = suite('static assets')

@@ -1,7 +1,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { outcomeOf } from '../../../../cli/functions/rollout.ts'
-import { type FunctionRecord, NO_BINDINGS } from '../../../../node/functions/record.ts'
+import { type FunctionRecord, NO_BINDINGS } from '../../../../functions/store/record.ts'
 
 const known = { name: 'app', version: 1, port: 8080, bundle: null, bindings: NO_BINDINGS }
 const record = { ...known, hosts: [], crons: [] } as unknown as FunctionRecord

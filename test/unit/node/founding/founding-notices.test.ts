@@ -1,8 +1,8 @@
 /** What the operator is told while a cluster is founded. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { toHex } from '../../../../base/pure/hex.ts'
 import { hashFounders } from '../../../../node/founding/record.ts'
-import { toHex } from '../../../../node/raft/hex.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
 import {
   clusterId,

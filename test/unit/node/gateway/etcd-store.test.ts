@@ -2,7 +2,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../../../node/gateway/limits.ts'
-import type { EtcdWatch, EtcdWatchAnswer } from '../../../../node/gateway/requests/etcd-watch.ts'
+import type {
+  EtcdWatch,
+  EtcdWatchAnswer,
+} from '../../../../node/gateway/requests/etcd/etcd-watch.ts'
 import { checkCommand, checkQuery } from '../../../../node/gateway/requests/request-checks.ts'
 import { Store } from '../../../../node/gateway/requests/store.ts'
 import type { Span, WatchCreateRequest } from '../../../../protocol/etcd/messages.ts'

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { holderOfTicket, issueTicket, RENEWAL_MS } from '../../../../node/gateway/access/tickets.ts'
 import { Refusal } from '../../../../node/gateway/requests/refusal.ts'
-import type { TokenEpochs } from '../../../../node/options/client-tokens.ts'
+import type { TokenEpochs } from '../../../../node/local/client-tokens.ts'
 import { errorBody } from '../../../../protocol/protocol.ts'
 import { closeLabs, http, type Lab, openLab, TOKENS, Wire } from '../../../support/gateway-lab.ts'
 

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { READ_LIMITS } from '../../../../node/gateway/requests/read-turns.ts'
+import { READ_LIMITS } from '../../../../node/gateway/requests/read-scheduler.ts'
 import { encodeKvQuery } from '../../../../protocol/protocol.ts'
 import {
   bytes,

@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { keyListPieces } from '../../../../node/gateway/http/list-json.ts'
+import { keyListPieces } from '../../../../node/gateway/http/routes/list-json.ts'
 import {
   decodeKvList,
   encodeKvList,

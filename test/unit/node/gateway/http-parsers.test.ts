@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readStatus, writeCondition } from '../../../../node/gateway/http/conditions.ts'
-import { parseTarget, splitAuthority } from '../../../../node/gateway/http/request-target.ts'
+import { readStatus, writeCondition } from '../../../../node/gateway/http/routes/conditions.ts'
+import { parseTarget, splitAuthority } from '../../../../node/gateway/http/wire/request-target.ts'
 import { Refusal } from '../../../../node/gateway/requests/refusal.ts'
 
 const RUNS = { seed: 24, numRuns: 500 }

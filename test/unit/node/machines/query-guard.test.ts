@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Program } from '../../../../node/machines/program.ts'
 import { ProgramMachine } from '../../../../node/machines/program-machine.ts'
-import { logInto } from '../../../../node/options/log.ts'
+import { logInto } from '../../../../options/log.ts'
 import { encodeCall, readResult } from '../../../../protocol/calls.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 

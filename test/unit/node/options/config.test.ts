@@ -3,6 +3,8 @@
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { parseDurationMs } from '../../../../base/duration.ts'
+import { parseJsonText } from '../../../../base/text/json-text.ts'
 import {
   envNameOf,
   gatherOptions,
@@ -18,9 +20,7 @@ import {
   seedSettings,
   tickMsFor,
   UsageError,
-} from '../../../../node/options/config.ts'
-import { parseDurationMs } from '../../../../protocol/duration.ts'
-import { parseJsonText } from '../../../../protocol/text/json-text.ts'
+} from '../../../../options/config.ts'
 import { projectFiles, read } from '../../../tidy/source.ts'
 
 interface Case {

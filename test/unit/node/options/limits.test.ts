@@ -2,19 +2,19 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../../../node/gateway/limits.ts'
-import { LIMITS } from '../../../../node/options/limits.ts'
 import { RECORD_BYTES_MAX } from '../../../../node/raft/configuration.ts'
 import { ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX } from '../../../../node/raft/entry-codec.ts'
 import type { Entry } from '../../../../node/raft/types.ts'
 import * as machinePieces from '../../../../node/state/pieces.ts'
-import { RECORD_BODY_BYTES_MAX } from '../../../../node/storage/segment.ts'
-import * as snapshotFormat from '../../../../node/storage/snapshot-format.ts'
+import * as snapshotFormat from '../../../../node/storage/snapshots/snapshot-format.ts'
+import { RECORD_BODY_BYTES_MAX } from '../../../../node/storage/wal/segment.ts'
+import { TRANSPORT_LIMITS } from '../../../../node/transport/limits.ts'
 import {
   BATCH_HEADER_BYTES,
   FRAME_BYTES_MAX,
   frameBytes,
-} from '../../../../node/transport/codec.ts'
-import { TRANSPORT_LIMITS } from '../../../../node/transport/limits.ts'
+} from '../../../../node/transport/links/codec.ts'
+import { LIMITS } from '../../../../options/limits.ts'
 import {
   COMMAND_HEADER_BYTES,
   encodeCommand,

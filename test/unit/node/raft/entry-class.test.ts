@@ -6,10 +6,10 @@
 import v8 from 'node:v8'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { readEntry, writeEntry } from '../../../../node/raft/entry-codec.ts'
 import type { Entry } from '../../../../node/raft/types.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { openWal } from '../../../../node/storage/wal.ts'
+import { openWal } from '../../../../node/storage/wal/wal.ts'
 import { bytesOf, Cluster } from '../../../support/raft/raft-cluster.ts'
 import { close, STORAGE_ID, saved, temporaryDirectory } from '../../../support/storage/storage.ts'
 

@@ -9,7 +9,7 @@ import {
   RECORD_BYTES_MAX,
 } from '../../../../node/raft/configuration.ts'
 import type { ConfigurationRecord, Member } from '../../../../node/raft/types.ts'
-import { CONFIGURATION_BYTES_MAX } from '../../../../node/storage/snapshot-format.ts'
+import { CONFIGURATION_BYTES_MAX } from '../../../../node/storage/snapshots/snapshot-format.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 
 const change = suite('raft change')

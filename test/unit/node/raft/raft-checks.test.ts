@@ -1,7 +1,7 @@
 /** What is asserted in every turn looks back to the turn before, also where nothing else has changed in between. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { InvariantError } from '../../../../node/raft/assert.ts'
+import { InvariantError } from '../../../../base/pure/assert.ts'
 import { type CoreView, InvariantChecker } from '../../../../node/raft/checks.ts'
 import type { Role, Term } from '../../../../node/raft/types.ts'
 

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { createNode, defineMachine } from '../../../../node/node.ts'
-import { LIMITS } from '../../../../node/options/config.ts'
+import { LIMITS } from '../../../../options/config.ts'
 import {
   encodeCommand,
   encodeKvOperation,

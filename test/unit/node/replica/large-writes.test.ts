@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/frames.ts'
-import { encodeRun } from '../../../../node/state/command-run.ts'
+import { encodeRun } from '../../../../node/state/command-batch.ts'
 import { COMMAND_HEADER_BYTES, encodeCommand } from '../../../../protocol/protocol.ts'
 import {
   errorOf,

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { createNode, type LocalNode } from '../../../../node/node.ts'
-import { createLog } from '../../../../node/options/log.ts'
+import { createLog } from '../../../../options/log.ts'
 import { randomTopic } from '../../../../protocol/secure/topic.ts'
 import { until, within } from '../../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/frames.ts'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
-import { encodeRun } from '../../../../node/state/command-run.ts'
+import { encodeRun } from '../../../../node/state/command-batch.ts'
 import { OPERATIONS } from '../../../../protocol/protocol.ts'
 import {
   del,

@@ -1,7 +1,7 @@
 /** When the writes of several turns share an entry. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readRun } from '../../../../node/state/command-run.ts'
+import { readRun } from '../../../../node/state/command-batch.ts'
 import { put, start } from '../../../support/raft/raft-replicas.ts'
 
 /** The leader has proposed one write, and has taken two more in later turns. */

@@ -1,8 +1,8 @@
 /** The class around the rules: time (F9, F10), saves before messages, the bound role, and what the operator is told. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { toHex } from '../../../../base/pure/hex.ts'
 import { foundersOf } from '../../../../node/founding/record.ts'
-import { toHex } from '../../../../node/raft/hex.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
 import {
   clusterId,

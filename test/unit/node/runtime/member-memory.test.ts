@@ -1,12 +1,12 @@
 /** What a node remembers of the members: on a machine with many addresses too. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { newKeyPair } from '../../../../node/options/key-pair.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import type { ConfigurationRecord } from '../../../../node/raft/types.ts'
 import { MemberMemory, PeerBook } from '../../../../node/runtime/peer-book.ts'
 import { openIdentity, readIdentity } from '../../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
 import type { Transport } from '../../../../node/transport/transport.ts'
+import { newKeyPair } from '../../../../options/key-pair.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const memory = suite('member memory')

@@ -1,13 +1,13 @@
 /** What a member reports of itself, and what it keeps of the reports of the others. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
 import { Meter } from '../../../../node/metrics/meter.ts'
 import { RecentLoad } from '../../../../node/metrics/recent-load.ts'
-import { decodeAsciiJson, encodeAsciiJson } from '../../../../node/raft/ascii-json.ts'
 import { type Member, peerIdOf } from '../../../../node/raft/types.ts'
 import type { Replica } from '../../../../node/replica/replica.ts'
-import { Alarms } from '../../../../node/runtime/alarms.ts'
-import { MemberReports } from '../../../../node/runtime/member-reports.ts'
+import { Alarms } from '../../../../node/runtime/monitors/alarms.ts'
+import { MemberReports } from '../../../../node/runtime/monitors/member-reports.ts'
 import type { Link } from '../../../../node/transport/transport.ts'
 
 function member(memberId: number): Member {

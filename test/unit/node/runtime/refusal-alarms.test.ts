@@ -1,7 +1,7 @@
 /** Alarms about refused peers: said once however many are refused and however often, and gone when nobody is any more. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Alarms, RefusalAlarms } from '../../../../node/runtime/alarms.ts'
+import { Alarms, RefusalAlarms } from '../../../../node/runtime/monitors/alarms.ts'
 
 const refusals = suite('refusal alarms')
 

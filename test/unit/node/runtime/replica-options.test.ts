@@ -1,11 +1,11 @@
 /** What a replica is made from: the cluster's own times rule, whatever the flags of one node say. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LIMITS } from '../../../../node/options/config.ts'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'
 import type { ConfigurationRecord, Entry } from '../../../../node/raft/types.ts'
 import { type ReplicaSettings, replicaOptions } from '../../../../node/runtime/replica-options.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
+import { LIMITS } from '../../../../options/config.ts'
 import { configurationOf, memberIdentity } from '../../../support/raft/raft-cluster.ts'
 
 const FLAGS: ReplicaSettings = {

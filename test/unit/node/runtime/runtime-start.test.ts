@@ -1,13 +1,13 @@
 /** The start of a runtime: what its disk refuses, it refuses, so that whoever starts it can say so. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { newKeyPair } from '../../../../node/options/key-pair.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import type { RuntimeParts } from '../../../../node/runtime/parts.ts'
 import { Runtime } from '../../../../node/runtime/runtime.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { openIdentity } from '../../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
 import { type LogStorage, StorageError } from '../../../../node/storage/storage.ts'
+import { newKeyPair } from '../../../../options/key-pair.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const start = suite('start of a runtime')

@@ -4,14 +4,14 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { failureOf } from '../../../../cli/command.ts'
-import { newKeyPair } from '../../../../node/options/key-pair.ts'
+import { archive } from '../../../../directory/directory.ts'
+import type { HostDisk } from '../../../../directory/disk.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'
 import type { Entry } from '../../../../node/raft/types.ts'
 import { INDEX_GAP, type OldState, readState } from '../../../../node/snapshots/reseed.ts'
 import { finishReseed, isReseedOpen, reseed } from '../../../../node/snapshots/reseed-directory.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import { archive } from '../../../../node/storage/directory.ts'
-import type { HostDisk } from '../../../../node/storage/disk.ts'
 import {
   newIdentity,
   openIdentity,
@@ -20,9 +20,9 @@ import {
   readIdentity,
   writeIdentity,
 } from '../../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { openSnapshots } from '../../../../node/storage/snapshot-folder.ts'
-import { createWal, openWal } from '../../../../node/storage/wal.ts'
+import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
+import { createWal, openWal } from '../../../../node/storage/wal/wal.ts'
+import { newKeyPair } from '../../../../options/key-pair.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 import { close, saved, temporaryDirectory } from '../../../support/storage/storage.ts'
 

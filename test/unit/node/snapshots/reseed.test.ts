@@ -12,9 +12,9 @@ import {
   writeCluster,
 } from '../../../../node/snapshots/reseed.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-run.ts'
+import { encodeRun } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import type { SnapshotInfo } from '../../../../node/storage/snapshots.ts'
+import type { SnapshotInfo } from '../../../../node/storage/snapshots/snapshots.ts'
 import { encodeCommand, encodeKvOperation, encodeKvQuery } from '../../../../protocol/protocol.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { REVISION_GAP } from '../../../../node/snapshots/reseed.ts'
 import { FLOOR_MAX, floorAt } from '../../../../node/snapshots/revision-floor.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-run.ts'
+import { encodeRun } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { toPut } from '../../../../protocol/kv/transaction.ts'
 import {

@@ -1,18 +1,18 @@
 /** Whatever is damaged in the directory of a single node, what is salvaged is a state that the node once had, and no older than it must be. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LIMITS } from '../../../../node/options/limits.ts'
 import { appliedOptions } from '../../../../node/runtime/replica-options.ts'
 import { salvageState } from '../../../../node/snapshots/salvage.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import { dumpLog } from '../../../../node/storage/dump.ts'
-import { readIntactRuns } from '../../../../node/storage/intact-runs.ts'
-import { openSnapshots } from '../../../../node/storage/snapshot-folder.ts'
+import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
+import { dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { readIntactRuns } from '../../../../node/storage/wal/intact-runs.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { SimDisk } from '../../../../node/testing/sim-disk.ts'
 import { SimMachine } from '../../../../node/testing/sim-machine.ts'
 import { CALM, SimNetwork } from '../../../../node/testing/sim-network.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'
+import { LIMITS } from '../../../../options/limits.ts'
 import { encodeOperation, keyedCommand } from '../../../sim/operations.ts'
 
 /** A stopped node with several segments, and the hash of its state at each index. */

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Backup } from '../../../../node/service.ts'
 import { Backups, backupAfterRead } from '../../../../node/snapshots/snapshot-backup.ts'
-import type { SnapshotInfo, SnapshotStorage } from '../../../../node/storage/snapshots.ts'
+import type { SnapshotInfo, SnapshotStorage } from '../../../../node/storage/snapshots/snapshots.ts'
 import { type ErrorBody, errorBody } from '../../../../protocol/protocol.ts'
 
 const backups = suite('backups')

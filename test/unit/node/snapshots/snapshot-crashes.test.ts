@@ -6,12 +6,12 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { openSnapshots } from '../../../../node/storage/snapshot-folder.ts'
+import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
 import type {
   SnapshotInfo,
   SnapshotMeta,
   SnapshotStorage,
-} from '../../../../node/storage/snapshots.ts'
+} from '../../../../node/storage/snapshots/snapshots.ts'
 import type { StorageError } from '../../../../node/storage/storage.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { type Fate, SimDisk } from '../../../../node/testing/sim-disk.ts'

@@ -16,7 +16,7 @@ import {
 import { SnapshotSending } from '../../../../node/snapshots/snapshot-sending.ts'
 import { SnapshotTaking } from '../../../../node/snapshots/snapshot-taking.ts'
 import type { StateRestorer } from '../../../../node/state/applied-state.ts'
-import type { SnapshotInfo } from '../../../../node/storage/snapshots.ts'
+import type { SnapshotInfo } from '../../../../node/storage/snapshots/snapshots.ts'
 import type { StorageError } from '../../../../node/storage/storage.ts'
 import { bytesOf, configurationOf, textOf } from '../../../support/raft/raft-cluster.ts'
 import { MemorySnapshots } from '../../../support/storage/memory-snapshots.ts'

@@ -2,19 +2,19 @@
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Disk } from '../../../../directory/disk.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { appliedOptions } from '../../../../node/runtime/replica-options.ts'
 import { SnapshotDriver } from '../../../../node/snapshots/snapshot-driver.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import type { Disk } from '../../../../node/storage/disk.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { openSnapshots } from '../../../../node/storage/snapshot-folder.ts'
+import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
 import {
   type SnapshotInfo,
   type SnapshotMeta,
   type SnapshotStorage,
   snapshotFor,
-} from '../../../../node/storage/snapshots.ts'
+} from '../../../../node/storage/snapshots/snapshots.ts'
 import { MemorySnapshots } from '../../../support/storage/memory-snapshots.ts'
 import {
   CLUSTER,

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TurnWaits } from '../../../../node/replica/turn-waits.ts'
+import { TurnWaits } from '../../../../node/replica/claim-waiters.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { bytesOf, textOf, toPut, toTransaction } from '../../../../protocol/kv/transaction.ts'
 import {

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import type { Entry, EntryKind } from '../../../../node/raft/types.ts'
 import type { ServiceRequest } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-run.ts'
+import { encodeRun } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { decodeLogTime, encodeLogTime, LogClock } from '../../../../node/state/log-clock.ts'
 import {

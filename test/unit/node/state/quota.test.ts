@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
 import type { ServiceAnswer } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-run.ts'
+import { encodeRun } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { stateLimits } from '../../../../node/state/state-limits.ts'
 import {

@@ -3,10 +3,9 @@ import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { decodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { FEATURE_LEVEL } from '../../../../node/members/feature-level.ts'
-import { LIMITS } from '../../../../node/options/config.ts'
-import { newKeyPair } from '../../../../node/options/key-pair.ts'
-import { decodeAsciiJson } from '../../../../node/raft/ascii-json.ts'
 import { nextRecord } from '../../../../node/raft/change.ts'
 import {
   decodeConfigurationRecord,
@@ -15,9 +14,13 @@ import {
 import { readState } from '../../../../node/snapshots/reseed.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { noteFeatureLevel, openIdentity, readIdentity } from '../../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { openSnapshots } from '../../../../node/storage/snapshot-folder.ts'
-import { encodeSnapshotHeader, snapshotVersion } from '../../../../node/storage/snapshot-format.ts'
+import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
+import {
+  encodeSnapshotHeader,
+  snapshotVersion,
+} from '../../../../node/storage/snapshots/snapshot-format.ts'
+import { LIMITS } from '../../../../options/config.ts'
+import { newKeyPair } from '../../../../options/key-pair.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 

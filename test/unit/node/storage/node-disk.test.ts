@@ -5,8 +5,8 @@
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { DiskFile } from '../../../../node/storage/disk.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
+import type { DiskFile } from '../../../../directory/disk.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import type { StorageError } from '../../../../node/storage/storage.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 

@@ -3,12 +3,12 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Disk } from '../../../../node/storage/disk.ts'
-import { dumpLog } from '../../../../node/storage/dump.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { snapshotFor } from '../../../../node/storage/snapshots.ts'
+import type { Disk } from '../../../../directory/disk.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { snapshotFor } from '../../../../node/storage/snapshots/snapshots.ts'
 import { type LogStorage, StorageError } from '../../../../node/storage/storage.ts'
-import { openWal } from '../../../../node/storage/wal.ts'
+import { dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { openWal } from '../../../../node/storage/wal/wal.ts'
 import {
   close,
   contents,

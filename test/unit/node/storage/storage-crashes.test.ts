@@ -5,9 +5,9 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { dumpLog } from '../../../../node/storage/dump.ts'
 import type { LogStorage, Save } from '../../../../node/storage/storage.ts'
-import { openWal } from '../../../../node/storage/wal.ts'
+import { dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { openWal } from '../../../../node/storage/wal/wal.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { SimDisk } from '../../../../node/testing/sim-disk.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'

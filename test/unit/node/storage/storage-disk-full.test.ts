@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { openWal } from '../../../../node/storage/wal.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { openWal } from '../../../../node/storage/wal/wal.ts'
 import {
   close,
   entries,

@@ -2,9 +2,9 @@
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Disk } from '../../../../node/storage/disk.ts'
+import type { Disk } from '../../../../directory/disk.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { openIdentity, readIdentity } from '../../../../node/storage/identity.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
 import { StorageError } from '../../../../node/storage/storage.ts'
 import { refusal, temporaryDirectory } from '../../../support/storage/storage.ts'
 

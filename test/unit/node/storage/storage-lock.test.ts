@@ -19,9 +19,9 @@ import {
   takeDirectory,
   writeEndpoint,
   writeTopic,
-} from '../../../../node/storage/directory.ts'
-import { acquireLock, isLocked } from '../../../../node/storage/lock.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
+} from '../../../../directory/directory.ts'
+import { acquireLock, isLocked } from '../../../../directory/lock.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { StorageError } from '../../../../node/storage/storage.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { LogStorage, StorageError } from '../../../../node/storage/storage.ts'
-import { createWal } from '../../../../node/storage/wal.ts'
+import { createWal } from '../../../../node/storage/wal/wal.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { type Fate, SimDisk } from '../../../../node/testing/sim-disk.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'

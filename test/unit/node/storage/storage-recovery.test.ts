@@ -5,9 +5,10 @@ import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type DumpLine, dumpLog } from '../../../../node/storage/dump.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
-import { recoverLog } from '../../../../node/storage/recovery.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { type LogStorage, type Save, StorageError } from '../../../../node/storage/storage.ts'
+import { type DumpLine, dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { recoverLog } from '../../../../node/storage/wal/recovery.ts'
 import {
   decodeRecord,
   decodeSegmentHeader,
@@ -15,9 +16,8 @@ import {
   endOfContent,
   findLaterRecord,
   storageSeed,
-} from '../../../../node/storage/segment.ts'
-import { type LogStorage, type Save, StorageError } from '../../../../node/storage/storage.ts'
-import { createWal, openWal } from '../../../../node/storage/wal.ts'
+} from '../../../../node/storage/wal/segment.ts'
+import { createWal, openWal } from '../../../../node/storage/wal/wal.ts'
 import {
   close,
   contents,

@@ -2,10 +2,10 @@
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { dumpLog } from '../../../../node/storage/dump.ts'
-import { nodeDisk } from '../../../../node/storage/node-disk.ts'
+import { nodeDisk } from '../../../../directory/node-disk.ts'
 import type { LogStorage, StorageError } from '../../../../node/storage/storage.ts'
-import { openWal } from '../../../../node/storage/wal.ts'
+import { dumpLog } from '../../../../node/storage/wal/dump.ts'
+import { openWal } from '../../../../node/storage/wal/wal.ts'
 import {
   close,
   contents,

@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { UsageError } from '../../../../base/command-error.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { type Call, CounterHistory } from '../../../../node/testing/scenario/counter-history.ts'
 import { FAULTS, type Verb } from '../../../../node/testing/scenario/faults.ts'
@@ -15,7 +16,6 @@ import {
 } from '../../../../node/testing/scenario/scenario.ts'
 import type { Stage } from '../../../../node/testing/scenario/stage.ts'
 import { STORIES } from '../../../../node/testing/scenario/stories.ts'
-import { UsageError } from '../../../../protocol/command-error.ts'
 import { read } from '../../../tidy/source.ts'
 
 const VERBS = Object.keys(FAULTS) as Verb[]

@@ -1,7 +1,7 @@
 /** The simulated disk and time: what survives what, sector by sector. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { DiskFile } from '../../../../node/storage/disk.ts'
+import type { DiskFile } from '../../../../directory/disk.ts'
 import { StorageError } from '../../../../node/storage/storage.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import {

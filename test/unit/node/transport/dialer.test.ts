@@ -1,9 +1,9 @@
 /** Which addresses the dialer gives up, in virtual time. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Dialer } from '../../../../node/transport/dialer.ts'
+import { Dialer } from '../../../../node/transport/carriers/dialer.ts'
 import { TRANSPORT_LIMITS } from '../../../../node/transport/limits.ts'
-import type { DialResult } from '../../../../node/transport/peer-link.ts'
+import type { DialResult } from '../../../../node/transport/links/peer-link.ts'
 
 const [OWN, OTHER] = ['a'.repeat(64), 'b'.repeat(64)]
 const URL = 'ws://10.0.0.1:7700'

@@ -1,9 +1,9 @@
 /** Large frames in parts: what the queue of a link writes, and what the other end makes of it. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { decodeBatch, frameBytes, type WireFrame } from '../../../../node/transport/codec.ts'
-import { firstPart, type Part, PartJoiner } from '../../../../node/transport/frame-parts.ts'
-import { SendQueue, WAITING_FRAME_BYTES } from '../../../../node/transport/send-queue.ts'
+import { decodeBatch, frameBytes, type WireFrame } from '../../../../node/transport/links/codec.ts'
+import { firstPart, type Part, PartJoiner } from '../../../../node/transport/links/frame-parts.ts'
+import { SendQueue, WAITING_FRAME_BYTES } from '../../../../node/transport/links/send-queue.ts'
 import type { Channel } from '../../../../protocol/secure/channel.ts'
 
 const body = Uint8Array.from({ length: 300_001 }, (_, at) => at % 251)

@@ -2,15 +2,15 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Circuit } from '../../../../node/transport/circuit.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from '../../../../node/transport/limits.ts'
-import { Relay } from '../../../../node/transport/relay.ts'
+import { Circuit } from '../../../../node/transport/relay/circuit.ts'
+import { Relay } from '../../../../node/transport/relay/relay.ts'
 import {
   CIRCUIT_BODY_BYTES_MAX,
   CIRCUIT_WINDOW_BYTES,
   type CircuitFrame,
   type CircuitMessage,
-} from '../../../../node/transport/relay-frames.ts'
+} from '../../../../node/transport/relay/relay-frames.ts'
 import { MemoryNetwork } from '../../../support/network/memory-transport.ts'
 
 const relays = suite('relay')

@@ -16,7 +16,7 @@ import {
   frameBytes,
   MalformedFrame,
   type WireFrame,
-} from '../../../../node/transport/codec.ts'
+} from '../../../../node/transport/links/codec.ts'
 
 const codec = suite('transport codec')
 

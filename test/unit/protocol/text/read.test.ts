@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { decodeText } from '../../../../protocol/text/decode.ts'
-import { JSON_DEPTH_MAX, parseJsonText } from '../../../../protocol/text/json-text.ts'
-import { expandHome, readTextFile, readTextStream } from '../../../../protocol/text/read.ts'
+import { decodeText } from '../../../../base/text/decode.ts'
+import { JSON_DEPTH_MAX, parseJsonText } from '../../../../base/text/json-text.ts'
+import { expandHome, readTextFile, readTextStream } from '../../../../base/text/read.ts'
 
 const SEEDED = { seed: 24, numRuns: 300 }
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1')

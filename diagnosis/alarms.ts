@@ -1,0 +1,217 @@
+/** Findings from the alarms of all members. An alarm of an unknown kind is shown as it is. */
+import type { Alarm, NodeStatus } from '../protocol/status.ts'
+import { type Finding, finding, listed, memberOf, REJOIN, type Step, step } from './finding.ts'
+import { DISK_ALARMS } from './hosts.ts'
+import { isUnlinked, leaderElsewhere } from './links.ts'
+import { absenceText, recoverSteps } from './lost-disks.ts'
+import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
+
+/** Several members raise these for one cause. */
+const OF_CLUSTER: readonly string[] = [
+  ...['clone', 'second-cluster', 'version', 'not-invited', 'quota', 'restored-copy'],
+  ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader', 'unreachable'],
+  ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
+]
+/** The findings about links say more. */
+const OF_LINKS: readonly string[] = ['voter-lost', 'voter-unreachable']
+export const OUTAGE_ALARMS: readonly string[] = ['no-quorum', 'no-leader']
+
+interface Raised extends Alarm {
+  /** Of the member that raised it. */
+  readonly name: string
+}
+
+export function alarmFindings(status: NodeStatus): Finding[] {
+  const { reports = [], memberId } = status
+  const explained = reports.length === 0 ? [] : [...DISK_ALARMS, ...OF_LINKS]
+  if (isUnlinked(status)) explained.push('clone', 'unreachable')
+  const elsewhere = reports.flatMap((report) => {
+    const name = memberOf(status, report.memberId)?.name
+    if (name === undefined || report.memberId === memberId) return []
+    const shown = report.alarms.filter(({ kind }) => !OUTAGE_ALARMS.includes(kind))
+    return shown.map((alarm) => ({ ...alarm, name }))
+  })
+  const all = [...status.alarms.map((alarm) => ({ ...alarm, name: status.name })), ...elsewhere]
+  return all
+    .filter(({ kind }) => !explained.includes(kind))
+    .filter((alarm) => !OF_CLUSTER.includes(alarm.kind) || alarm === clearest(all, alarm.kind))
+    .map((alarm) => findingOf(status, alarm))
+}
+
+/** Prefers a text with the address of the refused peer. */
+function clearest(all: readonly Raised[], kind: string): Raised | undefined {
+  const alike = all.filter((alarm) => alarm.kind === kind)
+  return alike.find(({ detail }) => detail.includes('://')) ?? alike[0]
+}
+
+function findingOf(status: NodeStatus, alarm: Raised): Finding {
+  const { kind, name, since } = alarm
+  const detail = /[.>]$/.test(alarm.detail) ? alarm.detail : `${alarm.detail}.`
+  const plain = OF_CLUSTER.includes(kind)
+    ? { problem: detail }
+    : { problem: `On ${name}: ${detail}`, members: [name] }
+  return finding(kind, { since, ...plain, ...ADVICE.get(kind)?.(status, { ...alarm, detail }) })
+}
+
+export const ADD_VOTER: readonly Step[] = [
+  step('Print an invitation', 'raft-p2p invite'),
+  step('On each new machine', 'raft-p2p join <invitation>'),
+]
+
+type Advice = (status: NodeStatus, alarm: Raised) => Partial<Finding>
+
+const ADVICE: ReadonlyMap<string, Advice> = new Map(
+  Object.entries<Advice>({
+    'no-quorum': (status) => cutOff(status) ?? quorumLost(status),
+    'no-leader': (status) =>
+      cutOff(status) ?? {
+        severity: 'critical',
+        steps: [step('Mend the other findings first. Then check each voter', 'raft-p2p doctor')],
+      },
+    unreachable,
+    clone: copied,
+    'refused-copy': (_, { name }) => ({
+      severity: 'critical',
+      problem:
+        `The members refuse this process of ${name}: another one has taken part with its identity ` +
+        'since this data directory was copied. This directory may lack acknowledged writes.',
+      steps: [RETIRE_COPY, NAME_COPY],
+    }),
+    'second-cluster': (_, { name, detail }) => ({
+      severity: 'critical',
+      problem:
+        `Two clusters run on this topic. ${name} reports: ${detail} ` +
+        'They never merge, and a client may write to either.',
+      steps: [
+        step(
+          'Keep the cluster with the data that your programs need. The other one loses its keys',
+        ),
+        step(
+          'Stop the clients of the other one. Then back it up, on one of its members',
+          'raft-p2p snapshot save <file>',
+        ),
+        step('On a member of the cluster to keep', 'raft-p2p invite'),
+        step('On each machine of the other one', `${REJOIN} && raft-p2p join <invitation>`),
+      ],
+    }),
+    certificate: (_, { name }) => ({
+      steps: [
+        step(
+          `On ${name}, renew the files of --tls-cert and --tls-key, for example with`,
+          'certbot renew',
+        ),
+      ],
+    }),
+    'restored-copy': () => ({
+      severity: 'critical',
+      steps: [step('On that member, archive the data, and start the node as before', REJOIN)],
+    }),
+    divergence: () => ({
+      severity: 'critical',
+      steps: [
+        step(
+          'On the member whose state differs, archive the data, and start the node as before',
+          REJOIN,
+        ),
+      ],
+    }),
+    quota: () => ({
+      severity: 'critical',
+      steps: [step('Delete keys, or raise the limit', 'raft-p2p config set max-state=<size>')],
+    }),
+    'even-voters': () => ({ severity: 'notice', steps: ADD_VOTER }),
+    'applicants-waiting': () => ({
+      severity: 'notice',
+      steps: [
+        step('On the machine that you want to admit, print its key', 'raft-p2p key'),
+        step('On a member', 'raft-p2p members add <whole key>'),
+      ],
+    }),
+  }),
+)
+
+const RETIRE_COPY = step(
+  'On the machine of the copy, stop it and archive the copied data. If the original runs there ' +
+    'too, add --data with the directory of the copy to both commands',
+  REJOIN,
+)
+
+const NAME_COPY = step(
+  'To make that machine a member, start its node again with a --name of its own',
+)
+
+function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
+  // The copy takes the original for the second process. Only the other members can tell.
+  if (!status.members.some(({ link }) => link === 'direct')) {
+    return {
+      severity: 'critical',
+      problem: `The data directory of ${name} was copied, and this process may be the copy.`,
+      steps: [
+        step('Another member tells which process it refuses. Ask there', 'raft-p2p status'),
+        RETIRE_COPY,
+      ],
+    }
+  }
+  return {
+    severity: 'critical',
+    problem:
+      `A node was started from a copy of a data directory. ${name} reports: ${detail} ` +
+      'The members refuse that copy. This finding ends a minute after the copy has stopped.',
+    steps: [RETIRE_COPY, NAME_COPY],
+  }
+}
+
+/** The alarm of another member has its remedy in its text. */
+function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
+  const { name, network } = status
+  const others = overdueOf(status)
+  if (alarm.name !== name || network === undefined || others.length === 0) return {}
+  return {
+    problem: unreachedProblem({ name, network }, others),
+    steps: reachSteps({ name, network }),
+  }
+}
+
+/** Null unless the cluster goes on without this node. */
+function cutOff(status: NodeStatus): Partial<Finding> | null {
+  const leader = memberOf(status, leaderElsewhere(status))
+  if (leader === undefined) return null
+  return {
+    severity: 'critical',
+    members: [status.name],
+    problem: `${leader.name} leads, but ${status.name} does not hear it, and takes no writes.`,
+    steps: [step(`Look at the cluster on ${leader.name}`, 'raft-p2p status')],
+  }
+}
+
+function quorumLost(status: NodeStatus): Partial<Finding> {
+  const { name, members, alarms, lostQuorum: lost } = status
+  if (isUnlinked(status)) {
+    return { severity: 'critical', problem: `${name} has no links, and takes no writes.` }
+  }
+  if (lost?.isFinal === true) {
+    const problem = `The quorum is lost, and no node can be admitted. ${absenceText(lost)}`
+    return { severity: 'critical', members: lost.lostDisks, problem, steps: recoverSteps(lost) }
+  }
+  const missing = members.filter(({ role, link }) => role === 'voter' && link === 'down')
+  const names = listed(lost?.missing ?? missing.map((member) => member.name))
+  if (names === '') return { severity: 'critical' }
+  const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
+  const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
+  const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
+  // The others run and refuse this node. `recover` would split the cluster.
+  if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
+    return { severity: 'critical', problem, steps: [ask] }
+  }
+  if (missing.some((member) => unreachedOf(status, member)?.isRunning)) {
+    const link = step('Restore the links (see below). Then writes work again, and none is lost')
+    return { severity: 'critical', problem, steps: [link, ask] }
+  }
+  const recover = step(
+    'Only if the missing machines are destroyed: stop all nodes, and make a new cluster from ' +
+      'the survivor with the longest log. Writes that only the others had are lost',
+    'raft-p2p recover',
+  )
+  const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
+  return { severity: 'critical', problem, steps: [back, ask, recover] }
+}

@@ -1,0 +1,165 @@
+/**
+ * Turns the status of one node into what an operator needs: what is wrong, what to run, and what
+ * the next failure does. Pure. The terminal and the dashboard show the same findings. The texts
+ * hold names from other machines: the caller escapes them.
+ */
+
+import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+import { ADD_VOTER, alarmFindings, OUTAGE_ALARMS } from './alarms.ts'
+import { backlogOf } from './catch-up.ts'
+import {
+  admitCommand,
+  type Finding,
+  finding,
+  JOIN,
+  listed,
+  type Severity,
+  step,
+} from './finding.ts'
+import { hasAlarm, machineFindings, storesNothing } from './hosts.ts'
+import { linkFindings, missingLink } from './links.ts'
+import { overdueOf, unlinkedText } from './reach.ts'
+import { timeoutFindings } from './timeouts.ts'
+
+export type { Finding, Severity, Step } from './finding.ts'
+export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
+export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
+
+export interface Diagnosis {
+  /** `waiting`: for founders, for admission or for an election. `down`: writes fail here. */
+  readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
+  /** Example: "2 of 3 votes alive: one more failure stops writes". */
+  readonly nextFailure: string
+  /** How many more voters may fail, whichever they are, while writes go on. */
+  readonly toleratedFailures: number
+  /** The most severe first. */
+  readonly findings: readonly Finding[]
+}
+
+const ORDER: readonly Severity[] = ['critical', 'warning', 'notice']
+
+export function diagnose(status: NodeStatus): Diagnosis {
+  const findings = [alarmFindings, linkFindings, machineFindings, timeoutFindings, startFindings]
+    .flatMap((find) => find(status))
+    .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity))
+  const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed
+  const toleratedFailures = Math.max(0, tolerated)
+  const health = healthOf(status, findings)
+  return { health, nextFailure: nextFailure(status), toleratedFailures, findings }
+}
+
+/** The node is bound to a cluster that has not admitted it yet. */
+export function awaitsAdmission({ clusterId, memberId, members, snapshot }: NodeStatus): boolean {
+  const isLoading = snapshot?.state === 'loading'
+  return clusterId !== null && memberId === null && members.length === 0 && !isLoading
+}
+
+function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
+  if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
+  if (hasAlarm(status, 'refused-copy')) return 'down'
+  if (status.leaderId === null) return 'waiting'
+  // The leader stays in office while its followers answer, even if they store nothing.
+  const hasStopped = status.reports?.some((report) => storesNothing(status, report))
+  if (hasStopped && votesAlive(status) < status.quorum.needed) return 'down'
+  return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
+}
+
+/** The voters that the leader reaches and that can store a write. */
+function ableVoters(status: NodeStatus): MemberStatus[] {
+  const { members, reports = [], leaderId } = status
+  return members.filter((to) => {
+    const report = reports.find(({ memberId }) => memberId === to.memberId)
+    if (to.role !== 'voter' || (report !== undefined && storesNothing(status, report))) return false
+    const lack = missingLink(status, { from: { memberId: leaderId }, to })
+    return lack === undefined ? to.link !== 'down' : lack === null
+  })
+}
+
+function votesAlive(status: NodeStatus): number {
+  return Math.min(status.quorum.alive, ableVoters(status).length)
+}
+
+/** Those of the able voters that a write would wait for: they are behind, or their disk is full. */
+function doubtfulVoters(status: NodeStatus): MemberStatus[] {
+  return ableVoters(status).filter((voter) => {
+    const report = status.reports?.find(({ memberId }) => memberId === voter.memberId)
+    const isFull = report !== undefined && hasAlarm(report, 'disk-full')
+    return isFull || backlogOf(status, voter) !== undefined
+  })
+}
+
+function votesReady(status: NodeStatus): number {
+  return votesAlive(status) - doubtfulVoters(status).length
+}
+
+function nextFailure(status: NodeStatus): string {
+  const { members, quorum, leaderId, snapshot } = status
+  const voters = members.filter(({ role }) => role === 'voter').length
+  if (voters === 0 && snapshot?.state === 'loading') return 'this node loads its snapshot'
+  if (status.lostQuorum !== undefined && voters === 0) return 'the cluster has lost its quorum'
+  if (voters === 0) return 'this node is no member of a cluster yet'
+  const count = votesAlive(status)
+  const doubtful = doubtfulVoters(status).length
+  const alive = `${count} of ${voters} votes alive${doubtful > 0 ? `, ${doubtful} not ready` : ''}`
+  const spare = count - doubtful - quorum.needed
+  if (count < quorum.needed) return `${alive}, ${quorum.needed} needed: writes have stopped`
+  if (leaderId === null) return `${alive}: writes wait for a leader`
+  if (spare <= 0) return `${alive}: one more failure stops writes`
+  return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
+}
+
+/** A cluster that is not complete yet. */
+function startFindings(status: NodeStatus): Finding[] {
+  const { founding, members, name, nodeId } = status
+  if (founding !== null) return [notFounded(status, founding)]
+  if (awaitsAdmission(status)) {
+    // The finding `no-quorum` says why it waits.
+    if (status.lostQuorum !== undefined) return []
+    const text = 'The leader admits it by itself. With --admit approve, run on a member'
+    const steps = [step(text, admitCommand(nodeId))]
+    const problem = `${name} waits for admission.`
+    return [finding('awaits-admission', { severity: 'notice', members: [name], problem, steps })]
+  }
+  if (members.filter(({ role }) => role === 'voter').length !== 1) return []
+  const problem = 'One machine has the only vote. Three machines survive the loss of one.'
+  return [finding('single-voter', { severity: 'notice', problem, steps: ADD_VOTER })]
+}
+
+function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['founding']>): Finding {
+  const { have, need, missing, unlinked } = founding
+  const names = missing.length === 0 ? '' : ` Missing: ${listed(missing)}.`
+  const problem = `The cluster is not founded yet: ${have} of ${need} nodes are here.${names}`
+  if (unlinked !== undefined) {
+    return finding('not-founded', { problem: `${problem} ${unlinkedText(unlinked)}` })
+  }
+  const announced = status.network?.unreached.length ?? 0
+  if (have + announced >= need) {
+    const state = overdueOf(status).length > 0 ? 'cannot be reached' : 'being dialled'
+    const more = `${announced} more ${announced === 1 ? 'is' : 'are'} announced, and ${state}.`
+    return finding('not-founded', {
+      severity: 'notice',
+      problem: announced === 0 ? problem : `${problem} ${more}`,
+    })
+  }
+  return finding('not-founded', {
+    severity: 'notice',
+    problem,
+    steps: [
+      step(
+        announced === 0
+          ? 'Start the missing nodes with the same topic'
+          : `Start ${need - have - announced} more with the same topic`,
+        JOIN,
+      ),
+      step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`),
+      ...(missing.length === 0 || have === 0
+        ? []
+        : [
+            step(
+              'If a founder is destroyed, stop the others, and run on each',
+              'raft-p2p founding abandon',
+            ),
+          ]),
+    ],
+  })
+}

@@ -1,0 +1,82 @@
+/** What a finding is, and the words and steps that several findings share. */
+import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+
+/** `critical`: writes fail, or data is in danger. `warning`: act soon. `notice`: no fault. */
+export type Severity = 'critical' | 'warning' | 'notice'
+
+export interface Step {
+  /** What to do and where, as a sentence without its final mark. */
+  readonly text: string
+  readonly command: string | null
+}
+
+export interface Finding {
+  /** A stable name, such as `disk-full`. Several findings may have the same kind. */
+  readonly kind: string
+  readonly severity: Severity
+  /** The names of the members at fault; empty when it is the whole cluster. */
+  readonly members: readonly string[]
+  readonly problem: string
+  /** In the order in which to try them. */
+  readonly steps: readonly Step[]
+  /** ISO 8601, UTC; null when it is unknown. */
+  readonly since: string | null
+}
+
+/** A warning about the whole cluster, unless `parts` say otherwise. */
+export function finding(kind: string, parts: Pick<Finding, 'problem'> & Partial<Finding>): Finding {
+  return { kind, severity: 'warning', members: [], steps: [], since: null, ...parts }
+}
+
+export function step(text: string, command: string | null = null): Step {
+  return { text, command }
+}
+
+export const JOIN = 'raft-p2p join <topic>'
+export const REJOIN = 'raft-p2p stop && raft-p2p rejoin'
+
+/** With the whole key: a stranger can take any name, and make a key that starts like another. */
+export function admitCommand(nodeId: string): string {
+  return `raft-p2p members add ${shellWord(nodeId, '<whole key>')}`
+}
+
+export function memberOf(status: NodeStatus, memberId: number | null): MemberStatus | undefined {
+  return status.members.find((member) => member.memberId === memberId)
+}
+
+/** For a command: the name, unless that could mean another member, a number or a key. */
+export function idOf({ members }: NodeStatus, { memberId, name }: MemberStatus): string {
+  const isUnique = members.filter((member) => member.name === name).length === 1
+  return isUnique && !/^[\da-f]+$/i.test(name) ? shellWord(name, `${memberId}`) : `${memberId}`
+}
+
+/** "n1, n2 and n3" */
+export function listed(names: readonly string[]): string {
+  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
+}
+
+/**
+ * Operators paste commands into a shell, and names and paths come from other machines. A text
+ * that a shell could take for more than one word gives way to the placeholder.
+ */
+export function shellWord(text: string, placeholder: string): string {
+  if (/^[\w/][\w./@:+-]*$/.test(text)) return text
+  return /^[\w/][\w./@:+ -]*$/.test(text) ? `'${text}'` : placeholder
+}
+
+export function durationText(ms: number): string {
+  if (ms < 10) return `${ms.toFixed(1)} ms`
+  if (ms < 1000) return `${Math.round(ms)} ms`
+  const seconds = Math.round(ms / 1000)
+  if (seconds < 120) return `${seconds} s`
+  if (seconds < 2 * 3600) return `${Math.round(seconds / 60)} min`
+  const hours = Math.round(seconds / 3600)
+  return hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} days`
+}
+
+export function sizeText(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  const amount = bytes / 1024 ** power
+  return `${amount.toFixed(power > 0 && amount < 10 ? 1 : 0)} ${units[power]}`
+}

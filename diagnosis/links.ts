@@ -1,0 +1,235 @@
+/** Findings about members that are out of reach, and about links that fail between live members. */
+import type { DialFailure, MemberStatus, MissingLink, NodeStatus } from '../protocol/status.ts'
+import {
+  admitCommand,
+  durationText,
+  type Finding,
+  finding,
+  idOf,
+  JOIN,
+  listed,
+  type Step,
+  step,
+} from './finding.ts'
+import { successorsOf } from './lost-disks.ts'
+import { reachSteps, unreachedOf } from './reach.ts'
+
+/** Members notice a loss at different moments. Their reports agree after this time. */
+const SETTLED_MS = 4000
+
+/** This node makes no links, so their absence says nothing about the others. */
+export function isUnlinked({ alarms }: NodeStatus): boolean {
+  return alarms.some(({ kind }) => kind === 'refused-copy' || kind === 'start-pending')
+}
+
+export function linkFindings(status: NodeStatus): Finding[] {
+  if (isUnlinked(status)) return []
+  const gone = status.members.filter((member) => isGone(status, member))
+  const waiting = successorsOf(gone, status.applicants ?? [])
+  const findings: Finding[] = []
+  const byDial = new Map<DialFailure | null, MemberStatus[]>()
+  const elsewhere: MemberStatus[] = []
+  for (const member of gone) {
+    const unreached = unreachedOf(status, member)
+    // The alarm `unreachable` says more.
+    if (unreached?.isRunning) continue
+    const applicant = waiting.get(member)
+    if (applicant !== undefined) {
+      // Without a leader the finding `no-quorum` names it.
+      if (status.leaderId !== null) findings.push(diskLostUnadmitted(member, applicant.nodeId))
+      continue
+    }
+    const heir = heirOf(status, member)
+    const dial = missingLink(status, { from: status, to: member })?.dial ?? null
+    if (heir !== undefined) findings.push(diskLost(member, heir))
+    else if (unreached !== undefined) elsewhere.push(member)
+    else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
+  }
+  for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))
+  if (elsewhere.length > 0) findings.push(behindRouters(status, elsewhere))
+  const alive = status.members.filter((member) => !gone.includes(member))
+  for (const [at, one] of alive.entries()) {
+    const others = alive.slice(0, at).filter((other) => areCut(status, one, other))
+    if (others.length > 0) findings.push(linkBroken(status, one, others))
+  }
+  return findings
+}
+
+/** Null: `from` has that link. Undefined: there is no report of `from`. */
+export function missingLink(
+  { reports = [] }: NodeStatus,
+  { from, to }: Readonly<Record<'from' | 'to', { readonly memberId: number | null }>>,
+): MissingLink | null | undefined {
+  const report = reports.find(({ memberId }) => memberId === from.memberId)
+  return report && (report.missingLinks.find(({ memberId }) => memberId === to.memberId) ?? null)
+}
+
+function isSettled(link: MissingLink | null | undefined): boolean {
+  return (link?.forMs ?? 0) >= SETTLED_MS
+}
+
+/** No member reaches it, as far as this node knows. */
+function isGone(status: NodeStatus, to: MemberStatus): boolean {
+  if (to.link !== 'down') return false
+  if (!isSettled(missingLink(status, { from: status, to }))) return true
+  return !status.members.some((from) => from !== to && missingLink(status, { from, to }) === null)
+}
+
+/** Each of the two that this node hears reports the link as missing. */
+function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boolean {
+  const heard = [
+    { from: one, to: other },
+    { from: other, to: one },
+  ].filter(({ from }) => from.link !== 'down')
+  return heard.length > 0 && heard.every((ends) => isSettled(missingLink(status, ends)))
+}
+
+/** A newer member in the place of one that is gone: the same node, started without its data. */
+function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | undefined {
+  return members.find(({ memberId, link, nodeId, name, url, role }) => {
+    if (memberId <= old.memberId || link === 'down') return false
+    // Two voters with one name are more likely two machines with one configuration.
+    if (role === 'voter' && old.role === 'voter') return false
+    return nodeId === old.nodeId || name === old.name || (url !== null && url === old.url)
+  })
+}
+
+function diskLost(old: MemberStatus, heir: MemberStatus): Finding {
+  const hasVote = old.role === 'voter'
+  const change = hasVote
+    ? `replace ${old.memberId} --with ${heir.memberId}`
+    : `remove ${old.memberId}`
+  return finding('disk-lost', {
+    members: [old.name],
+    problem:
+      `${old.name} seems to have lost its data. Member ${old.memberId} is gone, and a node with ` +
+      `its name or address has entered with an empty disk, as member ${heir.memberId}.` +
+      (hasVote ? ' The vote is still with the old member.' : ''),
+    steps: [
+      step(`If a volume on ${old.name} is only not mounted: stop the node, mount it, start it`),
+      step(
+        `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
+        `raft-p2p members ${change}`,
+      ),
+    ],
+  })
+}
+
+function diskLostUnadmitted({ name }: MemberStatus, nodeId: string): Finding {
+  return finding('disk-lost', {
+    members: [name],
+    problem: `${name} seems to have lost its data. A node with its name or address and an empty disk waits for admission.`,
+    steps: [
+      step(`If a volume on ${name} is only not mounted: stop the node, mount it, start it`),
+      step(
+        `If the data is gone, and \`raft-p2p key\` on ${name} prints this key`,
+        admitCommand(nodeId),
+      ),
+    ],
+  })
+}
+
+const CAUSES: Readonly<Record<DialFailure, string>> = {
+  refused: 'The machine answers, but no node listens on the port.',
+  silent: 'The port accepts connections, but the process does not answer: it hangs or is paused.',
+  unreachable: 'The machine does not answer: it is off, or the network to it is cut.',
+}
+
+function outOfReach(
+  status: NodeStatus,
+  gone: readonly MemberStatus[],
+  dial: DialFailure | null,
+): Finding {
+  const members = gone.map(({ name }) => name)
+  const names = listed(members)
+  const forMs = Math.min(...gone.map((to) => missingLink(status, { from: status, to })?.forMs ?? 0))
+  const time = forMs === 0 ? '' : ` for ${durationText(forMs)}`
+  const cause = dial === null ? '' : ` ${CAUSES[dial]}`
+  const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
+  const start = step(`On ${names}, start the node as before: same topic, flags and data`, JOIN)
+  if (dial === 'silent') {
+    const steps = [
+      step(`On ${names}, find the id of the process`, 'raft-p2p doctor'),
+      step('End it; no acknowledged write is lost', 'kill -9 <pid>'),
+      start,
+    ]
+    return finding('member-stuck', { members, problem, steps })
+  }
+  const check = step('If the node runs, check its network there', 'raft-p2p doctor')
+  const steps = [start, ...(dial === 'refused' ? [] : [check]), ...replacement(status, gone)]
+  return finding('member-down', { members, problem, steps })
+}
+
+/** A failed dial says nothing about a machine behind another router. */
+function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
+  const { name, network } = status
+  const down = outOfReach(status, gone, null)
+  const names = listed(down.members)
+  return {
+    ...down,
+    problem: `${down.problem} Either the node or its line is down, or no carrier passes the NAT between it and ${name}.`,
+    steps: [
+      step(
+        `On ${names}, see whether the node runs. If not, it says how to start it`,
+        'raft-p2p doctor',
+      ),
+      ...(network === undefined ? [] : reachSteps({ name, network })),
+      ...replacement(status, gone),
+    ],
+  }
+}
+
+/** None without a leader: then the members cannot be changed. */
+function replacement(status: NodeStatus, [first]: readonly MemberStatus[]): Step[] {
+  const { leaderId, members } = status
+  if (leaderId === null || first === undefined) return []
+  const id = idOf(status, first)
+  const ifGone = `If ${first.name} is gone for good`
+  if (first.role === 'learner') return [step(ifGone, `raft-p2p members remove ${id}`)]
+  const hasStandBy = members.some(({ role, link }) => role === 'learner' && link !== 'down')
+  const text = hasStandBy ? ifGone : `${ifGone}, let another machine join, and then`
+  return [step(text, `raft-p2p members replace ${id}`)]
+}
+
+function linkBroken(
+  status: NodeStatus,
+  one: MemberStatus,
+  others: readonly MemberStatus[],
+): Finding {
+  const ends = [...others, one]
+  const steps = [
+    step(
+      'Mend the firewall or the route, so that TCP passes both ways between ' +
+        listed(ends.map(({ name, url }) => url ?? name)),
+    ),
+  ]
+  // With a DHT on other machines, the members may be in different networks.
+  if (status.network?.outsideAddress != null) {
+    const text =
+      "If NAT routers are between them, forward a node's TCP port on one of the two, or add one reachable node that relays"
+    steps.unshift(step(text))
+  }
+  const hub = status.members.find(
+    (from) =>
+      from.role === 'voter' && ends.every((to) => missingLink(status, { from, to }) === null),
+  )
+  const leaderId = status.leaderId ?? leaderElsewhere(status)
+  const cutsLeader = ends.some(({ memberId }) => memberId === leaderId)
+  if (cutsLeader && hub !== undefined) {
+    const text = `For now let ${hub.name} lead, which reaches both sides. On ${hub.name}`
+    steps.unshift(step(text, `raft-p2p leader transfer ${idOf(status, hub)}`))
+  }
+  return finding('link-broken', {
+    members: ends.map(({ name }) => name),
+    problem:
+      `${one.name} has no link to ${listed(others.map(({ name }) => name))}, although these ` +
+      'nodes run. The network between them drops packets, in one direction or in both.' +
+      (cutsLeader ? ' A member without a link to the leader gets no writes.' : ''),
+    steps,
+  })
+}
+
+/** The leader that another member follows. */
+export function leaderElsewhere({ reports = [], memberId }: NodeStatus): number | null {
+  return reports.find((one) => one.memberId !== memberId && one.leaderId !== null)?.leaderId ?? null
+}

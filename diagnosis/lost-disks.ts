@@ -1,0 +1,74 @@
+/** Words and steps for members that have come back with empty disks. A node puts the same words into its alarms and errors. */
+import type { LostQuorum, MemberStatus } from '../protocol/status.ts'
+import { listed, type Step, step } from './finding.ts'
+
+type Node = Pick<MemberStatus, 'nodeId' | 'name' | 'url'>
+
+/** Pairs each member that is gone with the new node that has its key, its address or its name. Each new node is used once. */
+export function successorsOf<Old extends Node, New extends Node>(
+  gone: readonly Old[],
+  newcomers: readonly New[],
+): Map<Old, New> {
+  const successors = new Map<Old, New>()
+  const free = new Set(newcomers)
+  for (const field of ['nodeId', 'url', 'name'] as const) {
+    for (const old of gone.filter((one) => !successors.has(one) && one[field] !== null)) {
+      const successor = [...free].find((one) => one[field] === old[field])
+      if (successor === undefined) continue
+      successors.set(old, successor)
+      free.delete(successor)
+    }
+  }
+  return successors
+}
+
+/** Sentences about the voters that are not there, and the nodes that wait. */
+export function absenceText({ lostDisks, missing, waiting }: LostQuorum): string {
+  const lost =
+    lostDisks.length > 1
+      ? `${listed(lostDisks)} have lost their data: they run with empty disks, as new nodes without a vote.`
+      : `${listed(lostDisks)} has lost its data: it runs with an empty disk, as a new node without a vote.`
+  return [
+    lostDisks.length > 0 && lost,
+    missing.length > 0 && `Missing: ${listed(missing)}.`,
+    waiting.length > 0 && `${listed(waiting)} cannot be admitted without a quorum.`,
+  ]
+    .filter((sentence) => sentence !== false)
+    .join(' ')
+}
+
+/** Problem and remedy in one text. */
+export function lostQuorumText(lost: LostQuorum): string {
+  const remedy = lost.isFinal
+    ? `Unless the disks come back, stop all nodes and run \`raft-p2p recover\` on ${survivorText(lost)}.`
+    : `Bring ${listed(lost.missing)} back.`
+  return `The quorum is lost, so nothing can be written and no node admitted. ${absenceText(lost)} ${remedy}`
+}
+
+/** For a quorum that cannot come back. */
+export function recoverSteps(lost: LostQuorum): Step[] {
+  const { lostDisks, missing, survivor } = lost
+  const steps = [
+    step(
+      `If the volumes of ${listed(lostDisks)} are only not mounted: stop these nodes, mount them, and start the nodes. Nothing is lost then`,
+    ),
+    step(
+      `Otherwise stop all nodes, and make a new cluster on ${survivorText(lost)}. Writes that only the lost disks had are gone`,
+      'raft-p2p recover',
+    ),
+    step(
+      `Start ${survivor ?? 'that node'} as before, and there print an invitation`,
+      'raft-p2p invite',
+    ),
+    step('On each other machine', 'raft-p2p rejoin && raft-p2p join <invitation>'),
+  ]
+  if (missing.length === 0) return steps
+  return [
+    step(`If you can, bring ${listed(missing)} back first: the longest log may be there`),
+    ...steps,
+  ]
+}
+
+function survivorText({ survivor }: LostQuorum): string {
+  return survivor ?? 'the survivor with the longest log'
+}

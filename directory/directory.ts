@@ -1,0 +1,353 @@
+/**
+ * Where nodes keep their data: which directory a node takes, what lies in it besides identity and log, and how commands
+ * find the nodes of this machine. It must never hand out a directory that a live process holds.
+ */
+import { homedir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { isDraftName } from '../base/files/atomic-file.ts'
+import { decodeJson } from '../base/json.ts'
+import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
+import {
+  IDENTITY_FILE,
+  LOG_FOLDER,
+  RESEEDED_FOLDER,
+  RESEEDING_FOLDER,
+  readIdentity,
+} from '../node/storage/identity.ts'
+import { SNAPSHOT_FOLDER } from '../node/storage/snapshots/snapshot-folder.ts'
+import { StorageError } from '../node/storage/storage.ts'
+import type { Disk, HostDisk } from './disk.ts'
+import { acquireLock, type DirectoryLock, isLocked } from './lock.ts'
+
+/** In a slot's directory: its node has left the cluster for good. */
+const LEFT_FILE = 'left'
+/** With a host name: its node has left, and stays away (`join --stay-left`). */
+export const RETIRED_PREFIX = 'retired-'
+const TOPIC_FILE = 'topic'
+const ENDPOINT_FILE = 'endpoint.json'
+/** Names the folders of the program around the node, one a line. */
+const FOLDERS_FILE = 'folders'
+const ARCHIVE_PREFIX = 'archive-'
+export const APPLICATION_FOLDER = 'raft-p2p'
+export const DISCOVERY_DIGITS = 16
+/** Far more nodes of one topic than a machine can run. */
+const SLOTS_MAX = 1_000
+const SMALL_FILE_BYTES_MAX = 64 * 1024
+const NOTHING = new Uint8Array(0)
+
+export interface DataDirectory {
+  readonly path: string
+  readonly lock: DirectoryLock
+  /** The number of the slot, null for `--data`. */
+  readonly slot: number | null
+  /** True when a node that left was archived to make room. */
+  readonly archived: boolean
+  /** True when the node of this `--data` directory has left its cluster. The caller archives it before the next start. */
+  readonly left: boolean
+}
+
+const isEndpoint = objectOf({
+  url: (value): value is string => text(SMALL_FILE_BYTES_MAX)(value) && /^wss?:\/\//.test(value),
+  nodeKey: hex(64),
+  pid: integer(0),
+  adminToken: optional(text(SMALL_FILE_BYTES_MAX)),
+  /** Not written by 0.1.0. */
+  writeToken: optional(text(SMALL_FILE_BYTES_MAX)),
+  /** Tells containers apart that share a volume. Only on Linux, and not written by 0.1.0. */
+  pidNamespace: optional(text(SMALL_FILE_BYTES_MAX)),
+  /** SHA-256 in hex of the certificate it shows; none without TLS. */
+  fingerprint: optional(text(SMALL_FILE_BYTES_MAX)),
+})
+/** How commands reach a node that runs on this machine. */
+export type Endpoint = Checked<typeof isEndpoint>
+
+/** A data directory of this machine. */
+export interface NodeDirectory {
+  readonly path: string
+  /** The first 16 hex digits of the topic's discovery key; empty where only the path is known. */
+  readonly discovery: string
+  /** Null for a directory that `--data` has named. */
+  readonly slot: number | null
+  /** A process holds the directory now. */
+  readonly live: boolean
+  readonly left: boolean
+  /** Of the running node; null when none runs, or when it is not listening yet. */
+  readonly endpoint: Endpoint | null
+}
+
+/** The user's data folder; `RAFT_P2P_DATA_ROOT` wins. Slots lie in `<root>/raft-p2p/<discovery>/<n>`. */
+export function dataRoot(
+  env: Readonly<Record<string, string | undefined>> = process.env,
+  platform: string = process.platform,
+): string {
+  const own = env.RAFT_P2P_DATA_ROOT
+  if (own !== undefined && own !== '') return resolve(own)
+  const home = env.HOME !== undefined && env.HOME !== '' ? env.HOME : homedir()
+  if (platform === 'darwin') return join(home, 'Library', 'Application Support')
+  const xdg = env.XDG_DATA_HOME
+  // The XDG specification says to ignore a relative path.
+  return xdg?.startsWith('/') ? xdg : join(home, '.local', 'share')
+}
+
+/**
+ * Takes `data` when it is given (StorageError `locked` when a live process has it), else the lowest slot of the topic
+ * that no live process holds, so that a restart finds its old slot. `discoveryKey`: hex, at least 16 digits. `check` may refuse a
+ * directory before anything in it is touched.
+ */
+export async function takeDirectory(
+  disk: HostDisk,
+  wanted: { readonly data: string } | { readonly dataRoot: string; readonly discoveryKey: string },
+  check?: (path: string) => Promise<void>,
+): Promise<DataDirectory> {
+  if ('data' in wanted) {
+    const path = resolve(wanted.data)
+    if (disk.stat(path)?.kind === 'file') {
+      throw new StorageError('io', `${path} is a file, and no directory for data.`, { path })
+    }
+    makePlace(disk, path)
+    await check?.(path)
+    const lock = await lockAnew(disk, path)
+    return { path, lock, slot: null, archived: false, left: hasLeft(disk, path) }
+  }
+  const topicFolder = slotsFolder(wanted.dataRoot, wanted.discoveryKey)
+  for (let slot = 1; slot <= SLOTS_MAX; slot++) {
+    const path = `${topicFolder}/${slot}`
+    makePlace(disk, path)
+    // Example: n1 has left. After a reboot n2 and n3 must take slots 2 and 3, and not the blank slot 1.
+    if (disk.list(path).some((name) => name.startsWith(RETIRED_PREFIX))) continue
+    await check?.(path)
+    const lock = await acquireUnlessLocked(disk, path)
+    if (lock === null) continue
+    try {
+      const archived = hasLeft(disk, path)
+      if (archived) archive(disk, path)
+      return { path, lock, slot, archived, left: false }
+    } catch (failure) {
+      await lock.release()
+      throw failure
+    }
+  }
+  throw new StorageError('locked', `All ${SLOTS_MAX} slots in ${topicFolder} are in use.`, {
+    path: topicFolder,
+  })
+}
+
+function makePlace(disk: HostDisk, path: string): void {
+  try {
+    disk.makeDirectory(path)
+  } catch (failure) {
+    if (!(failure instanceof StorageError)) throw failure
+    const advice = 'Name a directory that this user may write to with --data DIR.'
+    throw new StorageError(failure.code, `${failure.message}. ${advice}`, { path, cause: failure })
+  }
+}
+
+/** The endpoint of a killed node would look live under the new lock, and lead its token to whoever has that port now. */
+async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
+  const lock = await acquireLock(disk, path)
+  try {
+    if (readEndpoint(disk, path) !== null) removeEndpoint(disk, path)
+    return lock
+  } catch (failure) {
+    await lock.release()
+    throw failure
+  }
+}
+
+async function acquireUnlessLocked(disk: HostDisk, path: string): Promise<DirectoryLock | null> {
+  try {
+    return await lockAnew(disk, path)
+  } catch (failure) {
+    if (failure instanceof StorageError && failure.code === 'locked') return null
+    throw failure
+  }
+}
+
+function slotsFolder(root: string, discoveryKey: string): string {
+  const digits = discoveryKey.slice(0, DISCOVERY_DIGITS)
+  if (!/^[0-9a-f]{16}$/.test(digits)) throw new Error('bug: a discovery key must be hex')
+  return join(resolve(root), APPLICATION_FOLDER, digits)
+}
+
+/** The slots of this machine, of one topic or of all, in order. Changes nothing. */
+export async function listSlots(
+  disk: HostDisk,
+  root: string,
+  discoveryKey?: string,
+): Promise<NodeDirectory[]> {
+  const folder = join(resolve(root), APPLICATION_FOLDER)
+  const wanted = discoveryKey?.slice(0, DISCOVERY_DIGITS)
+  const slots: NodeDirectory[] = []
+  for (const discovery of disk.list(folder)) {
+    if (!/^[0-9a-f]{16}$/.test(discovery) || (wanted ?? discovery) !== discovery) continue
+    const numbers = disk
+      .list(`${folder}/${discovery}`)
+      .filter((name) => /^[1-9]\d{0,5}$/.test(name))
+      .map(Number)
+      .sort((a, b) => a - b)
+    for (const slot of numbers) {
+      const path = `${folder}/${discovery}/${slot}`
+      slots.push(await directoryAt(disk, path, { discovery, slot }))
+    }
+  }
+  return slots
+}
+
+/** What a directory holds now. Changes nothing. */
+export async function directoryAt(
+  disk: HostDisk,
+  path: string,
+  place: { readonly discovery: string; readonly slot: number | null },
+): Promise<NodeDirectory> {
+  const live = await isLocked(disk, path)
+  const endpoint = live ? readEndpoint(disk, path) : null
+  return { path, ...place, live, left: hasLeft(disk, path), endpoint }
+}
+
+/** Called when the node's own removal is committed: its slot may be used blank from the next start on. */
+export function markLeft(disk: HostDisk, directory: string): void {
+  disk.replace(`${directory}/${LEFT_FILE}`, new TextEncoder().encode('left\n'))
+}
+
+/** Whether the node has left its cluster. Also true when the process was killed before it could write the mark. */
+export function hasLeft(disk: HostDisk, directory: string): boolean {
+  if (disk.stat(`${directory}/${LEFT_FILE}`) !== null) return true
+  try {
+    const identity = readIdentity(disk, directory)
+    return identity?.removed === true && identity.leaving
+  } catch (failure) {
+    // The start of the node reports a damaged identity.
+    if (failure instanceof StorageError) return false
+    throw failure
+  }
+}
+
+/** Whether the directory holds anything of a node: identity, mark of leaving, an unfinished `recover`, or log segments. */
+export function holdsNode(disk: HostDisk, directory: string): boolean {
+  const names = [IDENTITY_FILE, LEFT_FILE, RESEEDING_FOLDER, RESEEDED_FOLDER]
+  return (
+    names.some((name) => disk.stat(`${directory}/${name}`) !== null) ||
+    disk.list(`${directory}/${LOG_FOLDER}`).some((name) => /^\d{10}\.wal(\.tmp)?$/.test(name))
+  )
+}
+
+/** Names that may exist in the directory of a new node. */
+const HARMLESS = /^(lock|topic|endpoint\.json|archive-\d+|lost\+found)$/
+
+/** The names that a new node could mistake for its own, or destroy. `own`: files of the caller. */
+export function foreignNames(disk: HostDisk, directory: string, own: readonly string[]): string[] {
+  if (disk.stat(directory) === null) return []
+  return disk
+    .list(directory)
+    .filter((name) => !HARMLESS.test(name) && !isDraftName(name) && !own.includes(name))
+}
+
+/**
+ * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller holds the lock. The topic stays.
+ * After a crash in between, calling it again moves the rest, to the next n. Until then no node starts here, because the identity is
+ * bound and its log is gone. The mark of leaving moves last. `alongside`: the program's folders are archived too, and so are those of an
+ * interrupted `recover`, or its new cluster would move in later.
+ */
+export function archive(
+  disk: Disk,
+  directory: string,
+  alongside: readonly string[] = [
+    RESEEDING_FOLDER,
+    RESEEDED_FOLDER,
+    ...programFolders(disk, directory),
+    FOLDERS_FILE,
+  ],
+): string {
+  const path = `${directory}/${ARCHIVE_PREFIX}${lastArchive(disk, directory) + 1}`
+  disk.makeDirectory(path)
+  removeEndpoint(disk, directory)
+  for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, ...alongside, IDENTITY_FILE, LEFT_FILE]) {
+    if (disk.stat(`${directory}/${name}`) !== null) {
+      disk.rename(`${directory}/${name}`, `${path}/${name}`)
+    }
+  }
+  return path
+}
+
+/** 0 when there is none. */
+function lastArchive(disk: Disk, directory: string): number {
+  const numbers = disk
+    .list(directory)
+    .filter((name) => name.startsWith(ARCHIVE_PREFIX))
+    .map((name) => Number(name.slice(ARCHIVE_PREFIX.length)))
+    .filter((number) => Number.isSafeInteger(number))
+  return Math.max(0, ...numbers)
+}
+
+/** Whether a program may have a folder of this name in a data directory. The node's own files with a dot cannot clash. */
+export function isProgramFolder(name: unknown): name is string {
+  const own = [LOG_FOLDER, SNAPSHOT_FOLDER, RESEEDING_FOLDER, RESEEDED_FOLDER, 'restoring']
+  if (typeof name !== 'string' || !/^[a-z][a-z0-9-]{0,63}$/.test(name)) return false
+  return (
+    ![...own, LEFT_FILE, TOPIC_FILE, FOLDERS_FILE].includes(name) && !/^(archive|lock)\b/.test(name)
+  )
+}
+
+function programFolders(disk: Disk, directory: string): string[] {
+  const bytes = readSmall(disk, `${directory}/${FOLDERS_FILE}`) ?? NOTHING
+  return new TextDecoder().decode(bytes).split('\n').filter(isProgramFolder)
+}
+
+/**
+ * Creates the program's folders and records their names for `archive`; the caller holds the lock. What such a folder holds while the
+ * directory has no node belongs to an earlier one, whose `rejoin` did not know the folder: it joins that node's archive now.
+ */
+export function openProgramFolders(
+  disk: HostDisk,
+  directory: string,
+  names: readonly string[],
+): void {
+  const isBlank = !holdsNode(disk, directory)
+  const last = lastArchive(disk, directory)
+  for (const name of names) {
+    const folder = `${directory}/${name}`
+    if (isBlank && disk.list(folder).some((entry) => entry !== 'lost+found')) {
+      const isFree = last > 0 && disk.stat(`${directory}/${ARCHIVE_PREFIX}${last}/${name}`) === null
+      const path = `${directory}/${ARCHIVE_PREFIX}${isFree ? last : last + 1}`
+      disk.makeDirectory(path)
+      disk.rename(folder, `${path}/${name}`)
+    }
+    disk.makeDirectory(folder)
+  }
+  const known = programFolders(disk, directory)
+  if (names.every((name) => known.includes(name))) return
+  const lines = [...new Set([...known, ...names])].map((name) => `${name}\n`)
+  disk.replace(`${directory}/${FOLDERS_FILE}`, new TextEncoder().encode(lines.join('')))
+}
+
+/** The topic is a secret: mode 0600, and in no path name. */
+export function writeTopic(disk: HostDisk, directory: string, topic: string): void {
+  disk.replace(`${directory}/${TOPIC_FILE}`, new TextEncoder().encode(`${topic}\n`))
+}
+
+/** Null when there is none. */
+export function readTopic(disk: HostDisk, directory: string): string | null {
+  const bytes = readSmall(disk, `${directory}/${TOPIC_FILE}`)
+  return bytes === null ? null : new TextDecoder().decode(bytes).replace(/\n$/, '')
+}
+
+/** Written once the node listens, removed when it stops. Only the lock tells whether it still runs. */
+export function writeEndpoint(disk: HostDisk, directory: string, endpoint: Endpoint): void {
+  const bytes = new TextEncoder().encode(`${JSON.stringify(endpoint)}\n`)
+  disk.replace(`${directory}/${ENDPOINT_FILE}`, bytes)
+}
+
+/** Null when there is none, or none that can be read: commands then look for the node in other ways. */
+export function readEndpoint(disk: HostDisk, directory: string): Endpoint | null {
+  const value = decodeJson(readSmall(disk, `${directory}/${ENDPOINT_FILE}`) ?? NOTHING)
+  return isEndpoint(value) ? isEndpoint.pick(value) : null
+}
+
+export function removeEndpoint(disk: Disk, directory: string): void {
+  disk.remove(`${directory}/${ENDPOINT_FILE}`)
+}
+
+function readSmall(disk: Disk, path: string): Uint8Array | null {
+  const bytes = disk.read(path)
+  return bytes === null || bytes.length > SMALL_FILE_BYTES_MAX ? null : bytes
+}

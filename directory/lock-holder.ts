@@ -1,0 +1,77 @@
+/**
+ * Whether the holder of a lock lives although its socket refuses connections. macOS also refuses while the backlog is full, as that of a
+ * stopped process soon is. Linux lists every open socket; elsewhere the holder's process id decides. In doubt the holder lives.
+ */
+import { uptime } from 'node:os'
+import { basename, dirname } from 'node:path'
+import { decodeJsonObject } from '../base/json.ts'
+import type { HostDisk } from './disk.ts'
+
+/** `ps` and some file systems count whole seconds. */
+const CLOCK_SLACK_MS = 2000
+const PS_MS_MAX = 5000
+
+/** The kernel's list of unix sockets, with the path that each was bound to. Null where there is none. */
+export function socketTable(disk: HostDisk): string | null {
+  try {
+    const bytes = process.platform === 'linux' ? disk.read('/proc/net/unix') : null
+    return bytes === null ? null : new TextDecoder().decode(bytes)
+  } catch {
+    return null
+  }
+}
+
+/** `path`: an entry of a lock folder, named `<pid>-<random>.<kind>`; by 0.1.0 `<random>.sock`. */
+export async function holderLives(disk: HostDisk, path: string): Promise<boolean> {
+  const entry = disk.inode(path)
+  if (entry === null) return disk.stat(path) !== null
+  const table = socketTable(disk)
+  if (table !== null) return isListed(disk, table, path)
+  const pid = pidOf(disk, path)
+  if (pid === null || !processExists(pid)) return false
+  // After a kill or a reboot another process may have that id. It has started after the lock was made.
+  if (pid === process.pid) return performance.timeOrigin <= entry.modifiedMs
+  const startedMs = await startOf(pid)
+  return startedMs !== 'ended' && startedMs <= entry.modifiedMs + CLOCK_SLACK_MS
+}
+
+function isListed(disk: HostDisk, table: string, path: string): boolean {
+  const name = basename(path)
+  const line = table.split('\n').find((one) => one.endsWith(`/${name}`))
+  if (line === undefined) return false
+  // A copy of a running node's directory has a socket of the same name. The original was bound in `lock.<id>`, which is `lock` now.
+  const bound = line.slice(line.indexOf('/'))
+  const original = disk.inode(`${dirname(bound).replace(/\.\w+$/, '')}/${name}`)
+  return original === null || original.id === disk.inode(path)?.id
+}
+
+/** Null when the lock does not tell: a node of 0.1.0 writes its id only when it listens. */
+function pidOf(disk: HostDisk, path: string): number | null {
+  const named = /^(\d+)-/.exec(basename(path))?.[1]
+  if (named !== undefined) return Number(named)
+  const endpoint = disk.read(`${dirname(dirname(path))}/endpoint.json`)
+  const pid = endpoint === null ? null : decodeJsonObject(endpoint)?.pid
+  return typeof pid === 'number' && Number.isInteger(pid) && pid > 0 ? pid : null
+}
+
+/** Of any user. */
+export function processExists(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH'
+  }
+}
+
+/** By the wall clock, as the times of files are. Where `ps` does not tell, the earliest that it can be: the boot. */
+async function startOf(pid: number): Promise<number | 'ended'> {
+  const { spawnSync } = await import('node:child_process')
+  const { stdout } = spawnSync('/bin/ps', ['-o', 'state=', '-o', 'lstart=', '-p', String(pid)], {
+    env: { LC_ALL: 'C', TZ: 'UTC' },
+    encoding: 'utf8',
+    timeout: PS_MS_MAX,
+  })
+  const [, state, started] = /^\s*(\S+)\s+(.*\S)/.exec(stdout ?? '') ?? []
+  if (state?.startsWith('Z')) return 'ended'
+  return Date.parse(`${started} UTC`) || Date.now() - uptime() * 1000
+}

@@ -1,0 +1,230 @@
+/**
+ * One live process a data directory. Held by a listening unix socket, because a socket dies with its process, however that
+ * ends, works on Node, Bun and Deno, and between containers that share a volume on one kernel (not over NFS). It must
+ * never be taken from a process that lives.
+ *
+ * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A starter listens in a directory `lock.<id>`, and
+ * renames that directory onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of
+ * many starters wins. A dead socket in `lock` is removed first, *by its own name*: a starter that has looked and then
+ * slept removes nothing that came since. With one fixed name that remove could hit the next holder's socket.
+ *
+ * On macOS a refused connection does not prove a death (lock-holder.ts), but 0.1.0 believes so and removes the socket. There a guard,
+ * `<pid>-<id>.held`, lies beside the socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
+ */
+import { randomBytes } from 'node:crypto'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { basename, dirname, resolve } from 'node:path'
+import { StorageError } from '../node/storage/storage.ts'
+import type { HostDisk } from './disk.ts'
+import { holderLives, socketTable } from './lock-holder.ts'
+import { type LockSocket, listenAt } from './lock-socket.ts'
+
+const LOCK_FOLDER = 'lock'
+const SOCKET = '.sock'
+const GUARD = '.held'
+/** sun_path holds 108 bytes on Linux, 104 on macOS. Node cuts a longer one silently, Deno throws. */
+const SOCKET_PATH_BYTES_MAX = 100
+/** In each lost round another process took the lock. This many in a row have another cause. */
+const ROUNDS_MAX = 1_000
+
+export interface DirectoryLock {
+  readonly directory: string
+  /** Idempotent. A process that just ends releases it too. */
+  release(): Promise<void>
+}
+
+interface Candidate {
+  readonly folder: string
+  /** Of the socket and the guard, without their endings. */
+  readonly name: string
+  readonly server: LockSocket
+}
+
+/** Throws StorageError `locked` when a live process holds the directory, which must exist. */
+export async function acquireLock(disk: HostDisk, directory: string): Promise<DirectoryLock> {
+  const place = resolve(directory)
+  const lock = `${place}/${LOCK_FOLDER}`
+  let candidate: Candidate | null = null
+  try {
+    for (let round = 0; round < ROUNDS_MAX; round++) {
+      if (await clearDead(disk, lock)) throw locked(place)
+      candidate ??= await makeCandidate(disk, place)
+      const moved =
+        candidate === null ? 'vanished' : disk.moveOntoEmpty(`${place}/${candidate.folder}`, lock)
+      if (moved === 'moved' && candidate !== null) {
+        const held = holding(disk, place, candidate)
+        candidate = null
+        await removeStrays(disk, place)
+        return held
+      }
+      if (moved === 'vanished' && candidate !== null) {
+        await candidate.server.close()
+        candidate = null
+      }
+    }
+    throw new StorageError('io', `Could not lock ${place}: other processes keep moving its lock.`, {
+      path: lock,
+    })
+  } finally {
+    if (candidate !== null) {
+      disk.remove(`${place}/${candidate.folder}`)
+      await candidate.server.close()
+    }
+  }
+}
+
+/** Whether a live process holds the directory. Changes nothing. */
+export async function isLocked(disk: HostDisk, directory: string): Promise<boolean> {
+  const lock = `${resolve(directory)}/${LOCK_FOLDER}`
+  for (const name of entries(disk, lock)) {
+    if ((await probe(disk, `${lock}/${name}`)) === 'live') return true
+  }
+  return false
+}
+
+function locked(place: string): StorageError {
+  return new StorageError(
+    'locked',
+    `Another live process uses the data directory ${place}. Stop it first (\`raft-p2p stop\`), or name another directory ` +
+      'with --data.',
+    { path: place },
+  )
+}
+
+function holding(disk: HostDisk, place: string, candidate: Candidate): DirectoryLock {
+  let release: Promise<void> | null = null
+  return {
+    directory: place,
+    release() {
+      release ??= (async () => {
+        const path = `${place}/${LOCK_FOLDER}/${candidate.name}`
+        removeEntry(disk, path + GUARD)
+        removeEntry(disk, path + SOCKET)
+        await candidate.server.close()
+      })()
+      return release
+    },
+  }
+}
+
+/** True when a live holder is there; otherwise the sockets of dead ones are gone. */
+async function clearDead(disk: HostDisk, lock: string): Promise<boolean> {
+  for (const name of entries(disk, lock)) {
+    const path = `${lock}/${name}`
+    const state = await probe(disk, path)
+    if (state === 'live') return true
+    if (state === 'dead') removeEntry(disk, path)
+  }
+  return false
+}
+
+/** Sockets first: they answer without a look at the process. */
+function entries(disk: HostDisk, folder: string): string[] {
+  const names = disk.list(folder)
+  return [SOCKET, GUARD].flatMap((kind) => names.filter((name) => name.endsWith(kind)))
+}
+
+function removeEntry(disk: HostDisk, path: string): void {
+  if (path.endsWith(SOCKET)) disk.unlink(path)
+  else if (disk.stat(path) !== null) disk.remove(path)
+}
+
+/** Null when another process removed the directory before the socket was in it. */
+async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate | null> {
+  const id = randomBytes(8).toString('hex')
+  const folder = `${LOCK_FOLDER}.${id}`
+  // As long as the id: a longer path would need the folder for temporary files sooner.
+  const name = `${process.pid}-${id}`.slice(0, id.length)
+  try {
+    disk.makeEphemeralDirectory(`${place}/${folder}`)
+  } catch (error) {
+    if ((error as StorageError).code !== 'disk-full') throw error
+    // The empty `lock` of the last holder takes as much room as the new folder.
+    disk.removeIfEmpty(`${place}/${LOCK_FOLDER}`)
+    disk.makeEphemeralDirectory(`${place}/${folder}`)
+  }
+  const server = await listenIn(disk, `${place}/${folder}/${name}`).catch((error: Error) => error)
+  if ('close' in server) return { folder, name, server }
+  const failure = server
+  // The code is no help here: libuv calls a missing directory EACCES.
+  if (disk.stat(`${place}/${folder}`) === null) return null
+  disk.remove(`${place}/${folder}`)
+  throw new StorageError('io', `Could not make the lock in ${place}: ${failure.message}`, {
+    path: `${place}/${folder}`,
+    cause: failure,
+  })
+}
+
+function listenIn(disk: HostDisk, path: string): Promise<LockSocket> {
+  return withShortPath(disk, path + SOCKET, (short) => {
+    if (socketTable(disk) === null) disk.makeEphemeralDirectory(path + GUARD)
+    return listenAt(short)
+  })
+}
+
+/** `dead`: its holder has ended. `gone`: the socket does not exist. Every unclear case counts as live, such as a socket of another user. */
+async function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> {
+  const answer = path.endsWith(SOCKET) ? await knock(disk, path) : 'refused'
+  if (answer !== 'refused') return answer
+  return (await holderLives(disk, path)) ? 'live' : 'dead'
+}
+
+function knock(disk: HostDisk, path: string): Promise<'live' | 'refused' | 'gone'> {
+  return withShortPath(
+    disk,
+    path,
+    (short) =>
+      new Promise((settle) => {
+        const connection = connect(short)
+        connection.once('connect', () => {
+          connection.destroy()
+          settle('live')
+        })
+        connection.on('error', (failure: NodeJS.ErrnoException) => {
+          if (failure.code === 'ECONNREFUSED') settle('refused')
+          else settle(failure.code === 'ENOENT' ? 'gone' : 'live')
+        })
+      }),
+  )
+}
+
+/**
+ * Calls `work` with a path to the same file that fits into a socket address: for a deep directory through a symlink in
+ * the folder for temporary files, which is removed afterwards. The socket itself is in the data directory either way, so that every
+ * process that shares the directory finds it.
+ */
+async function withShortPath<T>(
+  disk: HostDisk,
+  path: string,
+  work: (path: string) => Promise<T>,
+): Promise<T> {
+  if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return work(path)
+  const name = `rp2p-${randomBytes(8).toString('hex')}`
+  const socketBytes = Buffer.byteLength(`/${name}/${basename(path)}`)
+  const fits = Buffer.byteLength(tmpdir()) + socketBytes <= SOCKET_PATH_BYTES_MAX
+  const link = `${fits ? tmpdir() : '/tmp'}/${name}`
+  disk.makeSymlink(dirname(path), link)
+  try {
+    return await work(`${link}/${basename(path)}`)
+  } finally {
+    disk.unlink(link)
+  }
+}
+
+/** Removes the files of killed starters. A starter that still lives fails to rename, and tries again. */
+async function removeStrays(disk: HostDisk, place: string): Promise<void> {
+  for (const name of disk.list(place)) {
+    if (!name.startsWith(`${LOCK_FOLDER}.`)) continue
+    const states: string[] = []
+    for (const socket of entries(disk, `${place}/${name}`)) {
+      states.push(await probe(disk, `${place}/${name}/${socket}`))
+    }
+    try {
+      if (!states.includes('live')) disk.remove(`${place}/${name}`)
+    } catch (error) {
+      // A live starter has bound its socket meanwhile, and removes its folder itself.
+      if (!(error instanceof StorageError)) throw error
+    }
+  }
+}

@@ -1,0 +1,432 @@
+/**
+ * The disk of the machine: the only file of the project's node that imports node:fs. It must never report a write as
+ * durable that fdatasync has not confirmed, and never retry a failed sync (the kernel may have dropped the dirty pages).
+ */
+import fs from 'node:fs'
+import path from 'node:path'
+import { Draft } from '../base/files/atomic-file.ts'
+import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
+import { StorageError } from '../node/storage/storage.ts'
+import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
+
+/** Zeros are written and synced in pieces of this size, so that the saves of the log get their turn between them. */
+const ZERO_CHUNK_BYTES = 1 << 20
+const FILE_MODE = 0o600
+const DIRECTORY_MODE = 0o700
+/** How long to wait for a free file descriptor. Until then the log behaves as on a slow disk. */
+const DESCRIPTOR_MS_MAX = 60_000
+const DESCRIPTOR_PAUSE_MS = 50
+const { O_CREAT, O_DSYNC, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants
+/**
+ * On Linux a write to such a file is durable when it ends, as after an fdatasync, and costs a thread of the pool and this one a wake-up
+ * less. On macOS the flag leaves the bytes in the cache of the drive.
+ */
+const DURABLE_WRITES = process.platform === 'linux' ? O_DSYNC : 0
+
+type Cause = NodeJS.ErrnoException
+// A call that succeeds hands over null on Node and Bun, undefined on Deno: callbacks here ask only whether it is an error.
+
+export const nodeDisk: HostDisk = {
+  stat(target): FileStat | null {
+    return guarded('stat', target, () => {
+      const found = fs.statSync(target, { throwIfNoEntry: false })
+      if (found === undefined) return null
+      const kind = found.isFile() ? 'file' : found.isDirectory() ? 'directory' : 'other'
+      return { kind, sizeBytes: found.size }
+    })
+  },
+
+  read(target) {
+    return guarded('read', target, () => unlessMissing(() => fs.readFileSync(target), null))
+  },
+
+  readPart(target, position, length) {
+    return guarded('read', target, () => {
+      if (!fs.existsSync(target)) return null
+      const fd = fs.openSync(target, 'r')
+      try {
+        const bytes = new Uint8Array(length)
+        let end = 0
+        for (let count = -1; count !== 0 && end < length; end += count) {
+          count = fs.readSync(fd, bytes, end, length - end, position + end)
+        }
+        return bytes.subarray(0, end)
+      } finally {
+        fs.closeSync(fd)
+      }
+    })
+  },
+
+  list(target) {
+    return guarded('list', target, () => unlessMissing(() => fs.readdirSync(target).sort(), []))
+  },
+
+  makeDirectory(target) {
+    // Each new directory is durable only when its parent has been synced.
+    const made = (directory: string) => syncDirectory(path.dirname(directory))
+    guarded('make directory', target, () => makeOwnedDirectory(path.resolve(target), made))
+  },
+
+  syncDirectory(target) {
+    syncDirectory(target)
+  },
+
+  replace(target, bytes) {
+    const draft = guarded('create', target, () => new Draft(target))
+    try {
+      guarded('write', target, () => draft.write(bytes))
+      draft.commit()
+    } catch (cause) {
+      if (cause instanceof StorageError) throw cause
+      throw storageError((cause as Cause).syscall ?? 'fsync', target, cause as Cause)
+    } finally {
+      draft.discard()
+    }
+  },
+
+  overwrite(target, position, bytes) {
+    const fd = guarded('open', target, () => fs.openSync(target, 'r+'))
+    try {
+      guarded('write', target, () => writeAllSync(fd, bytes, position))
+      guarded('fdatasync', target, () => fs.fdatasyncSync(fd))
+    } finally {
+      fs.closeSync(fd)
+    }
+  },
+
+  rename(from, to) {
+    guarded('rename', from, () => fs.renameSync(from, to))
+    syncDirectory(path.dirname(to))
+    if (path.dirname(from) !== path.dirname(to)) syncDirectory(path.dirname(from))
+  },
+
+  remove(target) {
+    if (!fs.existsSync(path.dirname(target))) return
+    guarded('remove', target, () => fs.rmSync(target, { recursive: true, force: true }))
+    syncDirectory(path.dirname(target))
+  },
+
+  allocate(target, head, sizeBytes, done, mayFill = () => true) {
+    allocate(target, { head, sizeBytes, mayFill }, done)
+  },
+
+  open(target) {
+    return openFile(
+      guarded('open', target, () => fs.openSync(target, O_RDWR | DURABLE_WRITES)),
+      target,
+    )
+  },
+
+  reader(target) {
+    return openReader(
+      guarded('open', target, () => fs.openSync(target, 'r')),
+      target,
+    )
+  },
+
+  move(from, to, done) {
+    fs.rename(from, to, (failure) => {
+      if (failure) return done(storageError('rename', from, failure))
+      syncDirectoryLater(path.dirname(to), done)
+    })
+  },
+
+  discard(target, done) {
+    fs.unlink(target, (failure) => {
+      if (failure && failure.code !== 'ENOENT') return done(storageError('remove', target, failure))
+      syncDirectoryLater(path.dirname(target), done)
+    })
+  },
+
+  soon(callback) {
+    setImmediate(callback)
+  },
+
+  makeEphemeralDirectory(target) {
+    guarded('make directory', target, () => fs.mkdirSync(target, { mode: DIRECTORY_MODE }))
+    guarded('chown', target, () => unlessMissing(() => inheritOwner(target), undefined))
+  },
+
+  moveOntoEmpty(from, to) {
+    return guarded('rename', from, () => {
+      try {
+        fs.renameSync(from, to)
+        return 'moved'
+      } catch (cause) {
+        const code = (cause as Cause).code
+        if (code === 'ENOTEMPTY' || code === 'EEXIST') return 'occupied'
+        if (code === 'ENOENT') return 'vanished'
+        throw cause
+      }
+    })
+  },
+
+  unlink(target) {
+    guarded('unlink', target, () => unlessMissing(() => fs.unlinkSync(target), undefined))
+  },
+
+  removeIfEmpty(target) {
+    guarded('remove', target, () => {
+      try {
+        fs.rmdirSync(target)
+      } catch (cause) {
+        if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes((cause as Cause).code ?? '')) throw cause
+      }
+    })
+  },
+
+  makeSymlink(pointsTo, target) {
+    guarded('symlink', target, () => fs.symlinkSync(pointsTo, target))
+  },
+
+  inode(target) {
+    try {
+      const { dev, ino, mtimeMs } = fs.statSync(target)
+      return { id: `${dev}:${ino}`, modifiedMs: mtimeMs }
+    } catch {
+      return null
+    }
+  },
+}
+
+/** What this user may still write to the disk of `target`. Null when the system does not tell. */
+export async function freeBytesAt(target: string): Promise<number | null> {
+  try {
+    const { bavail, bsize } = await fs.promises.statfs(target)
+    // Some network file systems claim 8 EiB.
+    return bavail >= 0 && bsize > 0 ? Math.min(bavail * bsize, Number.MAX_SAFE_INTEGER) : null
+  } catch {
+    return null
+  }
+}
+
+function openFile(fd: number, target: string): DiskFile {
+  return {
+    path: target,
+    write(buffers, position, done) {
+      writeDurably({ fd, target }, buffers, position, done)
+    },
+    close(done) {
+      fs.close(fd, () => done())
+    },
+  }
+}
+
+/** Closes the file after the last read: a descriptor that is closed during a read may be reused for another file. */
+function openReader(fd: number, target: string): DiskReader {
+  let isOpen = true
+  let reading = 0
+  const ended = () => {
+    reading--
+    if (!isOpen && reading === 0) fs.close(fd, () => {})
+  }
+  return {
+    read(position, length, done, into) {
+      if (!isOpen) throw new Error('bug: read after close')
+      reading++
+      const fits = into !== undefined && into.length >= length
+      const bytes = fits ? into.subarray(0, length) : new Uint8Array(length)
+      readAll(fd, bytes, 0, position, (failure, end) => {
+        ended()
+        if (failure) done(storageError('read', target, failure), null)
+        else done(null, bytes.subarray(0, end))
+      })
+    },
+    close() {
+      if (!isOpen) return
+      isOpen = false
+      if (reading === 0) fs.close(fd, () => {})
+    },
+  }
+}
+
+function readAll(
+  fd: number,
+  bytes: Uint8Array,
+  from: number,
+  position: number,
+  done: (failure: Cause | null, end: number) => void,
+): void {
+  fs.read(fd, bytes, from, bytes.length - from, position + from, (failure, count) => {
+    if (failure) return done(failure, from)
+    const end = from + count
+    if (count === 0 || end === bytes.length) return done(null, end)
+    readAll(fd, bytes, end, position, done)
+  })
+}
+
+interface Content {
+  readonly head: Uint8Array
+  readonly sizeBytes: number
+  readonly mayFill: () => boolean
+}
+
+function allocate(
+  target: string,
+  content: Content,
+  done: (error: StorageError | null, file: DiskFile | null) => void,
+): void {
+  const temporary = `${target}.tmp`
+  openLater(temporary, O_CREAT | O_TRUNC | O_WRONLY | DURABLE_WRITES, (openFailure, fd) => {
+    if (openFailure) return done(storageError('create', temporary, openFailure), null)
+    const give = (error: StorageError) => {
+      fs.close(fd, () => fs.unlink(temporary, () => done(error, null)))
+    }
+    try {
+      inheritOwner(temporary, fd)
+    } catch (cause) {
+      return give(storageError('chown', temporary, cause as Cause))
+    }
+    fillWithZeros(fd, temporary, content, (fillFailure) => {
+      if (fillFailure !== null) return give(fillFailure)
+      fs.fsync(fd, (syncFailure) => {
+        if (syncFailure) return give(storageError('fsync', temporary, syncFailure))
+        fs.rename(temporary, target, (renameFailure) => {
+          if (renameFailure) return give(storageError('rename', target, renameFailure))
+          syncDirectoryLater(path.dirname(target), (failure) => {
+            if (failure) return fs.close(fd, () => done(failure, null))
+            done(null, openFile(fd, target))
+          })
+        })
+      })
+    })
+  })
+}
+
+/** Waits for a descriptor when the process or the machine has none left: nothing was written yet, so that trying again is safe. */
+function openLater(
+  target: string,
+  flags: number,
+  done: (failure: Cause | null, fd: number) => void,
+): void {
+  const endMs = performance.now() + DESCRIPTOR_MS_MAX
+  const attempt = (): void => {
+    fs.open(target, flags, FILE_MODE, (failure, fd) => {
+      const isExhausted = failure?.code === 'EMFILE' || failure?.code === 'ENFILE'
+      if (isExhausted && performance.now() < endMs) setTimeout(attempt, DESCRIPTOR_PAUSE_MS)
+      else done(failure, fd)
+    })
+  }
+  attempt()
+}
+
+function fillWithZeros(
+  fd: number,
+  target: string,
+  { head, sizeBytes, mayFill }: Content,
+  done: (error: StorageError | null) => void,
+): void {
+  const resized = (failure: Cause | null): void =>
+    done(failure ? storageError('resize', target, failure) : null)
+  const zeros = new Uint8Array(ZERO_CHUNK_BYTES)
+  const step = (position: number, chunk: Uint8Array) => {
+    writeDurably({ fd, target }, [chunk], position, (error) => {
+      if (error !== null) return done(error)
+      const next = position + chunk.length
+      if (next >= sizeBytes) return done(null)
+      if (!mayFill()) return fs.ftruncate(fd, sizeBytes, resized)
+      step(next, zeros.subarray(0, Math.min(ZERO_CHUNK_BYTES, sizeBytes - next)))
+    })
+  }
+  step(0, head)
+}
+
+/** To a file that was opened with DURABLE_WRITES. */
+function writeDurably(
+  { fd, target }: { readonly fd: number; readonly target: string },
+  buffers: readonly Uint8Array[],
+  position: number,
+  done: (error: StorageError | null) => void,
+): void {
+  writeAll(fd, buffers, position, (failure) => {
+    if (failure) return done(storageError('write', target, failure))
+    if (DURABLE_WRITES !== 0) return done(null)
+    fs.fdatasync(fd, (cause) => done(cause ? storageError('fdatasync', target, cause) : null))
+  })
+}
+
+/** A write may be short; the rest is tried again, and it is the second try that names the reason (ENOSPC, say). */
+function writeAll(
+  fd: number,
+  buffers: readonly Uint8Array[],
+  position: number,
+  done: (failure: Cause | null) => void,
+): void {
+  const written = (failure: Cause | null, count: number) => {
+    if (failure) return done(failure)
+    const rest = without(buffers, count)
+    if (rest.length === 0) return done(null)
+    writeAll(fd, rest, position + count, done)
+  }
+  const [first] = buffers
+  if (first === undefined) setImmediate(done, null)
+  else if (buffers.length === 1) fs.write(fd, first, 0, first.length, position, written)
+  else fs.writev(fd, buffers, position, written)
+}
+
+function without(buffers: readonly Uint8Array[], count: number): Uint8Array[] {
+  const rest: Uint8Array[] = []
+  let skip = count
+  for (const buffer of buffers) {
+    const taken = Math.min(skip, buffer.length)
+    skip -= taken
+    if (taken < buffer.length) rest.push(buffer.subarray(taken))
+  }
+  return rest
+}
+
+function writeAllSync(fd: number, bytes: Uint8Array, position: number): void {
+  let at = 0
+  while (at < bytes.length) at += fs.writeSync(fd, bytes, at, bytes.length - at, position + at)
+}
+
+function syncDirectory(target: string): void {
+  const fd = guarded('open', target, () => fs.openSync(target, 'r'))
+  try {
+    guarded('fsync', target, () => fs.fsyncSync(fd))
+  } finally {
+    fs.closeSync(fd)
+  }
+}
+
+function syncDirectoryLater(target: string, done: (error: StorageError | null) => void): void {
+  openLater(target, O_RDONLY, (openFailure, fd) => {
+    if (openFailure) return done(storageError('open', target, openFailure))
+    fs.fsync(fd, (failure) => {
+      fs.close(fd, () => done(failure ? storageError('fsync', target, failure) : null))
+    })
+  })
+}
+
+function guarded<T>(call: string, target: string, work: () => T): T {
+  try {
+    return work()
+  } catch (cause) {
+    throw cause instanceof StorageError ? cause : storageError(call, target, cause as Cause)
+  }
+}
+
+function unlessMissing<T>(work: () => T, missing: T): T {
+  try {
+    return work()
+  } catch (cause) {
+    if ((cause as Cause).code === 'ENOENT') return missing
+    throw cause
+  }
+}
+
+/** After a sync that failed it is unknown what is on the disk, even if there was no room. */
+function storageError(call: string, target: string, cause: Cause): StorageError {
+  const isFull = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
+  const place = { path: target, cause }
+  if (isFull && call !== 'fsync' && call !== 'fdatasync') {
+    return new StorageError(
+      'disk-full',
+      `No room on the disk for ${target} (${cause.code}).`,
+      place,
+    )
+  }
+  const advice = cause.code === 'EACCES' ? ownerAdvice(target) : null
+  const what = `Could not ${call} ${target}: ${cause.message}`
+  return new StorageError('io', advice === null ? what : `${what}. ${advice}`, place)
+}

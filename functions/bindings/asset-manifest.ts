@@ -1,0 +1,44 @@
+/** The list of a version's static assets, which `deploy` stores as a blob. */
+import { decodeJsonObject } from '../../base/json.ts'
+import type { BlobId } from '../store/blobs.ts'
+
+export interface AssetFile extends BlobId {
+  /** Null: the extension is unknown. */
+  readonly contentType: string | null
+}
+
+/** A line of `_redirects`. Status 200 serves `to` without a redirect. */
+export interface RedirectRule {
+  readonly pattern: string
+  readonly to: string
+  readonly status: number
+}
+
+/** A block of `_headers`. */
+export interface HeaderRule {
+  readonly pattern: string
+  readonly set: [name: string, value: string][]
+  readonly unset: string[]
+}
+
+export interface Manifest {
+  /** By path, such as `/docs/index.html`. */
+  readonly files: Readonly<Record<string, AssetFile>>
+  readonly redirects: readonly RedirectRule[]
+  readonly headers: readonly HeaderRule[]
+}
+
+/** The bytes have the hash that an administrator has signed. */
+export function manifestIn(bytes: Uint8Array): Manifest {
+  return decodeJsonObject(bytes) as unknown as Manifest
+}
+
+/** `*` matches anything and is named `splat`; `:name` matches a segment of the path or a label of the host. */
+export function expressionOf(pattern: string): RegExp {
+  const pathAt = pattern.startsWith('https://') ? pattern.indexOf('/', 'https://'.length) : 0
+  const source = pattern.replaceAll(/:([A-Za-z]\w*)|\W/g, (part, name: string, at: number) => {
+    if (name) return `(?<${name}>${at < pathAt ? '[^/.]' : '[^/]'}+)`
+    return part === '*' ? '(?<splat>.*)' : `\\${part}`
+  })
+  return new RegExp(`^${source}$`)
+}

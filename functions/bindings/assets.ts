@@ -1,0 +1,171 @@
+/** Serves a version's static assets as Cloudflare does: before the function's `fetch`, and through its binding. */
+import type { BlobId } from '../store/blobs.ts'
+import type { Assets } from '../store/record.ts'
+import { type AssetFile, expressionOf, type Manifest, manifestIn } from './asset-manifest.ts'
+import { assetAt, fallbackAt } from './asset-paths.ts'
+
+type LoadBlob = (id: BlobId) => Promise<Uint8Array>
+/** The rules whose pattern matches, each with a function that fills in its placeholders. */
+type Matcher<Rule> = (url: URL) => { rule: Rule; fill: (text: string) => string }[]
+
+interface Site {
+  readonly files: Manifest['files']
+  readonly redirects: Matcher<Manifest['redirects'][number]>
+  readonly headers: Matcher<Manifest['headers'][number]>
+}
+
+const CACHE_BYTES_MAX = 32 * 1024 * 1024
+/** What an entry of the cache costs besides its bytes. */
+const ENTRY_BYTES = 512
+
+export class StaticAssets {
+  readonly #options: Assets
+  readonly #load: LoadBlob
+  #site: Site | null = null
+  /** By hash, the least recently used first. */
+  readonly #cache = new Map<string, { bytes: Promise<Uint8Array>; sizeBytes: number }>()
+  #cachedBytes = 0
+  readonly #toAssets: readonly RegExp[]
+  readonly #toApp: readonly RegExp[]
+
+  constructor(options: Assets, load: LoadBlob) {
+    this.#options = options
+    this.#load = load
+    const rules = typeof options.runWorkerFirst === 'boolean' ? [] : options.runWorkerFirst
+    this.#toAssets = rules.filter((rule) => rule[0] === '!').map((rule) => globOf(rule.slice(1)))
+    this.#toApp = rules.filter((rule) => rule[0] !== '!').map(globOf)
+  }
+
+  async route(request: Request, app: () => Response | Promise<Response>): Promise<Response> {
+    const { runWorkerFirst, navigationPrefersAssets } = this.#options
+    if (runWorkerFirst === true) return app()
+    const url = new URL(request.url)
+    if (this.#toAssets.some((rule) => rule.test(url.pathname))) return this.fetch(request)
+    if (this.#toApp.some((rule) => rule.test(url.pathname))) return app()
+    const isNavigation = request.headers.get('sec-fetch-mode') === 'navigate'
+    const mayFallBack = runWorkerFirst !== false || (navigationPrefersAssets && isNavigation)
+    const response = await this.#answer(request, url, mayFallBack)
+    return response === null ? app() : this.#withHeaders(response, url)
+  }
+
+  async fetch(request: Request): Promise<Response> {
+    const url = new URL(request.url)
+    return this.#withHeaders((await this.#answer(request, url, true)) ?? empty(404), url)
+  }
+
+  /** Null: no asset and no redirect is at this URL. */
+  async #answer(request: Request, url: URL, mayFallBack: boolean): Promise<Response | null> {
+    this.#site ??= await this.#loadSite()
+    const { files, redirects } = this.#site
+    let { pathname } = url
+    const [matched] = redirects(url)
+    if (matched !== undefined) {
+      const { rule, fill } = matched
+      // A splat must not turn a path into another site's address, such as //example.com.
+      const to = rule.to[0] === '/' ? fill(rule.to).replaceAll(/[/\\]+/g, '/') : fill(rule.to)
+      const target = new URL(to, url)
+      target.search ||= url.search
+      const location = target.href.slice(rule.to[0] === '/' ? target.origin.length : 0)
+      if (rule.status !== 200) return empty(rule.status, { location })
+      pathname = target.pathname
+    }
+    const path = eachSegment(pathname, decodeURIComponent).replaceAll(/\/+/g, '/')
+    const exists = (file: string): boolean => Object.hasOwn(files, file)
+    const found =
+      assetAt(path, this.#options.htmlHandling, exists) ??
+      (mayFallBack || matched ? fallbackAt(path, this.#options.notFoundHandling, exists) : null)
+    if (found === null) return matched === undefined ? null : empty(404)
+    if (request.method !== 'GET' && request.method !== 'HEAD') return empty(405)
+    const canonical = eachSegment('redirect' in found ? found.redirect : path, encodeURIComponent)
+    if ('redirect' in found || canonical !== pathname) {
+      return empty(307, { location: canonical + url.search })
+    }
+    return this.#file(request, files[found.file] as AssetFile, found.status)
+  }
+
+  async #file(request: Request, file: AssetFile, status: number): Promise<Response> {
+    const etag = `"${file.hash.slice(0, 32)}"`
+    const headers: Record<string, string> = { etag }
+    if (file.contentType !== null) headers['content-type'] = file.contentType
+    if (!request.headers.has('authorization') && !request.headers.has('range')) {
+      headers['cache-control'] = 'public, max-age=0, must-revalidate'
+    }
+    if (request.headers.get('if-none-match')?.includes(etag)) return empty(304, headers)
+    if (request.method === 'HEAD') {
+      return empty(status, { ...headers, 'content-length': `${file.sizeBytes}` })
+    }
+    return new Response((await this.#bytesOf(file)) as Uint8Array<ArrayBuffer>, { status, headers })
+  }
+
+  #withHeaders(response: Response, url: URL): Response {
+    const seen = new Set<string>()
+    for (const { rule, fill } of this.#site?.headers(url) ?? []) {
+      for (const name of rule.unset) response.headers.delete(name)
+      for (const [name, value] of rule.set) {
+        response.headers[seen.has(name) ? 'append' : 'set'](name, fill(value))
+        seen.add(name)
+      }
+    }
+    return response
+  }
+
+  async #loadSite(): Promise<Site> {
+    const { files, redirects, headers } = manifestIn(await this.#bytesOf(this.#options.manifest))
+    return { files, redirects: matcherOf(redirects), headers: matcherOf(headers) }
+  }
+
+  /** Concurrent requests share one read. */
+  #bytesOf(id: BlobId): Promise<Uint8Array> {
+    let entry = this.#cache.get(id.hash)
+    if (entry === undefined) {
+      entry = { bytes: this.#load(id), sizeBytes: id.sizeBytes + ENTRY_BYTES }
+      entry.bytes.catch(() => this.#forget(id.hash))
+    }
+    this.#forget(id.hash)
+    for (const oldest of this.#cache.keys()) {
+      if (this.#cachedBytes + entry.sizeBytes <= CACHE_BYTES_MAX) break
+      this.#forget(oldest)
+    }
+    this.#cache.set(id.hash, entry)
+    this.#cachedBytes += entry.sizeBytes
+    return entry.bytes
+  }
+
+  #forget(hash: string): void {
+    this.#cachedBytes -= this.#cache.get(hash)?.sizeBytes ?? 0
+    this.#cache.delete(hash)
+  }
+}
+
+function empty(status: number, headers: Record<string, string> = {}): Response {
+  return new Response(null, { status, headers })
+}
+
+function eachSegment(path: string, convert: (segment: string) => string): string {
+  return path.replaceAll(/[^/]+/g, (segment) => {
+    try {
+      return convert(segment)
+    } catch {
+      return segment
+    }
+  })
+}
+
+function globOf(rule: string): RegExp {
+  return new RegExp(`^${rule.replaceAll(/\W/g, (char) => (char === '*' ? '.*' : `\\${char}`))}$`)
+}
+
+function matcherOf<Rule extends { readonly pattern: string }>(
+  rules: readonly Rule[],
+): Matcher<Rule> {
+  const compiled = rules.map((rule) => ({ rule, expression: expressionOf(rule.pattern) }))
+  return ({ hostname, pathname }) =>
+    compiled.flatMap(({ rule, expression }) => {
+      const text = rule.pattern[0] === '/' ? pathname : `https://${hostname}${pathname}`
+      const match = expression.exec(text)
+      if (match === null) return []
+      const fill = (template: string): string =>
+        template.replaceAll(/:([A-Za-z]\w*)/g, (all, name) => match.groups?.[name] ?? all)
+      return [{ rule, fill }]
+    })
+}

@@ -1,0 +1,36 @@
+/** What a project's configuration adds to `env`. This runs in the function's process. */
+import type { Client } from '../../client/client.ts'
+import { loadBlob } from '../store/blobs.ts'
+import type { Bindings } from '../store/record.ts'
+import { StaticAssets } from './assets.ts'
+import { KvNamespace } from './kv-namespace.ts'
+
+export interface Bound {
+  /** Settings and secrets of the same name take precedence. */
+  readonly env: Readonly<Record<string, unknown>>
+  /** Answers with a static asset, or calls `app`. Null: there are no assets. */
+  readonly route:
+    | ((request: Request, app: () => Response | Promise<Response>) => Promise<Response>)
+    | null
+}
+
+/** `name`: of the function. `db` is null while `deploy` tries the module out. */
+export async function bind(name: string, bindings: Bindings, db: Client | null): Promise<Bound> {
+  const client = (): Client => {
+    if (db !== null) return db
+    throw new Error('a binding can be used only in a handler, not in global scope')
+  }
+  const env: Record<string, unknown> = { ...bindings.vars }
+  for (const [binding, id] of Object.entries(bindings.kv)) {
+    env[binding] = new KvNamespace(id, client)
+  }
+  if (bindings.assets === null) return { env, route: null }
+  const assets = new StaticAssets(bindings.assets, (id) => loadBlob(client(), name, id))
+  if (bindings.assets.binding !== null) {
+    env[bindings.assets.binding] = {
+      fetch: async (input: string | URL | Request, init?: RequestInit) =>
+        assets.fetch(input instanceof Request && !init ? input : new Request(input, init)),
+    }
+  }
+  return { env, route: (request, app) => assets.route(request, app) }
+}

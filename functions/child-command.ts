@@ -1,0 +1,56 @@
+/** How a function's process is started on each runtime. Node and Deno let it read its own program only, write no file and start no process. */
+import { resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { HEAD_BYTES_MAX } from './http-server.ts'
+import { NOT_ON_BUN } from './store/record.ts'
+
+const HEAP_MB_MAX = 256
+/** Which certificate authorities a runtime trusts. It reads these files before it confines the process. */
+const TRUST_PATHS = ['NODE_EXTRA_CA_CERTS', 'DENO_CERT', 'SSL_CERT_FILE']
+const TRUST_SETTINGS = ['SSL_CERT_DIR', 'NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
+const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
+
+/** Throws on Bun, unless `unconfined`. */
+export function childCommand(unconfined: boolean): [file: string, args: string[]] {
+  // One file with all that it imports (scripts/bundle-function.ts).
+  const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
+  return [process.execPath, [...runtimeFlags(child, unconfined), child]]
+}
+
+/** No secret of this process is for the function. */
+export function childEnvironment(): NodeJS.ProcessEnv {
+  const { env } = process
+  const passed: NodeJS.ProcessEnv = { PATH: env.PATH, HOME: '/', NO_COLOR: '1' }
+  for (const name of TRUST_SETTINGS) if (env[name]) passed[name] = env[name]
+  // The process has another working directory.
+  for (const name of TRUST_PATHS) if (env[name]) passed[name] = resolve(env[name])
+  // Deno's `fetch` knows only its own variable.
+  if (passed.NODE_EXTRA_CA_CERTS) passed.DENO_CERT ??= passed.NODE_EXTRA_CA_CERTS
+  return passed
+}
+
+function runtimeFlags(child: string, unconfined: boolean): string[] {
+  if ('Bun' in globalThis) {
+    if (!unconfined) throw new Error(NOT_ON_BUN)
+    // Bun would download a package that an import names.
+    return ['--no-install', '--no-env-file']
+  }
+  if ('Deno' in globalThis) {
+    const heap = `--v8-flags=--max-old-space-size=${HEAP_MB_MAX}`
+    return ['run', heap, '--allow-net', '--allow-env', `--allow-read=${child}`]
+  }
+  const known = process.allowedNodeEnvironmentFlags
+  const own = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/\s+/)]
+  return [
+    known.has('--permission') ? '--permission' : '--experimental-permission',
+    `--allow-fs-read=${child}`,
+    // Since Node 25 the network needs a permission.
+    ...(known.has('--allow-net') ? ['--allow-net'] : []),
+    ...TRUST_FLAGS.filter((flag) => own.includes(flag)),
+    `--max-old-space-size=${HEAP_MB_MAX}`,
+    // For the responses that `fetch` receives.
+    `--max-http-header-size=${HEAD_BYTES_MAX}`,
+    '--experimental-vm-modules',
+    '--no-warnings',
+  ]
+}

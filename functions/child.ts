@@ -1,0 +1,58 @@
+/** The program that runs one function, in a process of its own (function-process.ts). It gives the module what a Worker finds in workerd. */
+import { trustAlso } from './host/authorities.ts'
+import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
+import type { StartMessage } from './messages.ts'
+import { allowBuiltIns } from './worker/built-ins.ts'
+import { ExecutionContext, runEvent, workersModule } from './worker/context.ts'
+import { acceptListeners, entrypointOf } from './worker/entrypoint.ts'
+import { envOf } from './worker/env.ts'
+import { guardFilesOnDeno, guardFilesOnNode } from './worker/file-guards.ts'
+import { installGlobals } from './worker/globals.ts'
+import { httpHandlers } from './worker/http.ts'
+import { type Exports, linked } from './worker/load.ts'
+import { connect } from './worker/sockets.ts'
+import { mapStacks, reasonOf } from './worker/stacks.ts'
+
+// A mistake in one request must not end the others.
+process.on('uncaughtException', (error) => console.error('Uncaught', error))
+process.on('unhandledRejection', (error) => console.error('Uncaught (in promise)', error))
+
+linkToHost()
+  .then(load)
+  .then(serve, (error) => failToStart(reasonOf(error)))
+
+async function load(start: StartMessage): Promise<Handlers> {
+  if (start.authorities !== null) trustAlso(start.authorities)
+  mapStacks(start.sourceMap)
+  installGlobals(start.bindings)
+  confine()
+  const { env, route } = await envOf(start)
+  const module = await linked(start.code, {
+    'cloudflare:workers': workersModule(env),
+    'cloudflare:sockets': { connect },
+  })
+  acceptListeners('default' in module.namespace ? {} : env)
+  await module.evaluate()
+  const { exports, call } = entrypointOf((module.namespace as Exports).default, env)
+  const app = (request: Request): Response | Promise<Response> =>
+    exports.includes('fetch')
+      ? (call('fetch', request, new ExecutionContext()) as Response)
+      : new Response('this function answers no requests\n', { status: 404 })
+  return {
+    exports,
+    ...httpHandlers(route === null ? app : (request) => route(request, () => app(request))),
+    event: ({ event, about }) => {
+      // A tick is never repeated, so `noRetry` has nothing to do.
+      const given = event === 'scheduled' ? { ...about, noRetry() {} } : about
+      return runEvent((ctx) => call(event, given, ctx))
+    },
+  }
+}
+
+/** Completes the permissions of child-command.ts. On Bun a function runs unconfined. */
+function confine(): void {
+  if ('Bun' in globalThis) return
+  if ('Deno' in globalThis) return guardFilesOnDeno()
+  guardFilesOnNode()
+  allowBuiltIns()
+}

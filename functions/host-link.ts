@@ -1,0 +1,125 @@
+/** A function's process as its host needs it: IPC, sockets, and the count of unfinished work. It knows nothing of the Fetch API. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { AddressInfo, Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { inNetworks } from '../discovery/addresses.ts'
+import { markCaller, type Trust } from './caller.ts'
+import { HttpServer } from './http-server.ts'
+import type { FromFunction, FunctionEvent, StartMessage, ToFunction } from './messages.ts'
+
+/**
+ * In a request, `cf-connecting-ip` is the caller's address and `x-forwarded-proto` is `http` or `https`; the caller cannot forge either. The
+ * process stays until the response or the upgraded socket has closed.
+ */
+export interface Handlers {
+  readonly exports: readonly string[]
+  readonly request: (incoming: IncomingMessage, outgoing: ServerResponse) => unknown
+  readonly upgrade: (incoming: IncomingMessage, socket: Duplex, head: Buffer) => unknown
+  /** Rejects with what the function threw. */
+  readonly event: (event: FunctionEvent) => Promise<unknown>
+}
+
+const FINISH_POLL_MS = 50
+/** As in workerd, `waitUntil` has 30 s after the response. Counted in pings, which a pause of the machine does not use up. */
+const QUIET_PINGS_MAX = 30
+
+let trust: Trust
+let handlers: Handlers
+let http: HttpServer | null = null
+/** Promises of `waitUntil` that have not settled. */
+let awaited = 0
+/** Since the last request or `waitUntil`. */
+let quietPings = 0
+let isRetired = false
+
+/** Resolves with the host's first message. From now on the process ends with its host. */
+export function linkToHost(): Promise<StartMessage> {
+  // A logout signals the whole process group. The parent decides whether that ends it.
+  process.on('SIGHUP', () => {})
+  process.on('disconnect', () => process.exit(0))
+  return new Promise((resolve) => {
+    process.on('message', (message: ToFunction, socket) => {
+      if (message.type !== 'start') return hear(message, socket as Socket | undefined)
+      const { peerKey, trustedProxies } = message
+      const isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
+      trust = { peerKey, isProxy }
+      resolve(message)
+    })
+  })
+}
+
+/** Tells the host that the module is loaded. */
+export function serve(given: Handlers): void {
+  handlers = given
+  http = new HttpServer({
+    request(incoming, outgoing) {
+      markCaller(incoming, trust)
+      given.request(incoming, outgoing)
+    },
+    upgrade(incoming, socket, head) {
+      markCaller(incoming, trust)
+      given.upgrade(incoming, socket, head)
+    },
+    takerOf: () => (isRetired ? giveBack : null),
+    keepsCallers: true,
+  })
+  const { server } = http
+  server.listen(0, '127.0.0.1', () => {
+    tell({ type: 'ready', port: (server.address() as AddressInfo).port, exports: given.exports })
+  })
+}
+
+/** Tells the host why the module cannot be loaded. The host then ends the process. */
+export function failToStart(reason: string): void {
+  tell({ type: 'failed', reason })
+}
+
+/** For `waitUntil`: the process is not stopped before `work` has settled, or has had its time. */
+export function stayFor(work: Promise<unknown>): void {
+  awaited++
+  quietPings = 0
+  const settled = (): number => awaited--
+  work.then(settled, settled)
+}
+
+function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undefined): void {
+  if (message.type === 'event') void run(message)
+  else if (message.type === 'ping') {
+    const memoryMb = process.memoryUsage.rss() / 2 ** 20
+    const hadRequest = http !== null && (http.takeUse() || http.isBusy)
+    quietPings = hadRequest ? 0 : quietPings + 1
+    if (awaited > 0 && quietPings === QUIET_PINGS_MAX) {
+      console.warn('waitUntil: not done 30 s after the last response; the process may be stopped')
+    }
+    tell({ type: 'pong', memoryMb, isUsed: hadRequest || isBusy() })
+  } else if (message.type === 'connection') {
+    tell({ type: 'taken', id: message.id })
+    if (socket !== undefined) http?.adopt(socket)
+  } else if (message.type === 'retire') {
+    isRetired = true
+    http?.moveIdle()
+  } else {
+    setInterval(() => isBusy() || http?.hasAdopted || tell({ type: 'finished' }), FINISH_POLL_MS)
+  }
+}
+
+function isBusy(): boolean {
+  return (awaited > 0 && quietPings < QUIET_PINGS_MAX) || http?.isBusy === true
+}
+
+async function run(message: ToFunction & { type: 'event' }): Promise<void> {
+  try {
+    await handlers.event(message)
+    tell({ type: 'done', id: message.id, error: null })
+  } catch (error) {
+    tell({ type: 'done', id: message.id, error: String(error) })
+  }
+}
+
+function giveBack(socket: Socket): void {
+  process.send?.({ type: 'connection' } satisfies FromFunction, socket)
+}
+
+function tell(message: FromFunction): void {
+  process.send?.(message)
+}

@@ -1,0 +1,266 @@
+/** One function on this machine: which version it serves, and that version's process, which runs only while there is work. */
+import type { Socket } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { TlsTrust } from '../../client/node.ts'
+import type { FunctionEvent } from '../messages.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import { packedSourceOf, unpackSource } from '../store/source.ts'
+import type { Access } from './access.ts'
+import { FunctionProcess } from './function-process.ts'
+import type { FunctionStatus } from './presence.ts'
+import { followTriggers } from './triggers.ts'
+
+export interface FunctionSettings {
+  /** How functions reach the cluster. */
+  readonly urls: readonly string[]
+  readonly tls: TlsTrust
+  /** What functions print, and what happens to them. */
+  readonly log: (name: string, line: string) => void
+  /** A process without work is stopped after this time. Default 30 s; `Infinity`: never. */
+  readonly idleMs?: number
+  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers count. */
+  readonly trustedProxies?: readonly string[]
+  /** Lets functions run on Bun. */
+  readonly unconfined?: boolean
+}
+
+export interface FunctionParts extends FunctionSettings {
+  /** Takes a connection that a process has given back. */
+  readonly adopt: (socket: Socket) => void
+  /** `record` or `failed` has changed. */
+  readonly changed: () => void
+}
+
+export interface Deployment {
+  readonly record: FunctionRecord
+  /** Of the record's key. */
+  readonly revision: number
+  /** The record was signed with its admin token. */
+  readonly access: Access
+}
+
+interface Version {
+  readonly record: FunctionRecord
+  readonly revision: number
+  /** Kept compressed, since an idle function should cost little. Null: not read yet. */
+  packed: Uint8Array | null
+}
+
+const IDLE_MS_DEFAULT = 30_000
+/** A new version is started to see that it starts. Twenty deploys in a row must not leave twenty processes. */
+const UNUSED_MS_MAX = 3000
+const RESTART_MS_MIN = 500
+const RESTART_MS_MAX = 30_000
+/** As long as a job may take. */
+const REPLACED_MS_MAX = 15 * 60_000
+const REMOVED_MS_MAX = 30_000
+const REASON_CHARS_MAX = 2000
+
+export class DeployedFunction {
+  /** The newest, whether it starts or not. */
+  deployment: Deployment
+  failed: FunctionStatus['failed'] = null
+  /** Takes new work. Null: `wake` starts one. */
+  running: FunctionProcess | null = null
+  readonly #parts: FunctionParts
+  #newest: Version
+  #served: Version | null = null
+  /** The start of `#served`, or of `#newest` while none is served. It never rejects. */
+  #starting: Promise<void> | null = null
+  /** Also the retired ones that still finish their work. */
+  readonly #processes = new Set<FunctionProcess>()
+  #triggers = new AbortController()
+  /** Ends when another machine may hear of the changes. */
+  #following: Promise<void> = Promise.resolve()
+  #isOver = false
+
+  /** `isNew`: it was deployed while this host ran, and is started at once. Any other waits for work. */
+  constructor(deployment: Deployment, isNew: boolean, parts: FunctionParts) {
+    this.deployment = deployment
+    this.#parts = parts
+    this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
+    if (isNew) void this.#tryUntilServed(this.#newest)
+    else this.#serve(this.#newest)
+  }
+
+  /** The version whose addresses count. */
+  get record(): FunctionRecord {
+    return (this.#served ?? this.#newest).record
+  }
+
+  get version(): number | null {
+    return this.#served?.record.version ?? null
+  }
+
+  /** Calls `use` with a process, in a turn in which that cannot retire. Rejects when none starts. */
+  async wake<T>(use: (process: FunctionProcess) => T): Promise<Awaited<T>> {
+    // Twice, since another version may overtake the start that it waits for.
+    for (let starts = 0; this.running === null; starts++) {
+      if (this.#served !== null && starts < 2) {
+        this.#starting ??= this.#awaited(this.#restart(this.#served))
+      }
+      if (this.#starting === null || starts === 2) {
+        throw new Error(`the function ${this.record.name} does not run`)
+      }
+      await this.#starting
+    }
+    return await use(this.running)
+  }
+
+  /** The version before answers until the new one is ready, and stays if that cannot start. */
+  renew(deployment: Deployment): void {
+    const before = this.deployment
+    this.deployment = deployment
+    const { record, revision, access } = deployment
+    const isSameVersion =
+      record.version === before.record.version && record.deployedAt === before.record.deployedAt
+    if (!isSameVersion) {
+      this.#newest = { record, revision, packed: null }
+      void this.#tryUntilServed(this.#newest)
+    }
+    if (access === before.access) return
+    // The host has connected anew.
+    if (access.writeToken !== before.access.writeToken) this.#replace(null, REPLACED_MS_MAX)
+    this.#listen()
+  }
+
+  /** Resolves when its processes have ended, and another machine can do its work. */
+  async end(): Promise<void> {
+    this.#isOver = true
+    this.#served = null
+    this.#listen()
+    this.#replace(null, REMOVED_MS_MAX)
+    await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
+  }
+
+  /** A blocked process would not notice that its host has ended. */
+  kill(): void {
+    for (const process of this.#processes) process.kill()
+  }
+
+  async #tryUntilServed(version: Version): Promise<void> {
+    const isWanted = (): boolean => this.#newest === version && !this.#isOver
+    for (let waitMs = RESTART_MS_MIN; isWanted(); waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
+      const tried = this.#start(version).then((process) => {
+        if (process === null) return
+        if (!isWanted()) return process.kill()
+        this.#parts.log(version.record.name, `version ${version.record.version} is ready`)
+        this.failed = null
+        this.#replace(process, REPLACED_MS_MAX)
+        // Not earlier: the old code may have no handler for the new schedule or keys.
+        this.#serve(version)
+        this.#parts.changed()
+      })
+      if (this.#served === null) this.#starting = this.#awaited(tried)
+      await tried
+      if (this.#served === version) return
+      await pause(waitMs, null, { ref: false })
+    }
+  }
+
+  async #restart(version: Version): Promise<void> {
+    const process = await this.#start(version)
+    if (this.#served !== version) return process?.kill()
+    this.running = process
+    if (process !== null || this.#newest !== version) return
+    // Until it starts again, other machines must take its ticks and changes.
+    this.#serve(null)
+    this.#parts.changed()
+    void this.#tryUntilServed(version)
+  }
+
+  #awaited(start: Promise<void>): Promise<void> {
+    const starting = start.then(() => {
+      if (this.#starting === starting) this.#starting = null
+    })
+    return starting
+  }
+
+  /** Null: it does not start, which is logged and reported. */
+  async #start(version: Version): Promise<FunctionProcess | null> {
+    const { name, version: number } = version.record
+    try {
+      version.packed ??= await packedSourceOf(this.deployment.access.client, version.record)
+      const { writeToken } = this.deployment.access
+      const process = this.#spawn(version.record, version.packed)
+      await process.ready
+      if (writeToken === this.deployment.access.writeToken) return process
+      process.kill()
+      return this.#start(version)
+    } catch (error) {
+      const { message } = error as Error
+      if (this.#isOver) return null
+      for (const line of `version ${number} does not start: ${message}`.split('\n')) {
+        this.#parts.log(name, line)
+      }
+      if (version !== this.#newest) return null
+      this.failed = { version: number, reason: message.slice(0, REASON_CHARS_MAX) }
+      this.#parts.changed()
+      return null
+    }
+  }
+
+  #spawn(record: FunctionRecord, packed: Uint8Array): FunctionProcess {
+    const { urls, tls, log, adopt, trustedProxies = [], unconfined = false } = this.#parts
+    const { name, bindings, settings, secrets } = record
+    const runnable = { ...unpackSource(packed), name, bindings, settings, secrets }
+    const token = this.deployment.access.writeToken
+    const process: FunctionProcess = new FunctionProcess({
+      start: { ...runnable, urls, token, tls, trustedProxies },
+      unconfined,
+      adopt,
+      printed: (line) => log(name, line),
+      idle: (idleMs, wasUsed) => this.#stopIfIdle(process, idleMs, wasUsed),
+    })
+    const joined = process.ready.then(async () => {
+      this.#processes.add(process)
+      const reason = await process.ended
+      this.#processes.delete(process)
+      if (this.running === process) this.running = null
+      if (reason !== '') log(name, `the process ended: ${reason}`)
+    })
+    joined.catch(() => {})
+    return process
+  }
+
+  /** Work that has just arrived is finished there, without a limit. */
+  #stopIfIdle(process: FunctionProcess, idleMs: number, wasUsed: boolean): void {
+    const { idleMs: limitMs = IDLE_MS_DEFAULT } = this.#parts
+    if (process !== this.running || limitMs === Number.POSITIVE_INFINITY) return
+    if (idleMs < (wasUsed ? limitMs : Math.min(limitMs, UNUSED_MS_MAX))) return
+    this.running = null
+    process.retire()
+  }
+
+  #replace(next: FunctionProcess | null, limitMs: number): void {
+    this.running = next
+    for (const old of this.#processes) {
+      if (old === next) continue
+      old.retire()
+      old.limit(limitMs, `it was still busy ${limitMs / 1000} s after it was replaced or removed`)
+    }
+  }
+
+  #serve(version: Version | null): void {
+    this.#served = version
+    this.#listen()
+  }
+
+  #listen(): void {
+    this.#triggers.abort()
+    if (this.#served === null) return
+    this.#triggers = new AbortController()
+    const { signal } = this.#triggers
+    const { record, revision } = this.#served
+    const { client } = this.deployment.access
+    const log = (line: string): void => this.#parts.log(record.name, line)
+    const run = async (event: FunctionEvent): Promise<void> => {
+      const error = await this.wake((process) => process.run(event))
+      if (error !== null) log(`${event.event} failed: ${error}`)
+    }
+    const failed = (error: unknown): void => {
+      if (!signal.aborted) log(`${error}`)
+    }
+    this.#following = followTriggers({ client, record, revision, run, failed, signal })
+  }
+}

@@ -1,0 +1,127 @@
+/** Passes requests and WebSockets from the host to a function's process, over kept-alive loopback connections. It buffers no body and has no timeout. */
+import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { PEER_HEADER, without } from '../caller.ts'
+import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
+
+const HOST = '127.0.0.1'
+/** The host's server has answered `Expect`. */
+const NOT_IN_REQUEST = ['connection', 'keep-alive', 'expect', 'content-length', PEER_HEADER]
+/** The host's server frames the body anew, as its caller's version of HTTP allows. */
+const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
+/** For all others Node would announce a chunked body. */
+const WITHOUT_BODY = ['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']
+
+export class Forwarder {
+  readonly #agent = new Agent({ keepAlive: true, noDelay: true })
+  readonly #port: number
+  readonly #peerKey: string
+
+  constructor(port: number, peerKey: string) {
+    this.#port = port
+    this.#peerKey = peerKey
+  }
+
+  /** Calls `done` once, when the process has no more part in it. */
+  request(incoming: IncomingMessage, outgoing: ServerResponse, done: () => void): void {
+    const { method = 'GET', url: path } = incoming
+    const isChunked = incoming.headers['transfer-encoding'] !== undefined
+    const length = incoming.headers['content-length']
+    const headers = headersOf(incoming, NOT_IN_REQUEST)
+    headers.push(PEER_HEADER, this.#peerOf(incoming))
+    const hasBody = isChunked || length !== undefined
+    if (!hasBody && !WITHOUT_BODY.includes(method)) headers.push('content-length', '0')
+    const hop = request({
+      host: HOST,
+      port: this.#port,
+      agent: this.#agent,
+      maxHeaderSize: HEAD_BYTES_MAX,
+      method,
+      path,
+      headers,
+    })
+    hop.maxHeadersCount = 0
+    // Or Deno sends the request once more when the connection closes, whatever its method.
+    hop.reusedSocket = false
+    hop.on('error', (error) => {
+      if (!outgoing.headersSent) refuse(outgoing, 502, problemOf(error))
+    })
+    hop.on('response', (answer) => passBack(answer, outgoing))
+    hop.on('close', () => {
+      done()
+      // The rest of an upload that was answered early stands between the caller and its next request.
+      if (hasBody) incoming.unpipe(hop).resume()
+    })
+    outgoing.on('close', () => {
+      if (!outgoing.writableFinished || !hop.writableFinished) hop.destroy()
+    })
+    if (!hasBody) return void hop.end()
+    // Sends the head, as in `sendHead`.
+    hop.write('', 'latin1')
+    incoming.pipe(hop)
+  }
+
+  /** The process answers the handshake itself. */
+  upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, done: () => void): void {
+    const headers = without(incoming.rawHeaders, [PEER_HEADER])
+    headers.push(PEER_HEADER, this.#peerOf(incoming))
+    const lines = headers.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join('')
+    const hop = connect({ host: HOST, port: this.#port, noDelay: true })
+    hop.write(`${incoming.method} ${incoming.url} HTTP/1.1\r\n${lines}\r\n`, 'latin1')
+    hop.write(head)
+    socket.pipe(hop).pipe(socket, { end: false })
+    socket.once('close', () => hop.destroy())
+    hop.on('error', () => {})
+    hop.once('close', () => {
+      done()
+      if (hop.bytesRead > 0) socket.end(() => socket.destroy())
+      else refuseOn(socket, 502, ENDED)
+    })
+  }
+
+  #peerOf({ socket }: IncomingMessage): string {
+    return `${this.#peerKey} ${socket.remoteAddress}`
+  }
+}
+
+const ENDED = 'the function ended before it answered'
+
+export function refuse(outgoing: ServerResponse, status: number, text: string): void {
+  outgoing.statusCode = status
+  outgoing.setHeader('content-type', 'text/plain').end(`${text}\n`)
+}
+
+function passBack(answer: IncomingMessage, outgoing: ServerResponse): void {
+  const headers = headersOf(answer, NOT_IN_RESPONSE)
+  try {
+    outgoing.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
+  } catch {
+    // Node parses some answers that it refuses to write. They must not end the host.
+    return void outgoing.destroy()
+  }
+  if (answer.headers['content-length'] === undefined) sendHead(outgoing)
+  else setImmediate(() => outgoing.writableEnded || sendHead(outgoing))
+  // A body that breaks off must not look complete.
+  answer.on('error', () => outgoing.destroy())
+  answer.pipe(outgoing)
+}
+
+/** With the length last: Node re-encodes a `Content-Disposition` that follows it. */
+function headersOf({ rawHeaders, headers }: IncomingMessage, omitted: readonly string[]): string[] {
+  const kept = without(rawHeaders, omitted)
+  const length = headers['content-length']
+  if (length !== undefined) kept.push('content-length', length)
+  return kept
+}
+
+/** On Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun nothing else sends the whole head. */
+function sendHead(outgoing: ServerResponse): void {
+  if ('Bun' in globalThis) outgoing.flushHeaders()
+  else outgoing.write('', 'latin1')
+}
+
+function problemOf({ code }: NodeJS.ErrnoException): string {
+  if (code !== 'HPE_HEADER_OVERFLOW') return ENDED
+  return `the headers of a response have at most ${HEAD_BYTES_MAX} bytes together`
+}

@@ -1,0 +1,259 @@
+/** The process of one version of a function, as its host sees it. One that stops answering is ended. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { createInterface } from 'node:readline'
+import type { Duplex } from 'node:stream'
+import { childCommand, childEnvironment } from '../child-command.ts'
+import type {
+  FromFunction,
+  FunctionEvent,
+  Runnable,
+  StartMessage,
+  ToFunction,
+} from '../messages.ts'
+import { NO_BINDINGS } from '../store/record.ts'
+import { lateAuthorities } from './authorities.ts'
+import { Forwarder } from './forward.ts'
+
+export interface FunctionProcessParts {
+  readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>
+  readonly unconfined: boolean
+  /** What the function prints. */
+  readonly printed: (line: string) => void
+  /** Told about once a second while it has no work. `wasUsed`: it has had some. */
+  readonly idle: (idleMs: number, wasUsed: boolean) => void
+  /** Takes a connection that the process has given back. */
+  readonly adopt: (socket: Socket) => void
+}
+
+/** Buffers lie outside of the heap. */
+const MEMORY_MB_MAX = 512
+const START_MS_MAX = 15_000
+/** A secret in JSON has lines such as `}`, which other text has too. */
+const HIDDEN_CHARS_MIN = 4
+const PING_MS = 1000
+/** An endless loop answers no ping. */
+const SILENT_MS_MAX = 10_000
+const EVENT_MS_MAX = 15 * 60_000
+/** Loggers for Workers write them whatever `NO_COLOR` says. */
+const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')
+
+export class FunctionProcess {
+  /** Rejects when the code cannot be loaded. */
+  readonly ready: Promise<void>
+  /** With the reason; empty if the host had no more use for it. */
+  readonly ended: Promise<string>
+  /** What the module has. */
+  exports: readonly string[] = []
+  readonly #parts: Omit<FunctionProcessParts, 'start'>
+  readonly #child: ChildProcess
+  readonly #peerKey = randomUUID()
+  readonly #secretLines: readonly string[]
+  #forwarder: Forwarder | null = null
+  /** All limits count by this clock. It advances with each ping, so a pause of the machine counts as one second. */
+  #nowMs = 0
+  #heardMs = 0
+  #usedMs: number | null = null
+  #readyMs = 0
+  readonly #deadlines = new Set<{ readonly atMs: number; readonly problem: string }>()
+  #lastId = 0
+  readonly #events = new Map<number, (error: string | null) => void>()
+  /** Forwarded requests and events under way. */
+  #open = 0
+  /** Connections that the process has not taken yet. */
+  readonly #offered = new Map<number, Socket>()
+  #isRetired = false
+  /** Why the host has killed it. */
+  #problem: string | null = null
+  #firstError = ''
+
+  constructor({ start, ...parts }: FunctionProcessParts) {
+    this.#parts = parts
+    this.#secretLines = Object.values(start.secrets)
+      .flatMap((secret) => secret.split(/[\r\n]/).map((line) => line.trim()))
+      .filter((line) => line.length >= HIDDEN_CHARS_MIN)
+      .sort((a, b) => b.length - a.length)
+    const authorities = lateAuthorities()
+    this.#child = spawn(...childCommand(parts.unconfined), {
+      env: {
+        ...childEnvironment(),
+        ...(authorities !== null && { NODE_EXTRA_CA_CERTS: undefined }),
+      },
+      cwd: '/',
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    })
+    this.ended = new Promise((resolve) => {
+      this.#child.on('error', ({ message }) => resolve(message))
+      this.#child.once('close', (code, signal) => {
+        resolve(this.#problem ?? (this.#firstError || `it ended with ${signal ?? `code ${code}`}`))
+      })
+    })
+    this.ready = this.#untilReady()
+    this.ready.catch(() => {})
+    for (const stream of [this.#child.stdout, this.#child.stderr]) {
+      if (stream) createInterface({ input: stream }).on('line', (line) => this.#print(line))
+    }
+    const timer = setInterval(() => this.#tick(), PING_MS)
+    void this.ended.then(() => {
+      clearInterval(timer)
+      for (const socket of this.#offered.values()) socket.destroy()
+    })
+    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey, authorities })
+  }
+
+  /** Passes a request on, and the answer back. */
+  request(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    this.#forwarder?.request(incoming, outgoing, this.#done)
+    this.#begin()
+  }
+
+  upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer): void {
+    this.#forwarder?.upgrade(incoming, socket, head, this.#done)
+    this.#begin()
+  }
+
+  /** The process serves this paused connection itself, until it retires. */
+  take(socket: Socket): void {
+    const id = ++this.#lastId
+    this.#offered.set(id, socket)
+    // Left to itself, Node never closes a socket that a process was killed before taking.
+    const message = { type: 'connection', id } satisfies ToFunction
+    this.#child.send(message, socket, { keepOpen: true }, () => {})
+  }
+
+  /** Resolves with what the function threw, or null. */
+  async run(event: FunctionEvent): Promise<string | null> {
+    this.#begin()
+    const id = ++this.#lastId
+    const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
+    this.#tell({ type: 'event', id, ...event })
+    const cancel = this.limit(EVENT_MS_MAX, `${event.event} did not end in time`)
+    const error = await done
+    cancel()
+    this.#events.delete(id)
+    this.#done()
+    return error
+  }
+
+  /** It must get no further work. It ends when it has finished what it has begun. */
+  retire(): void {
+    if (this.#isRetired) return
+    this.#isRetired = true
+    this.#tell({ type: 'retire' })
+    if (this.#open === 0) this.#tell({ type: 'finish' })
+  }
+
+  /** Kills it after this time. Returns what cancels that. */
+  limit(durationMs: number, problem: string): () => void {
+    const deadline = { atMs: this.#nowMs + durationMs, problem }
+    this.#deadlines.add(deadline)
+    return () => void this.#deadlines.delete(deadline)
+  }
+
+  kill(problem = ''): void {
+    this.#problem ??= problem
+    this.#child.kill('SIGKILL')
+  }
+
+  #untilReady(): Promise<void> {
+    const cancel = this.limit(START_MS_MAX, 'it did not start in time')
+    return new Promise((resolve, reject) => {
+      void this.ended.then((reason) => {
+        reject(new Error(reason))
+        for (const end of this.#events.values()) end(reason || 'its process was ended')
+      })
+      this.#child.on('message', (message: FromFunction, socket) => {
+        this.#heardMs = this.#nowMs
+        if (message?.type !== 'ready') return this.#hear(message, socket as Socket | undefined)
+        cancel()
+        this.#forwarder = new Forwarder(message.port, this.#peerKey)
+        this.#readyMs = this.#nowMs
+        this.#firstError = ''
+        this.exports = message.exports
+        resolve()
+      })
+    })
+  }
+
+  #begin(): void {
+    this.#open++
+    this.#usedMs = this.#nowMs
+  }
+
+  readonly #done = (): void => {
+    this.#usedMs = this.#nowMs
+    if (--this.#open === 0 && this.#isRetired) this.#tell({ type: 'finish' })
+  }
+
+  /** The module can send messages too, and some packages do so for a process manager. */
+  #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
+    switch (message?.type) {
+      case 'pong':
+        if (message.memoryMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB`)
+        else if (message.isUsed || this.#open > 0) this.#usedMs = this.#nowMs
+        else this.#parts.idle(this.#nowMs - (this.#usedMs ?? this.#readyMs), this.#usedMs !== null)
+        break
+      case 'done':
+        this.#events.get(message.id)?.(message.error && this.#withoutSecrets(`${message.error}`))
+        break
+      case 'taken':
+        this.#offered.get(message.id)?.destroy()
+        this.#offered.delete(message.id)
+        break
+      case 'connection':
+        if (socket !== undefined) this.#parts.adopt(socket)
+        break
+      case 'failed':
+        this.kill(this.#withoutSecrets(`${message.reason}`))
+        break
+      case 'finished':
+        this.kill()
+    }
+  }
+
+  #tick(): void {
+    this.#nowMs += PING_MS
+    for (const { atMs, problem } of this.#deadlines) if (this.#nowMs > atMs) this.kill(problem)
+    if (this.#nowMs - this.#heardMs > SILENT_MS_MAX) this.kill('it did not answer any more')
+    else this.#tell({ type: 'ping' })
+  }
+
+  #print(raw: string): void {
+    const line = this.#withoutSecrets(raw.replace(COLOURS, ''))
+    if (this.#forwarder === null && /^(error: .*)?\w*Error/.test(line)) this.#firstError ||= line
+    // Its address holds all of its code.
+    this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))
+  }
+
+  #withoutSecrets(text: string): string {
+    return this.#secretLines.reduce((rest, secret) => rest.replaceAll(secret, '[secret]'), text)
+  }
+
+  #tell(message: ToFunction): void {
+    if (this.#child.connected) this.#child.send(message, () => {})
+  }
+}
+
+/** Loads the module as a host would. Resolves with what it has, and rejects with the reason why it cannot be loaded. */
+export async function exportsOf(module: string | Runnable): Promise<readonly string[]> {
+  const runnable =
+    typeof module === 'string'
+      ? {
+          code: module,
+          sourceMap: null,
+          name: '',
+          bindings: NO_BINDINGS,
+          settings: {},
+          secrets: {},
+        }
+      : module
+  const start = { ...runnable, urls: [], token: '', tls: {}, trustedProxies: [] }
+  const ignore = (): void => {}
+  const parts = { start, unconfined: false, printed: ignore, idle: ignore, adopt: ignore }
+  const process = new FunctionProcess(parts)
+  await process.ready
+  process.kill()
+  return process.exports
+}

@@ -1,0 +1,231 @@
+/**
+ * Runs the functions of the cluster on this machine: each in a process of its own, in the newest version that starts. It is a program beside the node and uses the
+ * client library alone, so that what functions do cannot hold up heartbeats.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Client, WatchEvent } from '../../client/node.ts'
+import { linkedSignal } from '../../client/signals.ts'
+import { FUNCTIONS_PREFIX, keyOf, nameIn, openRecord, sealRecord, textOf } from '../store/record.ts'
+import { functionNames } from '../store/versions.ts'
+import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
+import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
+import { FunctionLogs, READERS_PREFIX } from './logs.ts'
+import { announce, type FunctionStatus, type Presence } from './presence.ts'
+import { Router } from './router.ts'
+
+export interface HostParts extends FunctionSettings {
+  /** As an administrator. After `token rotate` only a new connection has that role. */
+  readonly connect: () => Promise<Client>
+}
+
+/** How soon a renewal of the tokens is noticed. */
+const TOKENS_MS = 2000
+const RECONNECT_MS = 500
+const CLOSE_MS_MAX = 2000
+/** So long after the start, a request waits until the host knows the functions. */
+const LOAD_MS_MAX = 10_000
+
+export class FunctionHost {
+  readonly #parts: HostParts
+  readonly #functions = new Map<string, DeployedFunction>()
+  readonly #logs = new FunctionLogs()
+  readonly #router: Router
+  readonly #stop = new AbortController()
+  #client: Client | null = null
+  #lease: number | null = null
+  #statuses: Readonly<Record<string, FunctionStatus>> = {}
+  #wakeReporter = (): void => {}
+  #isLoaded = false
+  #markLoaded = (): void => {}
+  readonly #loaded = new Promise<void>((resolve) => {
+    this.#markLoaded = resolve
+    setTimeout(resolve, LOAD_MS_MAX).unref()
+  })
+
+  constructor(parts: HostParts) {
+    this.#parts = parts
+    this.#router = new Router({
+      functions: this.#functions,
+      loaded: async () => this.#isLoaded || this.#loaded.then(() => this.#isLoaded),
+      changed: () => this.#changed(),
+    })
+  }
+
+  /** Resolves with its URL when it listens. Port null: the default one, or any if that is in use. */
+  async start({
+    host,
+    port,
+  }: {
+    readonly host: string
+    readonly port: number | null
+  }): Promise<string> {
+    const { client } = await this.#connect()
+    const { name: node } = await client.status()
+    const url = await this.#router.listen(host, port)
+    void this.#followAlways({ node, url })
+    return url
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort()
+    const closed = this.#router.close()
+    const ended = [...this.#functions.values()].map((one) => one.end())
+    const gone = this.#lease === null ? null : this.#client?.revokeLease(this.#lease)
+    await Promise.race([Promise.allSettled([closed, gone, ...ended]), pause(CLOSE_MS_MAX)])
+    for (const one of this.#functions.values()) one.kill()
+    this.#router.closeConnections()
+    this.#client?.close()
+  }
+
+  /** Opens and closes ports, and lets the cluster know what is served here. */
+  #changed(): void {
+    if (this.#stop.signal.aborted) return
+    this.#router.update()
+    if (!this.#router.isSettled) return
+    const statuses: Record<string, FunctionStatus> = {}
+    for (const [name, { version, failed }] of this.#functions) {
+      const addresses = this.#router.addressesOf(name)
+      statuses[name] = { version, failed, ...addresses }
+      for (const problem of addresses.problems) {
+        if (!this.#statuses[name]?.problems?.includes(problem)) this.#log(name, problem)
+      }
+    }
+    if (JSON.stringify(statuses) === JSON.stringify(this.#statuses)) return
+    this.#statuses = statuses
+    this.#wakeReporter()
+  }
+
+  #log(name: string, line: string): void {
+    this.#parts.log(name, line)
+    this.#logs.add(name, line)
+  }
+
+  /** One write at a time, each with the newest statuses. */
+  async #reportAlways(
+    access: Access,
+    presence: Presence,
+    lease: number,
+    signal: AbortSignal,
+  ): Promise<never> {
+    for (;;) {
+      const changed = new Promise<void>((resolve) => {
+        this.#wakeReporter = resolve
+      })
+      signal.throwIfAborted()
+      await announce(access, { ...presence, functions: this.#statuses }, lease).then(
+        () => changed,
+        () => pause(RECONNECT_MS),
+      )
+    }
+  }
+
+  async #connect(): Promise<Access> {
+    const client = await this.#parts.connect()
+    this.#client?.close()
+    this.#client = client
+    return accessOf(client)
+  }
+
+  /** One round for each connection. The functions go on answering between two rounds. */
+  async #followAlways(presence: Presence): Promise<void> {
+    while (!this.#stop.signal.aborted) {
+      const round = linkedSignal(this.#stop.signal)
+      const { signal } = round
+      try {
+        const access = await this.#connect()
+        await this.#signAnew(access)
+        this.#lease = await grantLease(access.client)
+        await Promise.all([
+          this.#follow(access, presence, this.#lease, signal),
+          keepLease(access.client, this.#lease, signal),
+          confirmAlways(access, signal),
+        ])
+      } catch (error) {
+        if (!signal.aborted)
+          this.#parts.log('functions', `connecting again: ${(error as Error).message}`)
+      }
+      round.abort()
+      this.#logs.dropReaders()
+      await pause(RECONNECT_MS)
+    }
+  }
+
+  /** After a renewal of the tokens. It signs only what this host accepted before the renewal. */
+  async #signAnew({ client, adminToken }: Access): Promise<void> {
+    for (const { deployment } of this.#functions.values()) {
+      const { record, revision, access } = deployment
+      if (access.adminToken === adminToken) continue
+      await client.cas(keyOf(record.name), { revision }, sealRecord(record, adminToken))
+    }
+  }
+
+  async #follow(
+    access: Access,
+    presence: Presence,
+    lease: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { client } = access
+    const revision = await announce(access, { ...presence, functions: this.#statuses }, lease)
+    for (const name of new Set([...this.#functions.keys(), ...(await functionNames(access))])) {
+      await this.#load(name, access, signal)
+    }
+    this.#isLoaded = true
+    this.#markLoaded()
+    await Promise.all([
+      this.#reportAlways(access, presence, lease, signal),
+      each(client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal }), async ({ key }) => {
+        const name = nameIn(textOf(key))
+        if (name !== null) await this.#load(name, access, signal)
+      }),
+      each(client.watch(READERS_PREFIX, { initial: true, signal }), (event) => {
+        this.#logs.changed(event, access, presence.node)
+      }),
+    ])
+  }
+
+  /** Starts, replaces or ends the function, as its key says now. */
+  async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
+    const item = await access.client.getItem(keyOf(name))
+    await confirmAccess(access)
+    signal.throwIfAborted()
+    const record = item && openRecord(name, textOf(item.value), access.adminToken)
+    const present = this.#functions.get(name)
+    if (item === null || record === null) {
+      if (item !== null) this.#parts.log(name, 'not run: no administrator has signed this version')
+      void present?.end()
+      this.#functions.delete(name)
+      this.#logs.forget(name)
+      return this.#changed()
+    }
+    const deployment = { record, revision: item.revision, access }
+    const before = present?.deployment
+    if (before?.revision === item.revision && before.access === access) return
+    if (present !== undefined) present.renew(deployment)
+    else {
+      const parts = {
+        ...this.#parts,
+        log: this.#log.bind(this),
+        adopt: this.#router.adopt.bind(this.#router),
+        changed: () => this.#changed(),
+      }
+      this.#functions.set(name, new DeployedFunction(deployment, this.#isLoaded, parts))
+    }
+    this.#changed()
+  }
+}
+
+async function confirmAlways(access: Access, signal: AbortSignal): Promise<never> {
+  for (;;) {
+    await pause(TOKENS_MS, null, { signal })
+    await confirmAccess(access)
+  }
+}
+
+async function each(
+  events: AsyncIterable<WatchEvent>,
+  take: (event: WatchEvent) => unknown,
+): Promise<void> {
+  for await (const event of events) await take(event)
+}

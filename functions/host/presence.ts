@@ -1,0 +1,40 @@
+/** Which machines run functions: each host has a key that ends with its lease. */
+
+import { decrypt, encrypt } from '../store/cipher.ts'
+import { FUNCTIONS_PREFIX } from '../store/record.ts'
+import type { Access } from './access.ts'
+
+export interface Presence {
+  /** The name of the node beside the host. */
+  readonly node: string
+  readonly url: string
+  /** By name. A host of 0.1.0 does not report them. */
+  readonly functions?: Readonly<Record<string, FunctionStatus>>
+}
+
+export interface FunctionStatus {
+  /** The version that answers new requests; null: none. */
+  readonly version: number | null
+  /** Where it answers on this host, the best address first. */
+  readonly urls: readonly string[]
+  /** The newest version, if it does not start here. */
+  readonly failed: { readonly version: number; readonly reason: string } | null
+  /** Why its own port or one of its host names is not served here. */
+  readonly problems: readonly string[]
+}
+
+/** No function has such a name. */
+const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
+
+/** Resolves with the revision of the key. */
+export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {
+  const key = `${HOSTS_PREFIX}${presence.node}`
+  const value = encrypt(presence, key, access.adminToken)
+  return (await access.client.put(key, value, { lease })).revision
+}
+
+/** A host that crashed stays in the list until its lease ends. */
+export async function hostsOf({ client, adminToken }: Access): Promise<Presence[]> {
+  const { items } = await client.list(HOSTS_PREFIX)
+  return items.flatMap(({ key, value }) => (decrypt(value, key, adminToken) as Presence) ?? [])
+}

@@ -1,0 +1,192 @@
+/** Which function gets a request: by its own port, by a host name on the shared port, or by `/fn/NAME/` there. */
+import { once } from 'node:events'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { AddressInfo, Socket } from 'node:net'
+import { hostname } from 'node:os'
+import type { Duplex } from 'node:stream'
+import { isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import { HttpServer, refuseOn } from '../http-server.ts'
+import type { DeployedFunction } from './deployed-function.ts'
+import { refuse } from './forward.ts'
+import type { FunctionProcess } from './function-process.ts'
+import { OwnPort } from './own-port.ts'
+import type { FunctionStatus } from './presence.ts'
+
+export interface RouterParts {
+  readonly functions: ReadonlyMap<string, DeployedFunction>
+  /** Resolves when the host knows the functions, with false if that takes too long. */
+  readonly loaded: () => Promise<boolean>
+  /** An own port has opened, or could not. */
+  readonly changed: () => void
+}
+
+const PORT_DEFAULT = 7790
+/** Only Node is known to pass sockets on without loss. Elsewhere the host forwards each request. */
+const MOVES_SOCKETS = !('Deno' in globalThis || 'Bun' in globalThis)
+
+export class Router {
+  readonly #parts: RouterParts
+  readonly #http: HttpServer
+  #host = ''
+  #port = 0
+  readonly #ports = new Map<number, OwnPort>()
+  /** The name of the function that has a port or a host name. */
+  readonly #owners = new Map<number | string, string>()
+
+  constructor(parts: RouterParts) {
+    this.#parts = parts
+    this.#http = new HttpServer({
+      request: (incoming, outgoing) => this.#request(incoming, outgoing),
+      upgrade: (incoming, socket, head) => this.#upgrade(incoming, socket, head),
+      takerOf: (socket) => this.#takerOf(socket.localPort ?? 0),
+    })
+  }
+
+  /** Resolves with the URL of the shared port. Port null: the default one, or any if that is in use. */
+  async listen(host: string, port: number | null): Promise<string> {
+    const { server } = this.#http
+    const listen = (at: number) =>
+      once(server.listen({ port: at, host, exclusive: true }), 'listening')
+    await (port === null ? listen(PORT_DEFAULT).catch(() => listen(0)) : listen(port))
+    // A connection that cannot be accepted, for lack of descriptors, must not end the host.
+    server.on('error', () => {})
+    this.#host = host
+    this.#port = (server.address() as AddressInfo).port
+    return this.#urlOf(this.#port)
+  }
+
+  /** Takes no further connection. Resolves when those of the shared port have closed. */
+  close(): Promise<unknown> {
+    for (const port of this.#ports.values()) port.close()
+    const closed = new Promise((resolve) => this.#http.server.close(resolve))
+    this.#http.server.closeIdleConnections()
+    return closed
+  }
+
+  closeConnections(): void {
+    this.#http.server.closeAllConnections()
+  }
+
+  /** After `close` it ends the connection, so that its caller turns to another machine. */
+  adopt(socket: Socket): void {
+    if (this.#http.server.listening) this.#http.adopt(socket)
+    else socket.destroy()
+  }
+
+  /** Follows the functions' records. Of two that claim one address, the first by name has it, so that all machines agree. */
+  update(): void {
+    const before = new Map(this.#owners)
+    this.#owners.clear()
+    for (const name of [...this.#parts.functions.keys()].sort()) {
+      for (const address of this.#claimsOf(name)) {
+        if (!this.#owners.has(address)) this.#owners.set(address, name)
+      }
+    }
+    for (const [number, port] of this.#ports) {
+      if (this.#owners.has(number)) continue
+      const name = before.get(number) ?? ''
+      if (port.isOpen && this.#waitsForPort(name)) this.#owners.set(number, name)
+      else {
+        port.close()
+        this.#ports.delete(number)
+      }
+    }
+    for (const port of this.#owners.keys()) {
+      if (typeof port === 'string' || this.#ports.has(port)) continue
+      const accept = (socket: Socket): void => {
+        const take = this.#takerOf(port)
+        if (take === null) this.adopt(socket)
+        else take(socket)
+      }
+      const { changed } = this.#parts
+      this.#ports.set(port, new OwnPort({ host: this.#host, port, accept, changed }))
+    }
+  }
+
+  /** No own port is between its first attempt to listen and the result. */
+  get isSettled(): boolean {
+    return [...this.#ports.values()].every(({ isTried }) => isTried)
+  }
+
+  addressesOf(name: string): Pick<FunctionStatus, 'urls' | 'problems'> {
+    const urls: string[] = []
+    const problems: string[] = []
+    for (const address of this.#claimsOf(name)) {
+      const isPort = typeof address === 'number'
+      const owner = this.#owners.get(address)
+      const problem = isPort ? this.#ports.get(address)?.problem : null
+      if (owner !== name) {
+        problems.push(
+          `${isPort ? 'port' : 'the host name'} ${address} belongs to the function ${owner}`,
+        )
+      } else if (problem) problems.push(problem)
+      else urls.push(isPort ? `${this.#urlOf(address)}/` : `http://${address}:${this.#port}/`)
+    }
+    const local = `${name}.localhost`
+    if ((isLoopback(this.#host) || isWildcard(this.#host)) && !this.#owners.has(local)) {
+      urls.push(`http://${local}:${this.#port}/`)
+    }
+    return { urls: [...urls, `${this.#urlOf(this.#port)}/fn/${name}/`], problems }
+  }
+
+  /** Its new port is not open. The one before stays meanwhile, or a deploy with a taken port would take the function offline. */
+  #waitsForPort(name: string): boolean {
+    const port = this.#parts.functions.get(name)?.record.port ?? null
+    return port !== null && this.#owners.get(port) === name && !this.#ports.get(port)?.isOpen
+  }
+
+  #claimsOf(name: string): (number | string)[] {
+    const { port = null, hosts = [] } = this.#parts.functions.get(name)?.record ?? {}
+    return port === null ? [...hosts] : [port, ...hosts]
+  }
+
+  #urlOf(port: number): string {
+    return urlOf({ host: isWildcard(this.#host) ? hostname() : this.#host, port }, 'http')
+  }
+
+  #takerOf(port: number): ((socket: Socket) => void) | null {
+    const running = this.#parts.functions.get(this.#owners.get(port) ?? '')?.running
+    return running && MOVES_SOCKETS ? (socket) => running.take(socket) : null
+  }
+
+  #functionOf({ socket, headers, url = '' }: IncomingMessage): DeployedFunction | undefined {
+    const { functions } = this.#parts
+    const { localPort = 0 } = socket
+    if (localPort !== this.#port) return functions.get(this.#owners.get(localPort) ?? '')
+    const host = (headers.host ?? '').toLowerCase().replace(/\.?(:\d*)?$/, '')
+    const name = this.#owners.get(host) ?? /^([^.]+)\.localhost$/.exec(host)?.[1]
+    return functions.get(name ?? '') ?? functions.get(/^\/fn\/([^/?]+)/.exec(url)?.[1] ?? '')
+  }
+
+  #request(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    void this.#route(
+      incoming,
+      (process) => process.request(incoming, outgoing),
+      (status, text) => refuse(outgoing, status, text),
+    )
+  }
+
+  #upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer): void {
+    void this.#route(
+      incoming,
+      (process) => process.upgrade(incoming, socket, head),
+      (status, text) => refuseOn(socket, status, text),
+    )
+  }
+
+  async #route(
+    incoming: IncomingMessage,
+    use: (process: FunctionProcess) => void,
+    refused: (status: number, text: string) => void,
+  ): Promise<void> {
+    if (!(await this.#parts.loaded()))
+      return refused(503, 'this node does not know the functions yet')
+    const found = this.#functionOf(incoming)
+    if (found === undefined) return refused(404, 'there is no function at this path')
+    try {
+      await found.wake((process) => incoming.socket.destroyed || use(process))
+    } catch (error) {
+      refused(502, (error as Error).message)
+    }
+  }
+}

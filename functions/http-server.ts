@@ -1,0 +1,189 @@
+/**
+ * The HTTP server of the host and of each function's process, so that both treat callers alike. Between two requests a connection can move from one to
+ * the other: to close it instead would fail the request that the caller is sending at that moment.
+ */
+import {
+  createServer,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+  STATUS_CODES,
+} from 'node:http'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { refusalOfUnparsed, UPGRADE_SETTINGS } from '../node/gateway/http/wire/incoming.ts'
+import { splitAuthority } from '../node/gateway/http/wire/request-target.ts'
+import { without } from './caller.ts'
+
+export interface HttpServerParts {
+  readonly request: (incoming: IncomingMessage, outgoing: ServerResponse) => unknown
+  /** Only for WebSockets. */
+  readonly upgrade: (incoming: IncomingMessage, socket: Duplex, head: Buffer) => unknown
+  /** What takes this adopted connection when it is idle. Null: it stays. */
+  readonly takerOf: (socket: Socket) => ((socket: Socket) => void) | null
+  /** Idle connections to its own port never time out. For the host's: it might be sending on one. */
+  readonly keepsCallers?: boolean
+}
+
+interface Connection {
+  isAdopted: boolean
+  /** Requests that are not both read and answered. */
+  open: number
+  last: IncomingMessage | null
+  /** When the last request ended. Any further byte belongs to the next. */
+  bytesRead: number
+}
+
+export const HEAD_BYTES_MAX = 128 * 1024
+/** Longer than the 60 s of nginx and of common load balancers, so that they close first. */
+const KEEP_ALIVE_MS = 65_000
+const HEAD_MS_MAX = 70_000
+const LINGER_MS_MAX = 30_000
+/** A quiet stream stays for as long as its caller answers TCP's probes. */
+export const SOCKET_SETTINGS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 }
+
+export class HttpServer {
+  readonly server: Server
+  readonly #parts: HttpServerParts
+  readonly #connections = new Map<Duplex, Connection>()
+  #wasUsed = false
+
+  constructor(parts: HttpServerParts) {
+    this.#parts = parts
+    const settings = {
+      ...UPGRADE_SETTINGS,
+      ...SOCKET_SETTINGS,
+      maxHeaderSize: HEAD_BYTES_MAX,
+      keepAliveTimeout: KEEP_ALIVE_MS,
+      headersTimeout: HEAD_MS_MAX,
+      requestTimeout: 0,
+    }
+    this.server = createServer(settings, (incoming, outgoing) => this.#request(incoming, outgoing))
+    // Beyond its default of 2000, Node drops headers silently.
+    this.server.maxHeadersCount = 0
+    this.server.on('upgrade', (incoming, socket, head) => {
+      this.#begin(incoming)
+      socket.on('error', () => {})
+      parts.upgrade(incoming, socket, head)
+    })
+    this.server.on('clientError', (error, socket) => this.#unparsed(error, socket))
+    this.server.on('timeout', (socket: Socket) => {
+      if (!parts.keepsCallers || this.#connections.get(socket)?.isAdopted) socket.destroy()
+    })
+  }
+
+  /** A request, a stream or a WebSocket is open. */
+  get isBusy(): boolean {
+    return [...this.#connections.values()].some(({ open }) => open > 0)
+  }
+
+  get hasAdopted(): boolean {
+    return [...this.#connections.values()].some(({ isAdopted }) => isAdopted)
+  }
+
+  /** Whether a request has ended since the last call. */
+  takeUse(): boolean {
+    const wasUsed = this.#wasUsed
+    this.#wasUsed = false
+    return wasUsed
+  }
+
+  /** Serves a connection that was accepted elsewhere. */
+  adopt(socket: Socket): void {
+    socket.allowHalfOpen = true
+    const connection = this.#connectionOf(socket)
+    connection.isAdopted = true
+    this.server.emit('connection', socket)
+    socket.resume()
+    this.#moveSoon(socket, connection)
+  }
+
+  /** Call it when `takerOf` has a new answer. */
+  moveIdle(): void {
+    for (const [socket, connection] of this.#connections) {
+      this.#moveSoon(socket as Socket, connection)
+    }
+  }
+
+  #request(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    const { socket } = incoming
+    const connection = this.#begin(incoming)
+    const end = (): void => {
+      this.#wasUsed = true
+      connection.open--
+      if (!connection.isAdopted) return
+      connection.bytesRead = socket.bytesRead
+      this.#moveSoon(socket, connection)
+    }
+    outgoing.on('close', () => (incoming.complete ? end() : incoming.once('end', end)))
+    if (outgoing.socket !== null) return void this.#parts.request(incoming, outgoing)
+    // A pipelined request waits for its turn. Before that, it would not learn that its caller has left.
+    outgoing.once('socket', () => process.nextTick(this.#parts.request, incoming, outgoing))
+  }
+
+  #begin(incoming: IncomingMessage): Connection {
+    nameHost(incoming)
+    const connection = this.#connectionOf(incoming.socket)
+    connection.open++
+    connection.last = incoming
+    return connection
+  }
+
+  #connectionOf(socket: Socket): Connection {
+    const known = this.#connections.get(socket)
+    if (known !== undefined) return known
+    const connection: Connection = { isAdopted: false, open: 0, last: null, bytesRead: 0 }
+    this.#connections.set(socket, connection)
+    socket.once('close', () => {
+      this.#connections.delete(socket)
+      this.#wasUsed ||= connection.open > 0
+    })
+    const { destroySoon } = socket
+    socket.destroySoon = () =>
+      connection.last?.complete === false ? linger(socket) : destroySoon.call(socket)
+    return connection
+  }
+
+  /** Not at once: Node has calls queued that would resume reading. */
+  #moveSoon(socket: Socket, connection: Connection): void {
+    if (!connection.isAdopted || this.#parts.takerOf(socket) === null) return
+    setImmediate(() => {
+      const isIdle = connection.open === 0 && connection.bytesRead === socket.bytesRead
+      const take = isIdle && socket.writable ? this.#parts.takerOf(socket) : null
+      if (take !== null && this.#connections.delete(socket)) take(socket.pause())
+    })
+  }
+
+  #unparsed(error: Error, socket: Duplex): void {
+    // The parser fails again with each further piece of the request.
+    if (socket.writableEnded) return
+    const { refusal, status } = refusalOfUnparsed(error, HEAD_BYTES_MAX)
+    // The refusal must not pass for the answer to another request.
+    const isInUse = (this.#connections.get(socket)?.open ?? 0) > 0
+    if (!socket.writable || isInUse || status === 408) socket.destroy()
+    else refuseOn(socket, status, refusal.message)
+  }
+}
+
+/** Answers on a socket that has no `ServerResponse`, and closes it. */
+export function refuseOn(socket: Duplex, status: number, text: string): void {
+  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nconnection: close\r\ncontent-type: text/plain`
+  socket.write(`${head}\r\ncontent-length: ${Buffer.byteLength(text) + 1}\r\n\r\n${text}\n`)
+  linger(socket.resume())
+}
+
+/** To close while the caller still sends would reset the connection, and the caller would lose the answer (RFC 9112, 9.6). */
+function linger(socket: Duplex): void {
+  const late = setTimeout(() => socket.destroy(), LINGER_MS_MAX).unref()
+  socket.once('close', () => clearTimeout(late)).end()
+}
+
+/** Leaves a path and a `Host`. An absolute target would let the caller choose the scheme, and HTTP/1.0 needs no `Host`. */
+function nameHost(incoming: IncomingMessage): void {
+  const absolute = incoming.url?.startsWith('/') ? null : splitAuthority(incoming.url ?? '')
+  if (absolute === null && incoming.headers.host !== undefined) return
+  const host = absolute?.authority ?? `localhost:${incoming.socket.localPort}`
+  if (absolute !== null) incoming.url = absolute.rest
+  incoming.headers.host = host
+  incoming.rawHeaders = ['Host', host, ...without(incoming.rawHeaders, ['host'])]
+}

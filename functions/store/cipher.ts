@@ -1,0 +1,41 @@
+/**
+ * Hides a value from clients that can read every key. A list, a watch, the history and a comparison
+ * all see only these bytes. The key comes from the admin token.
+ */
+import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
+import { decodeJson, encodeJson } from '../../base/json.ts'
+
+const CIPHER = 'aes-256-gcm'
+const NONCE_BYTES = 12
+const TAG_BYTES = 16
+/** Padding hides the length of a password. */
+const BLOCK_BYTES = 256
+
+/** `place` names where the text is stored. A copy at another place cannot be decrypted. */
+export function encrypt(value: unknown, place: string, adminToken: string): string {
+  const json = encodeJson(value)
+  const padded = Buffer.alloc(Math.ceil(json.length / BLOCK_BYTES) * BLOCK_BYTES, ' ')
+  padded.set(json)
+  const nonce = randomBytes(NONCE_BYTES)
+  const cipher = createCipheriv(CIPHER, keyFor(place, adminToken), nonce)
+  const parts = [nonce, cipher.update(padded), cipher.final(), cipher.getAuthTag()]
+  return Buffer.concat(parts).toString('base64')
+}
+
+/** Undefined when the text was changed, or made for another place or token. */
+export function decrypt(text: string, place: string, adminToken: string): unknown {
+  const bytes = Buffer.from(text, 'base64')
+  if (bytes.length < NONCE_BYTES + TAG_BYTES) return undefined
+  const cipher = createDecipheriv(CIPHER, keyFor(place, adminToken), bytes.subarray(0, NONCE_BYTES))
+  cipher.setAuthTag(bytes.subarray(-TAG_BYTES))
+  try {
+    const plain = cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES))
+    return decodeJson(Buffer.concat([plain, cipher.final()]))
+  } catch {
+    return undefined
+  }
+}
+
+function keyFor(place: string, adminToken: string): Buffer {
+  return createHmac('sha256', adminToken).update(`raft-p2p cipher\n${place}`).digest()
+}

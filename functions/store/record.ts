@@ -1,0 +1,180 @@
+/**
+ * A deployed function, as it lies in the key-value store: a signature, and the record in JSON. A client with a write token can change the key,
+ * but only an administrator can make the signature, so only an administrator can run code on the machines.
+ */
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import { decodeJsonObject } from '../../base/json.ts'
+import type { BlobId } from './blobs.ts'
+import { decrypt, encrypt } from './cipher.ts'
+
+export type Variables = Readonly<Record<string, string>>
+
+export interface Cron {
+  /** As its author wrote it, and as the function gets it. */
+  readonly text: string
+  /** The same times for `Client.schedule`. Cloudflare counts weekdays differently. */
+  readonly expression: string
+}
+
+export interface Assets {
+  /** Lists the files, each of which is a blob. */
+  readonly manifest: BlobId
+  /** The name in `env`; null: none. */
+  readonly binding: string | null
+  readonly htmlHandling:
+    | 'auto-trailing-slash'
+    | 'force-trailing-slash'
+    | 'drop-trailing-slash'
+    | 'none'
+  readonly notFoundHandling: 'single-page-application' | '404-page' | 'none'
+  readonly runWorkerFirst: boolean | readonly string[]
+  /** A browser's navigation to a missing file gets `notFoundHandling`, and not the function. */
+  readonly navigationPrefersAssets: boolean
+}
+
+/** `compatibility_date` and `compatibility_flags`. */
+export interface Compatibility {
+  readonly date: string | null
+  readonly flags: readonly string[]
+}
+
+/** From the project's configuration. They belong to the code, so a rollback restores them. */
+export interface Bindings {
+  /** JSON values. */
+  readonly vars: Readonly<Record<string, unknown>>
+  /** The namespace of each binding. */
+  readonly kv: Variables
+  readonly assets: Assets | null
+  /** Absent without a wrangler file. */
+  readonly compatibility?: Compatibility
+}
+
+export interface FunctionRecord {
+  readonly name: string
+  readonly version: number
+  /** The version that brought this code: an earlier one after a rollback or a new setting. */
+  readonly codeOf: number
+  /** One ES module; empty if there is a `bundle`. Read it with `sourceOf`. */
+  readonly code: string
+  readonly bundle: BlobId | null
+  readonly bindings: Bindings
+  /** When `scheduled` runs. */
+  readonly crons: readonly Cron[]
+  /** The function's own port on each machine; null: none. */
+  readonly port: number | null
+  /** Host names, in lower case, whose requests to the shared port are the function's. */
+  readonly hosts: readonly string[]
+  /** Of which keys `changed` hears; null: of none. */
+  readonly watch: string | null
+  readonly settings: Variables
+  /** Encrypted in the store. */
+  readonly secrets: Variables
+  readonly deployedAt: string
+}
+
+/** All keys of functions begin so. */
+export const FUNCTIONS_PREFIX = 'functions/'
+/** Leaves room for the record in a value of 1 MiB. */
+export const CODE_BYTES_MAX = 900_000
+export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
+export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
+/** A host of 0.1.0 runs `code`, `cron` and `watch`, and ignores all else. It gets these in place of a version that it would run wrongly. */
+const REFUSAL = {
+  code: `const text = 'this version of the function needs raft-p2p 0.2.0: upgrade this node'
+console.error(text)
+export default { fetch: () => new Response(text + '\\n', { status: 503 }) }`,
+  cron: null,
+  watch: null,
+}
+const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/
+
+export function isFunctionName(name: string): boolean {
+  return NAME.test(name)
+}
+
+/** Whether a KV namespace or the assets have this name in `env`. */
+export function isBinding({ kv, assets }: Bindings, key: string): boolean {
+  return Object.hasOwn(kv, key) || key === assets?.binding
+}
+
+export function keyOf(name: string): string {
+  return `${FUNCTIONS_PREFIX}${name}`
+}
+
+/** An earlier version, for a rollback. */
+export function keyOfVersion(name: string, version: number): string {
+  return `${FUNCTIONS_PREFIX}${name}/versions/${version}`
+}
+
+/** The settings and secrets of a function that is not deployed yet, as a record of version 0. No host reads it. */
+export function keyOfPending(name: string): string {
+  return `${FUNCTIONS_PREFIX}${name}/pending`
+}
+
+/** The name for `Client.schedule`. A sole schedule has the name that a host of 0.1.0 uses. */
+export function scheduleNameOf({ name, crons }: FunctionRecord, cron: Cron): string {
+  return crons.length === 1 ? keyOf(name) : `${keyOf(name)}/${cron.expression}`
+}
+
+/** The key of a present version has no further slash. */
+export function nameIn(key: string): string | null {
+  const name = key.slice(FUNCTIONS_PREFIX.length)
+  return key.startsWith(FUNCTIONS_PREFIX) && isFunctionName(name) ? name : null
+}
+
+/** `adminToken`: the present one of the cluster. */
+export function sealRecord(record: FunctionRecord, adminToken: string): string {
+  const secrets = encrypt(record.secrets, keyOf(record.name), adminToken)
+  const json = JSON.stringify({ ...storedForm(record), secrets })
+  return `${signatureOf(json, adminToken)}\n${json}`
+}
+
+/** Null when no administrator has signed this for this name, or the tokens were renewed since. */
+export function openRecord(
+  name: string,
+  sealed: string,
+  adminToken: string,
+): FunctionRecord | null {
+  const end = sealed.indexOf('\n')
+  const [signature, json] = [sealed.slice(0, end), sealed.slice(end + 1)]
+  const expected = Buffer.from(signatureOf(json, adminToken))
+  const given = Buffer.from(signature)
+  if (given.length !== expected.length || !timingSafeEqual(given, expected)) return null
+  const record = decodeJsonObject(new TextEncoder().encode(json))
+  if (record?.name !== name) return null
+  const secrets = decrypt(`${record.secrets}`, keyOf(name), adminToken)
+  return secrets === undefined ? null : recordFrom({ ...record, secrets } as unknown as Stored)
+}
+
+/** Whether a host of 0.1.0 runs it. A version with bindings always has a bundle. */
+export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
+  return bundle === null && crons.length <= 1
+}
+
+type Later = Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
+/** The command line of 0.1.0 keeps the fields that it does not know when it changes a setting or rolls back. */
+type Stored = Omit<FunctionRecord, 'bundle' | 'bindings' | 'crons' | 'port' | 'hosts'> &
+  Partial<Pick<FunctionRecord, 'port' | 'hosts'>> & {
+    readonly cron: string | null
+    readonly later?: Later
+  }
+
+function storedForm(record: FunctionRecord): Stored {
+  const { code, bundle, bindings, crons, watch, ...rest } = record
+  if (runsOnFirstRelease(record))
+    return { ...rest, code, cron: crons[0]?.expression ?? null, watch }
+  return { ...rest, ...REFUSAL, later: { code, bundle, bindings, crons, watch } }
+}
+
+function recordFrom({ cron, later, ...rest }: Stored): FunctionRecord {
+  const crons = cron === null ? [] : [{ text: cron, expression: cron }]
+  return { bundle: null, bindings: NO_BINDINGS, crons, port: null, hosts: [], ...rest, ...later }
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return new TextDecoder().decode(bytes)
+}
+
+function signatureOf(json: string, adminToken: string): string {
+  return createHmac('sha256', adminToken).update('raft-p2p function\n').update(json).digest('hex')
+}

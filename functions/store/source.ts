@@ -1,0 +1,27 @@
+/** The code of a version: in its record, or compressed in a blob together with its source map. */
+import { gunzipSync, gzipSync } from 'node:zlib'
+import { decodeJsonObject, encodeJson } from '../../base/json.ts'
+import type { Client } from '../../client/client.ts'
+import { loadBlob } from './blobs.ts'
+import type { FunctionRecord } from './record.ts'
+
+export interface Source {
+  /** One ES module. */
+  readonly code: string
+  /** Version 3, as JSON, with paths relative to the project. Null: the code is as its author wrote it. */
+  readonly sourceMap: string | null
+}
+
+export function packSource(source: Source): Uint8Array {
+  return gzipSync(encodeJson(source))
+}
+
+export function unpackSource(packed: Uint8Array): Source {
+  return decodeJsonObject(gunzipSync(packed)) as unknown as Source
+}
+
+/** Rejects when the blob is missing or was changed. */
+export async function packedSourceOf(client: Client, record: FunctionRecord): Promise<Uint8Array> {
+  if (record.bundle === null) return packSource({ code: record.code, sourceMap: null })
+  return loadBlob(client, record.name, record.bundle)
+}

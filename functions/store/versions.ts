@@ -1,0 +1,185 @@
+/** The versions of a function in the key-value store, as an administrator reads and adds them. */
+import { RaftError } from '../../protocol/errors.ts'
+import type { Step } from '../../protocol/kv/transaction.ts'
+import type { Access } from '../host/access.ts'
+import {
+  FUNCTIONS_PREFIX,
+  type FunctionRecord,
+  keyOf,
+  keyOfPending,
+  keyOfVersion,
+  NO_BINDINGS,
+  nameIn,
+  openRecord,
+  sealRecord,
+} from './record.ts'
+import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
+
+/** Without `codeOf` the code is new. */
+export type Draft = Omit<FunctionRecord, 'name' | 'version' | 'deployedAt' | 'codeOf'> & {
+  readonly codeOf?: number
+}
+
+const VERSIONS_KEPT = 5
+/** How long a change waits for another deploy of the same function. */
+const TURN_MS_MAX = 5 * 60_000
+
+/** What a function is before its first deploy. */
+const UNDEPLOYED = {
+  version: 0,
+  codeOf: 0,
+  code: '',
+  bundle: null,
+  bindings: NO_BINDINGS,
+  crons: [],
+  port: null,
+  hosts: [],
+  watch: null,
+  settings: {},
+  secrets: {},
+  deployedAt: '',
+}
+
+/** One change of a function at a time: n1 must not delete as unused the blobs that n2 has uploaded for its next version. */
+export function exclusively<T>(
+  { client }: Access,
+  name: string,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  return client.lock(`${keyOf(name)}/deploy`, ({ signal }) => work(signal), { waitMs: TURN_MS_MAX })
+}
+
+/** The present version; before the first deploy, version 0 with the settings and secrets so far. */
+export async function presentOf(access: Access, name: string): Promise<FunctionRecord> {
+  const record =
+    (await recordAt(access, name)) ?? (await recordAt(access, name, keyOfPending(name)))
+  return record ?? { ...UNDEPLOYED, name }
+}
+
+/**
+ * Nothing changes for the hosts until the record is written, after all its `blobs`. A draft whose `codeOf` is 0 has no code yet, and waits for
+ * the first deploy.
+ */
+export function addVersion(
+  access: Access,
+  name: string,
+  change: (present: FunctionRecord) => Draft | Promise<Draft>,
+  blobs: readonly Upload[] = [],
+): Promise<FunctionRecord> {
+  return exclusively(access, name, async (signal) => {
+    try {
+      await upload(access, name, blobs, signal)
+      const record = await writeVersion(access, name, change, signal)
+      if (record.codeOf === record.version) await deleteUnused(access, name, signal)
+      return record
+    } catch (error) {
+      // A write that may still be applied needs its blobs.
+      const isInDoubt = error instanceof RaftError && error.maybeApplied
+      if (blobs.length > 0 && !isInDoubt) await deleteUnused(access, name, signal)
+      throw error
+    }
+  })
+}
+
+/** Calls `change` again when the key has changed in the meantime: hosts and the command line of 0.1.0 take no lock. */
+async function writeVersion(
+  access: Access,
+  name: string,
+  change: (present: FunctionRecord) => Draft | Promise<Draft>,
+  signal: AbortSignal,
+): Promise<FunctionRecord> {
+  const { client, adminToken } = access
+  for (;;) {
+    const item = await client.getItem(keyOf(name))
+    const present = await presentOf(access, name)
+    const kept = await keptVersions(access, name)
+    const version = Math.max(present.version, kept[0] ?? 0) + 1
+    const deployedAt = new Date().toISOString()
+    const record = { codeOf: version, ...(await change(present)), name, version, deployedAt }
+    if (record.codeOf === 0) {
+      await client.put(keyOfPending(name), sealRecord({ ...record, version: 0 }, adminToken))
+      return { ...record, version: 0 }
+    }
+    // A rollback must not bring back a secret that was replaced.
+    const bare = sealRecord({ ...record, settings: {}, secrets: {} }, adminToken)
+    const keep: Step[] = [
+      ['put', keyOfVersion(name, version), bare],
+      ...kept.slice(VERSIONS_KEPT - 1).map((old): Step => ['delete', keyOfVersion(name, old)]),
+    ]
+    const { succeeded } = await client.txn(
+      {
+        if: [[keyOf(name), 'revision', '=', item?.revision ?? 0]],
+        do: [
+          ['put', keyOf(name), sealRecord(record, adminToken)],
+          ['delete', keyOfPending(name)],
+          ...(record.codeOf === version ? keep : []),
+        ],
+      },
+      { signal },
+    )
+    if (succeeded) return record
+  }
+}
+
+/** If it fails, the next deploy deletes them. */
+async function deleteUnused(access: Access, name: string, signal: AbortSignal): Promise<void> {
+  try {
+    const present = await recordAt(access, name)
+    // After `token rotate` the hosts are about to sign the running version again.
+    if (present === null && (await access.client.getItem(keyOf(name))) !== null) return
+    const keys = (await keptVersions(access, name)).map((one) => keyOfVersion(name, one))
+    const earlier = await Promise.all(keys.map((key) => recordAt(access, name, key)))
+    const kept = [present, ...earlier].filter((one) => one !== null)
+    await deleteBlobsExcept(access, name, kept, signal)
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error
+  }
+}
+
+/** The newest signed code before version `codeOf`. A rollback would sign any other code too. */
+export async function earlierCode(
+  access: Access,
+  name: string,
+  codeOf: number,
+): Promise<FunctionRecord | null> {
+  for (const version of await keptVersions(access, name)) {
+    if (version >= codeOf) continue
+    const record = await recordAt(access, name, keyOfVersion(name, version))
+    if (record?.codeOf === version) return record
+  }
+  return null
+}
+
+/** Null also for a record that no administrator has signed. */
+export async function recordAt(
+  { client, adminToken }: Access,
+  name: string,
+  key = keyOf(name),
+): Promise<FunctionRecord | null> {
+  const sealed = await client.get(key)
+  return sealed === null ? null : openRecord(name, sealed, adminToken)
+}
+
+/** It skips the blobs, of which a function may have many thousands. */
+export async function functionNames({ client }: Access): Promise<string[]> {
+  const names: string[] = []
+  for (let after: string | undefined; ; ) {
+    const { items, more } = await client.list(FUNCTIONS_PREFIX, { keysOnly: true, after })
+    names.push(...items.flatMap(({ key }) => nameIn(key) ?? []))
+    if (!more) return names
+    after = items.at(-1)?.key.replace(/(?<=\/blobs\/)[0-9a-f]{64}.*/, 'g')
+  }
+}
+
+/** The newest first. */
+async function keptVersions(access: Access, name: string): Promise<number[]> {
+  const prefix = keyOfVersion(name, 0).slice(0, -1)
+  const versions = (await keysWith(access, prefix)).map((key) => Number(key.slice(prefix.length)))
+  return versions.filter(Number.isSafeInteger).sort((a, b) => b - a)
+}
+
+async function keysWith({ client }: Access, prefix: string): Promise<string[]> {
+  const keys: string[] = []
+  for await (const { key } of client.list(prefix, { keysOnly: true })) keys.push(key)
+  return keys
+}

@@ -1,0 +1,157 @@
+/** `WebSocketPair`: two ends in memory. The function keeps one, and the runtime couples the other to a connection. */
+import type { WebSocket } from 'ws'
+import type { Bindings } from '../store/record.ts'
+import { bytesOf } from './body.ts'
+
+/** As in workerd. */
+export const MESSAGE_BYTES_MAX = 32 * 2 ** 20
+const BLOBS = { flag: 'websocket_standard_binary_type', since: '2026-03-17' }
+const REASON_BYTES_MAX = 123
+const [OPEN, CLOSING, CLOSED] = [1, 2, 3]
+const NO_CODE = 1005
+const BROKEN = 1006
+
+type Message = string | Uint8Array | Blob
+interface Closing {
+  readonly code: number
+  readonly reason: string
+}
+
+export class PairedSocket extends EventTarget {
+  /** Of new sockets. */
+  static binaryType: BinaryType = 'blob'
+  readonly CONNECTING = 0
+  readonly OPEN = OPEN
+  readonly CLOSING = CLOSING
+  readonly CLOSED = CLOSED
+  readonly url = null
+  readonly protocol = ''
+  readonly extensions = ''
+  binaryType = PairedSocket.binaryType
+  onmessage: ((event: Event) => unknown) | null = null
+  onclose: ((event: Event) => unknown) | null = null
+  #peer: PairedSocket = this
+  #state = OPEN
+  /** What came before `accept`. Null afterwards. */
+  #waiting: (Message | Closing)[] | null = []
+
+  static pair(): [PairedSocket, PairedSocket] {
+    const [one, other] = [new PairedSocket(), new PairedSocket()]
+    one.#peer = other
+    other.#peer = one
+    return [one, other]
+  }
+
+  /** As `close`, but also with the codes that only a runtime may report. */
+  static end(socket: PairedSocket, closing: Closing): void {
+    if (socket.#state !== OPEN) return
+    socket.#state = CLOSING
+    socket.#peer.#receive(closing)
+  }
+
+  get readyState(): number {
+    return this.#state
+  }
+
+  accept(): void {
+    const waiting = this.#waiting
+    if (waiting === null) return
+    this.#waiting = null
+    this.addEventListener('message', (event) => this.onmessage?.(event))
+    this.addEventListener('close', (event) => this.onclose?.(event))
+    for (const one of waiting) this.#receive(one)
+  }
+
+  send(message: string | ArrayBuffer | ArrayBufferView | Blob): void {
+    this.#assertAccepted()
+    if (this.#state !== OPEN) throw new TypeError("Can't call WebSocket send() after close().")
+    if (message instanceof ArrayBuffer || ArrayBuffer.isView(message)) {
+      this.#peer.#receive(bytesOf(message).slice())
+    } else this.#peer.#receive(message instanceof Blob ? message : `${message}`)
+  }
+
+  close(code?: number, reason = ''): void {
+    this.#assertAccepted()
+    if (this.#state !== OPEN) return
+    if (code !== undefined && !isSendable(code)) {
+      throw new TypeError(`Invalid WebSocket close code: ${code}.`)
+    }
+    if (Buffer.byteLength(reason) > REASON_BYTES_MAX) {
+      throw new TypeError(`A WebSocket close reason has at most ${REASON_BYTES_MAX} bytes.`)
+    }
+    PairedSocket.end(this, { code: code ?? NO_CODE, reason })
+  }
+
+  #assertAccepted(): void {
+    if (this.#waiting !== null) throw new TypeError('Call accept() on this WebSocket first.')
+  }
+
+  #receive(what: Message | Closing): void {
+    if (this.#waiting !== null) this.#waiting.push(what)
+    else queueMicrotask(() => this.#dispatch(what))
+  }
+
+  #dispatch(what: Message | Closing): void {
+    if (typeof what === 'object' && 'code' in what) {
+      PairedSocket.end(this, what)
+      this.#state = CLOSED
+      this.dispatchEvent(
+        Object.assign(new Event('close'), what, { wasClean: what.code !== BROKEN }),
+      )
+      return
+    }
+    let data: unknown = what
+    if (what instanceof Uint8Array) {
+      data = this.binaryType === 'blob' ? new Blob([what as BlobPart]) : what.buffer
+    }
+    this.dispatchEvent(new MessageEvent('message', { data }))
+  }
+}
+
+export class WebSocketPair {
+  readonly 0: PairedSocket
+  readonly 1: PairedSocket
+
+  constructor() {
+    ;[this[0], this[1]] = PairedSocket.pair()
+  }
+
+  [Symbol.iterator](): Iterator<PairedSocket> {
+    return [this[0], this[1]].values()
+  }
+}
+
+/** Without a date, as with the newest one. */
+export function binaryTypeOf({ compatibility }: Bindings): BinaryType {
+  const { date = null, flags = [] } = compatibility ?? {}
+  if (flags.includes(`no_${BLOBS.flag}`)) return 'arraybuffer'
+  return flags.includes(BLOBS.flag) || (date ?? BLOBS.since) >= BLOBS.since ? 'blob' : 'arraybuffer'
+}
+
+/** What arrives at `end` goes out on the connection, and the other way round. */
+export function couple(end: PairedSocket, connection: WebSocket): void {
+  end.binaryType = 'arraybuffer'
+  end.addEventListener('message', (event) => connection.send((event as MessageEvent).data))
+  end.addEventListener('close', (event) => {
+    const { code, reason } = event as CloseEvent
+    if (code === BROKEN) connection.terminate()
+    else connection.close(code === NO_CODE ? undefined : code, reason)
+  })
+  connection.on('message', (data: Buffer, isBinary) => {
+    if (end.readyState === OPEN) end.send(isBinary ? data : `${data}`)
+  })
+  connection.on('error', (error) => console.error(`WebSocket: ${error.message}`))
+  connection.on('close', (code, reason) => PairedSocket.end(end, { code, reason: `${reason}` }))
+  end.accept()
+}
+
+/** Tells the function that the connection never came about. */
+export function abandon(end: PairedSocket): void {
+  PairedSocket.end(end, { code: BROKEN, reason: '' })
+}
+
+/** RFC 6455, 7.4. */
+function isSendable(code: number): boolean {
+  if (code >= 3000) return code < 5000
+  return code >= 1000 && code <= 1014 && ![1004, NO_CODE, BROKEN].includes(code)
+}

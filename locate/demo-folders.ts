@@ -1,0 +1,43 @@
+/**
+ * Where demos keep their data, and how commands in another terminal find them. A demo writes nothing
+ * into the user's data folder, so that nothing stays there after a kill -9.
+ */
+import { createHash } from 'node:crypto'
+import { lstatSync, readdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { DEMO_FOLDER_PREFIX } from '../cli/demo/lifeline.ts'
+import type { NodeDirectory } from '../directory/directory.ts'
+import { listNodes } from '../directory/local-nodes.ts'
+import { nodeDisk } from '../directory/node-disk.ts'
+
+/** What the path of a demo begins with. Commands with another data root do not see that demo. */
+export function demoPathPrefix(root: string): string {
+  const digits = createHash('sha256').update(root).digest('hex').slice(0, 8)
+  return join(tmpdir(), `${DEMO_FOLDER_PREFIX}${digits}-`)
+}
+
+/** The running nodes of this user's demos, of one topic or of all. */
+export async function demoNodes(root: string, discoveryKey?: string): Promise<NodeDirectory[]> {
+  const lists = demoFolders(root).map((folder) => listNodes(nodeDisk, folder, discoveryKey))
+  return (await Promise.all(lists)).flat().filter(({ live }) => live)
+}
+
+function demoFolders(root: string): string[] {
+  const prefix = demoPathPrefix(root)
+  try {
+    const paths = readdirSync(tmpdir()).map((name) => join(tmpdir(), name))
+    return paths.filter((path) => path.startsWith(prefix) && isPrivate(path))
+  } catch {
+    // A service may have no temporary folder.
+    return []
+  }
+}
+
+/** Another user can make a folder or a link of this name, to lead commands to a node of its own. */
+function isPrivate(path: string): boolean {
+  const stat = lstatSync(path, { throwIfNoEntry: false })
+  return (
+    stat?.isDirectory() === true && stat.uid === process.getuid?.() && (stat.mode & 0o077) === 0
+  )
+}

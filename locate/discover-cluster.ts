@@ -1,0 +1,51 @@
+/**
+ * Finds nodes of a topic on the local network and in the DHT, for a client without a node on its own machine. The addresses are hints,
+ * and the client connects to them. It announces nothing, and never accepts a connection.
+ */
+import type { OpenFinder } from '../client/connection/node-finder.ts'
+import { discoveryOptions } from '../node/local/from-options.ts'
+import { type GivenOptions, resolveOptions } from '../options/config.ts'
+import type { DerivedTopic } from '../options/topic.ts'
+import type { Discovered } from './known-cluster.ts'
+import { NodeSearch } from './node-search.ts'
+
+const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'no-punch', 'peer']
+/** A search that no client has taken over by then ends, so that a command that does not connect can exit. */
+const UNUSED_MS = 2000
+
+/**
+ * The first of these topics that has nodes. `given`: the options of `join`, which mean the same here. `isPatient`: the user has set no
+ * time limit.
+ */
+export async function discoverCluster(
+  topics: readonly DerivedTopic[],
+  given: GivenOptions,
+  isPatient: boolean,
+): Promise<Discovered | null> {
+  const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
+  const start = ({ isPhrase, discoveryKey }: DerivedTopic): NodeSearch => {
+    const options = resolveOptions(own, { topic: '', isPhrase, isTty: false })
+    const where = discoveryOptions({ ...options, local: false }, '')
+    return new NodeSearch({ where, discoveryKey, punches: options.punch, isPatient })
+  }
+  const searches = topics.map(start)
+  await Promise.race(searches.map((search) => search.settled))
+  const index = searches.findIndex((search) => search.urls().length > 0)
+  for (const other of searches) if (other !== searches[index]) other.release()
+  const [topic, found] = [topics[index], searches[index]]
+  if (topic === undefined || found === undefined) return null
+  let search = found
+  let unused: NodeJS.Timeout | null = setTimeout(() => {
+    unused = null
+    found.release()
+  }, UNUSED_MS)
+  const finder: OpenFinder = async () => {
+    if (unused !== null) clearTimeout(unused)
+    else if (!search.hold()) search = start(topic)
+    unused = null
+    const held = search
+    await held.settled
+    return held
+  }
+  return { index, urls: found.urls(), finder, ended: async () => search.ending ?? undefined }
+}

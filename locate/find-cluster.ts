@@ -1,0 +1,15 @@
+/** How a command finds its cluster: known-cluster.ts with discovery, which is loaded only when no node runs on this machine. */
+import { loadNativeCode } from '../base/native-code.ts'
+import { findKnownCluster, type Target } from './known-cluster.ts'
+import type { Wanted } from './wanted.ts'
+
+export * from './known-cluster.ts'
+
+/** Throws UsageError, TopicError, or CommandError `unreachable`. */
+export function findCluster(wanted: Wanted): Promise<Target> {
+  return findKnownCluster(wanted, async (...search) => {
+    // The DHT and the link need it. Without it the search would only report that it found nothing.
+    await loadNativeCode()
+    return (await import('./discover-cluster.ts')).discoverCluster(...search)
+  })
+}

@@ -1,0 +1,354 @@
+/**
+ * How a command finds the cluster it talks to: `--connect`, else the topic's nodes on this machine, else discovery; and
+ * with which token. It only looks: it must never announce, take a lock or write into a data directory.
+ */
+
+import { resolve } from 'node:path'
+import { toHex } from '../base/pure/hex.ts'
+import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
+import { bareToken } from '../base/text/token.ts'
+import { CommandError, dataFlag, textFlag, warn } from '../cli/command.ts'
+import type { LocalAccess } from '../client/connection/local-web-socket.ts'
+import type { OpenFinder } from '../client/connection/node-finder.ts'
+import {
+  dataRoot,
+  directoryAt,
+  type Endpoint,
+  holdsNode,
+  type NodeDirectory,
+  readTopic,
+} from '../directory/directory.ts'
+import { listNodes } from '../directory/local-nodes.ts'
+import { nodeDisk } from '../directory/node-disk.ts'
+import { readIdentity } from '../node/storage/identity.ts'
+import { type GivenOptions, parseNodeUrl, UsageError } from '../options/config.ts'
+import type { DerivedTopic } from '../options/topic.ts'
+import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
+import { demoNodes } from './demo-folders.ts'
+import { adminAccess } from './local-pass.ts'
+import {
+  clusterOfSettings,
+  existing,
+  givenOptions,
+  namedCluster,
+  type TopicSource,
+} from './named-cluster.ts'
+import type { NamedTopic } from './named-topic.ts'
+import { LOCAL, withContext } from './saved-contexts.ts'
+import type { Env, Wanted } from './wanted.ts'
+
+export interface Target {
+  /** ws:// or wss:// addresses, at least one. */
+  readonly urls: readonly string[]
+  /** Null for addresses that were only discovered: a token goes only where the user or a node of this machine says. */
+  readonly token: string | null
+  /** Set when the token is from a data directory. */
+  readonly local?: LocalAccess | undefined
+  /** Set when the addresses were discovered: it knows later ones, and how to reach nodes behind NAT. */
+  readonly finder?: OpenFinder | undefined
+  /** With a finder: await it after closing the last client, or the process may exit before its goodbye has left. */
+  readonly ended?: (() => Promise<void>) | undefined
+  /** Which certificates count for wss://. Default: those that the system's authorities vouch for. */
+  readonly tls?: TlsTrust | undefined
+  /**
+   * The topic's link capability; null when the command does not know the topic. Client and node prove it to each other, so that it is
+   * safe at any address.
+   */
+  readonly proof: () => Promise<Uint8Array | null>
+}
+
+/** `index`: of the topic that has nodes. */
+export interface Discovered extends Required<Pick<Target, 'urls' | 'finder' | 'ended'>> {
+  readonly index: number
+}
+
+/** Finds the nodes of one of these topics in the network. */
+export type Discover = (
+  topics: readonly DerivedTopic[],
+  options: GivenOptions,
+  isPatient: boolean,
+) => Promise<Discovered | null>
+
+/** Throws UsageError, TopicError, or CommandError `unreachable`. */
+export async function findKnownCluster(wanted: Wanted, discover: Discover): Promise<Target> {
+  const { env } = wanted.io
+  const written = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
+  const token = written && bareToken(written)
+  const { data, connect, topic } = namedCluster(wanted)
+  const ca = certificatesIn(wanted)
+  if (data === null && connect !== null) {
+    const urls = connectUrls(connect)
+    if (textFlag(wanted, 'tls-ca') !== null && urls.every((url) => url.startsWith('ws:'))) {
+      warn(wanted.io, '--tls-ca has no effect on ws:// addresses: write wss://')
+    }
+    if (textFlag(wanted, 'bootstrap') !== null) {
+      warn(wanted.io, '--bootstrap has no effect: --connect names the nodes')
+    }
+    const own = listening(await nodesOfUser(env))
+    const tls = { ca, fingerprints: fingerprintsOf(own) }
+    // A client that knows the topic needs no token. It sends one only if the user gives it.
+    const named = topic === null ? nodeAt(urls, own) : undefined
+    return {
+      urls,
+      tls,
+      ...credentialsOf(named ? [named] : [], token),
+      proof: () => proofAt(urls, wanted),
+    }
+  }
+  if (data !== null && textFlag(wanted, 'connect') !== null) {
+    warn(wanted.io, '--connect is not used: --data names the node')
+  }
+  const named = await topicNamed(wanted)
+  const candidates = data === null && named !== null ? await named.candidates() : []
+  // A damaged topic has no nodes here, but version 0.1.0 may have formed a cluster under it elsewhere.
+  const nodes = candidates.length > 0 && named?.isRefused ? [] : await localNodes(wanted)
+  const found = listening(nodes)
+  if (found.length > 0) {
+    const tls = { ca, fingerprints: fingerprintsOf(found) }
+    return { ...targetOf(found, token, env), tls }
+  }
+  if (data !== null || named === null) throw noneRuns(nodes, data)
+  const derived = await Promise.all(candidates.map((one) => derive(one, env)))
+  const options = givenOptions(wanted, { bootstrap: wanted.flags.bootstrap })
+  const discovered = await discover(derived, options, textFlag(wanted, 'timeout') === null)
+  if (discovered !== null) {
+    if (textFlag(wanted, 'token') !== null) {
+      warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
+    }
+    // Each reading of a topic has a discovery key of its own.
+    const { index, ...found } = discovered
+    const reading = named.settle(candidates[index] as string)
+    return { ...found, token: null, proof: proofOf(reading, env) }
+  }
+  // Throws for a damaged topic.
+  await named.here()
+  throw new CommandError(
+    'unreachable',
+    'no node of that topic was found on this machine, on the local network or in the DHT',
+    'Start one with: raft-p2p join <topic>, or name an address with --connect URL. Nodes in a private DHT need --bootstrap here too',
+  )
+}
+
+/** Null under a saved context: the variable may have been set for another cluster. */
+function credentialIn(wanted: Wanted, variable: string): string | null {
+  const context = textFlag(wanted, 'context') ?? LOCAL
+  return context === LOCAL ? wanted.io.env[variable] || null : null
+}
+
+/** Where the topic is: in a flag, a file or the environment; null when none names it. */
+export function wantedTopic(wanted: Wanted): TopicSource | null {
+  return namedCluster(wanted).topic
+}
+
+/** That topic, read. Throws CommandError. */
+export async function topicNamed(
+  wanted: Wanted,
+  source = wantedTopic(wanted),
+): Promise<NamedTopic | null> {
+  return source && (await import('./named-topic.ts')).namedTopic(wanted, source)
+}
+
+/** That topic in the grammar of `parseTopic`, as far as this machine knows. Throws TopicError. */
+export async function topicHere(wanted: Wanted): Promise<string | null> {
+  return (await topicNamed(wanted))?.here() ?? null
+}
+
+/** With `--connect` alone, the topic of the environment counts if the nodes there have it: it may be that of another cluster. */
+async function proofAt(urls: readonly string[], wanted: Wanted): Promise<Uint8Array | null> {
+  const own = await topicNamed(wanted)
+  if (own !== null) return proofOf(await own.at(urls), wanted.io.env)()
+  if (textFlag(wanted, 'context') !== null) return null
+  const spare = existing(clusterOfSettings(wanted).topic)
+  const named = await topicNamed({ ...wanted, flags: { ...wanted.flags } }, spare).catch(() => null)
+  return proofOf((await named?.ifKnownAt(urls)) ?? null, wanted.io.env)()
+}
+
+/** Whether the command is about one data directory, by flag or environment. */
+export function namesDirectory(wanted: Wanted): boolean {
+  return namedCluster(wanted).data !== null
+}
+
+/** Whether the user gave the addresses, by flag or environment. */
+export function namesAddresses(wanted: Wanted): boolean {
+  return namedCluster(wanted).connect !== null
+}
+
+export function connectUrls(text: string): string[] {
+  return text.split(',').map((part) => {
+    const url = parseNodeUrl(part)
+    if (url === null) {
+      throw new UsageError(`--connect takes ws:// or wss:// URLs, not ${JSON.stringify(part)}`)
+    }
+    return url
+  })
+}
+
+export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
+  // Loaded late: a command beside its node needs no topic.
+  return (await import('./named-topic.ts')).derive(topic, env)
+}
+
+// --- nodes on this machine ------------------------------------------------------------------------------------
+
+/**
+ * The data directories on this machine that fit the command line: the one that `--data` names, else those of the topic, else all. Every
+ * command uses this function, so that all find the same nodes.
+ */
+export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
+  const { data } = namedCluster(wanted)
+  if (data !== null) {
+    const node = await namedDirectory(data)
+    await (await topicNamed(wanted))?.checkDirectory(node.path)
+    return [node]
+  }
+  const topic = await topicHere(wanted)
+  const key = topic === null ? undefined : toHex((await derive(topic, wanted.io.env)).discoveryKey)
+  return nodesOfUser(wanted.io.env, key)
+}
+
+/** A demo counts only while no other node runs: it must not disturb the scripts of a real cluster. */
+export async function nodesOfUser(env: Env, discoveryKey?: string): Promise<NodeDirectory[]> {
+  const own = await listNodes(nodeDisk, dataRoot(env), discoveryKey)
+  if (own.some(({ live }) => live)) return own
+  return [...own, ...(await demoNodes(dataRoot(env), discoveryKey))]
+}
+
+/** What to add to a command in another terminal, so that it reaches the node of this directory. */
+export async function flagsToReach(directory: string, { env }: Wanted['io']): Promise<string> {
+  try {
+    const plain = withContext({ flags: {}, io: { env } })
+    const nodes = namesAddresses(plain) ? [] : listening(await localNodes(plain))
+    const own = nodes.find(({ path }) => path === directory)
+    if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
+  } catch {
+    // A plain command would fail in the same way.
+  }
+  return ` ${dataFlag(directory)}`
+}
+
+async function namedDirectory(data: string): Promise<NodeDirectory> {
+  const path = resolve(data)
+  try {
+    if (nodeDisk.stat(path)?.kind !== 'directory') {
+      throw new CommandError('no-data', `there is no data directory ${path}`)
+    }
+    // Fails if this user may not read the directory. The lock alone would not tell.
+    nodeDisk.list(path)
+    return await directoryAt(nodeDisk, path, { discovery: '', slot: null })
+  } catch (error) {
+    const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
+    if (code !== 'EACCES' && code !== 'EPERM') throw error
+    throw new CommandError(
+      'not-permitted',
+      `the data directory ${path} belongs to another user: run the command as that user, or with sudo`,
+    )
+  }
+}
+
+function listening(nodes: readonly NodeDirectory[]): Listening[] {
+  return nodes.flatMap((node) =>
+    node.live && node.endpoint !== null ? [{ ...node, endpoint: node.endpoint }] : [],
+  )
+}
+
+interface Listening extends NodeDirectory {
+  readonly endpoint: Endpoint
+}
+
+/** Uses the admin token from the node's data directory. */
+function targetOf(nodes: readonly Listening[], token: string | null, env: Env): Target {
+  const topics = new Set(nodes.map(({ discovery }) => discovery)).size
+  if (topics > 1) {
+    throw new UsageError(
+      `nodes of ${topics} topics run on this machine: say which with --topic T or --data DIR\n  ${pathsOf(nodes)}`,
+    )
+  }
+  // Members first: a node that waits for admission knows neither members nor leader.
+  const isMember = ({ path }: Listening): boolean => memberIdIn(path) !== null
+  const [first, ...more] = [...nodes.filter(isMember), ...nodes.filter((node) => !isMember(node))]
+  const urls = [first, ...more].flatMap((node) => node?.endpoint.url ?? [])
+  const topic = first === undefined ? null : readTopic(nodeDisk, first.path)
+  return {
+    urls,
+    ...credentialsOf(first === undefined ? [] : [first, ...more], token),
+    proof: proofOf(topic, env),
+  }
+}
+
+/** `token`: the one that the user gave. */
+function credentialsOf(
+  nodes: readonly Listening[],
+  token: string | null,
+): Pick<Target, 'token' | 'local'> {
+  const recorded = nodes[0]?.endpoint.adminToken
+  return token !== null || recorded === undefined
+    ? { token }
+    : { token: recorded, local: adminAccess(nodes) }
+}
+
+export function pathsOf(nodes: readonly NodeDirectory[]): string {
+  return nodes.map(({ path }) => path).join('\n  ')
+}
+
+/** None of `nodes` answers: they are stopped, or still starting. */
+function noneRuns(nodes: readonly NodeDirectory[], data: string | null): CommandError {
+  const starting = nodes.find((node) => node.live)
+  if (starting !== undefined) {
+    return new CommandError('unreachable', `the node of ${starting.path} is still starting`)
+  }
+  if (data !== null) {
+    return new CommandError(
+      'unreachable',
+      `no node runs with the data directory ${data}`,
+      'Start it with the same join or service as before',
+    )
+  }
+  const stopped = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
+  return new CommandError(
+    'unreachable',
+    'no node of this user runs on this machine',
+    stopped.length > 0
+      ? `Stopped, and started again by the same join or service:\n  ${pathsOf(stopped)}`
+      : 'Start one with: raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
+          'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
+  )
+}
+
+function memberIdIn(path: string): number | null {
+  try {
+    return readIdentity(nodeDisk, path)?.memberId ?? null
+  } catch {
+    return null
+  }
+}
+
+/** Derived only when it is needed: for a phrase that takes 0.4 s. */
+function proofOf(topic: string | null, env: Env): Target['proof'] {
+  return async () => (topic === null ? null : (await derive(topic, env)).linkCapability)
+}
+
+function nodeAt(urls: readonly string[], own: readonly Listening[]): Listening | undefined {
+  // The token goes only to the node it belongs to: another address may be the machine of another user.
+  return own.find(({ endpoint }) => urls.every((wanted) => wanted === parseNodeUrl(endpoint.url)))
+}
+
+// --- certificates ---------------------------------------------------------------------------------------------
+
+/** Commands accept the certificates of this user's nodes, whatever name and date they carry. */
+function fingerprintsOf(nodes: readonly Listening[]): string[] {
+  return nodes.flatMap(({ endpoint }) => endpoint.fingerprint ?? [])
+}
+
+/** What `--tls-ca` names, as PEM. */
+function certificatesIn(wanted: Wanted): string | undefined {
+  const path = textFlag(wanted, 'tls-ca') ?? credentialIn(wanted, 'RAFT_P2P_TLS_CA')
+  if (path === null) return undefined
+  try {
+    const pem = readTextFile(path, INPUT_BYTES_MAX.certificate)
+    if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem
+  } catch (error) {
+    if (isMissing(error)) throw new UsageError(`--tls-ca ${path}: there is no such file`)
+    if (!(error instanceof UsageError)) throw error
+  }
+  throw new UsageError(`--tls-ca ${path}: there is no certificate in it`, 'It takes PEM, not DER')
+}

@@ -1,0 +1,70 @@
+/** What the flags, the environment and the config file say about the cluster. `join` and every other command read them here. */
+import { existsSync } from 'node:fs'
+import { textFlag, UsageError } from '../cli/command.ts'
+import { type GivenOptions, gatherOptions } from '../options/config.ts'
+import { withLocalPaths } from '../options/given-options.ts'
+import type { Wanted } from './wanted.ts'
+
+/** `default-file`: `join` makes it if it is missing. */
+export type TopicSource = {
+  readonly kind: 'text' | 'file' | 'default-file'
+  readonly value: string
+}
+
+export interface NamedCluster {
+  readonly data: string | null
+  readonly connect: string | null
+  readonly topic: TopicSource | null
+}
+
+/** The options of `join` that the environment and the config file give, below `flags`. Throws UsageError. */
+export function givenOptions({ io, config }: Wanted, flags: Wanted['flags'] = {}): GivenOptions {
+  return withLocalPaths(gatherOptions({ flags, env: io.env, file: config ?? null }))
+}
+
+/** Any flag that names a cluster wins over the environment. A data directory wins over an address, and an address over a topic. */
+export function namedCluster(wanted: Wanted): NamedCluster {
+  const [data, connect] = [textFlag(wanted, 'data'), textFlag(wanted, 'connect')]
+  const topic = topicOfFlags(wanted)
+  const byFlag = (data ?? connect ?? topic ?? textFlag(wanted, 'context')) !== null
+  if (byFlag) return { data, connect, topic }
+  const named = clusterOfSettings(wanted)
+  return { ...named, topic: existing(named.topic) }
+}
+
+/** What holds when no flag names a cluster. */
+export function clusterOfSettings(wanted: Wanted, given = givenOptions(wanted)): NamedCluster {
+  const { env } = wanted.io
+  const connect = env.RAFT_P2P_CONNECT || null
+  // The variable wins over the key of the config file.
+  const data = connect === null || env.RAFT_P2P_DATA ? (given.get('data')?.text ?? null) : null
+  const topic =
+    source('text', env.RAFT_P2P_TOPIC || null) ??
+    source('file', given.get('topic-file')?.text) ??
+    source('default-file', given.get('default-topic-file')?.text)
+  return { data, connect, topic }
+}
+
+export function topicOfFlags(wanted: Wanted): TopicSource | null {
+  const [text, file] = [textFlag(wanted, 'topic'), textFlag(wanted, 'topic-file')]
+  if (text !== null && file !== null) {
+    throw new UsageError('--topic and --topic-file exclude each other')
+  }
+  return source('text', text) ?? source('file', file)
+}
+
+/** A default topic that no node has made yet names no cluster. */
+export function existing(topic: TopicSource | null): TopicSource | null {
+  return topic?.kind === 'default-file' && !existsSync(topic.value) ? null : topic
+}
+
+/** For a command that prepares the directory which `join` will use: `--data` and `--name` default to what `join` reads. */
+export function withNodeSettings<Given extends Wanted>(wanted: Given): Given {
+  const given = givenOptions(wanted)
+  const [data, name] = ['data', 'name'].map((flag) => wanted.flags[flag] ?? given.get(flag)?.text)
+  return { ...wanted, flags: { ...wanted.flags, data, name } }
+}
+
+function source(kind: TopicSource['kind'], value: string | null | undefined): TopicSource | null {
+  return typeof value === 'string' ? { kind, value } : null
+}

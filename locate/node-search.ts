@@ -1,0 +1,154 @@
+/**
+ * Discovery for clients: turns what it finds into addresses, best first, and keeps them current. A node that is reached by a punch has the
+ * address `ws://KEY.punched.invalid`, which no resolver is ever asked for. Every address is a hint: the node must prove the topic.
+ */
+import type { NodeFinder } from '../client/connection/node-finder.ts'
+import { type DiscoverOptions, discover, type NetworkDiscovery } from '../discovery/all.ts'
+import { hasNativeUdx } from '../discovery/dht-nodes.ts'
+import type { SeenNode } from '../discovery/nat.ts'
+import { newKeyPair } from '../options/key-pair.ts'
+import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
+
+/** The longest search, and how long it continues after the first address: the other nodes answer soon after it. */
+const SEARCH_MS_MAX = 8000
+const MORE_MS = 500
+/** HyperDHT guesses ports for 35 s. */
+const PATIENCE_MS = 45_000
+const DOCTOR = 'run `raft-p2p doctor` where a node runs'
+const HINTS_MAX = 256
+const PUNCHED_URL = /^ws:\/\/([0-9a-f]{64})\.punched\.invalid(\/|$)/
+
+export interface SearchOptions {
+  readonly where: DiscoverOptions
+  readonly discoveryKey: Uint8Array
+  readonly punches: boolean
+  readonly isPatient: boolean
+}
+
+/** It begins with one holder, and ends with the last one. */
+export class NodeSearch implements NodeFinder {
+  /** Resolves when there are addresses, or it is no use to wait for any. */
+  readonly settled: Promise<void>
+  readonly named: readonly string[]
+  /** Null while it has a holder. */
+  ending: Promise<void> | null = null
+  readonly #discovery: NetworkDiscovery
+  readonly #punches: boolean
+  readonly #patienceEndMs: number
+  /** The node of each address, the latest last. */
+  readonly #hints = new Map<string, string | null>()
+  #holders = 1
+  #connections = 0
+  #timer: NodeJS.Timeout
+  #disconnected = (): void => {}
+
+  constructor({ where, discoveryKey, punches, isPatient }: SearchOptions) {
+    this.named = where.seeds
+    this.#punches = punches && hasNativeUdx
+    this.#patienceEndMs = isPatient ? performance.now() + PATIENCE_MS : 0
+    let settle = (): void => {}
+    this.settled = new Promise((resolve) => {
+      settle = resolve
+    })
+    this.#timer = setTimeout(settle, SEARCH_MS_MAX)
+    const nothing = (): void => {}
+    const events = { offer: nothing, withdraw: nothing, accept: nothing }
+    this.#discovery = discover(where, punches ? events : undefined)
+    const self = { discoveryKey, keyPair: newKeyPair(), port: 0, host: '0.0.0.0', urls: [] }
+    this.#discovery.announce(self, {
+      hint: ({ url, nodeKey }) => {
+        if (this.#hints.size === 0) {
+          clearTimeout(this.#timer)
+          this.#timer = setTimeout(settle, MORE_MS)
+        }
+        if (this.#hints.get(url) === nodeKey) return
+        this.#hints.set(url, nodeKey)
+        const [oldest = ''] = this.#hints.keys()
+        if (this.#hints.size > HINTS_MAX) this.#hints.delete(oldest)
+      },
+      swept: nothing,
+      warning: nothing,
+    })
+  }
+
+  /** The addresses of a node behind another router come last: the private one is that of some other machine here, if of any. */
+  urls(): string[] {
+    const { seen } = this.#discovery.view()
+    const hidden = new Set(seen.filter(this.#isHidden).map(({ nodeKey }) => nodeKey))
+    const hinted = (areHidden: boolean): string[] =>
+      [...this.#hints].flatMap(([url, key]) => (hidden.has(key ?? '') === areHidden ? [url] : []))
+    const punched = seen
+      .filter(({ punches }) => punches && this.#punches)
+      .sort((a, b) => Number(isRandom(a)) - Number(isRandom(b)))
+    return [...hinted(false), ...punched.map(punchedUrlOf), ...hinted(true)]
+  }
+
+  /** Guessing a random port is not worth it, only to save a hop. */
+  urlOfNode(nodeKey: string): string | null {
+    const view = this.#discovery.view()
+    const node = view.seen.find((one) => one.nodeKey === nodeKey)
+    if (node === undefined || !node.punches || !this.#punches || !this.#isHidden(node)) return null
+    return isRandom(view) || isRandom(node) ? null : punchedUrlOf(node)
+  }
+
+  punch(url: string): object | null {
+    const nodeKey = PUNCHED_URL.exec(url)?.[1]
+    return nodeKey === undefined ? null : punchedWebSocket(nodeKey, this.#discovery.punch)
+  }
+
+  connected(isUp: boolean): void {
+    this.#connections += isUp ? 1 : -1
+    this.#discovery.eager(this.#connections === 0)
+    if (this.#connections === 0) this.#disconnected()
+  }
+
+  needsMoreTime(): boolean {
+    return this.#discovery.isGuessingPorts() && performance.now() < this.#patienceEndMs
+  }
+
+  explain(): string {
+    const view = this.#discovery.view()
+    const hidden = view.seen.filter(this.#isHidden)
+    const tried = [...this.#hints.keys()].slice(0, 6).join(', ')
+    const found = `nodes of the topic were found, but none could be reached (${tried})`
+    if (hidden.length === 0) return `${found}. Check their firewalls, and ${DOCTOR}`
+    const answers = hidden.some(({ answeredMsAgo }) => answeredMsAgo !== null)
+    const why = (): string => {
+      if (!hasNativeUdx) return 'Bun and Deno cannot punch holes'
+      if (!this.#punches || !hidden.some(({ punches }) => punches)) return 'hole punching is off'
+      if (isRandom(view) && hidden.every(isRandom)) {
+        return "their routers and this machine's all randomise ports, so no hole can be punched"
+      }
+      return answers ? 'no hole could be punched in time' : 'do not answer: they may have stopped'
+    }
+    return `${found}. They are behind NAT, and ${why()}. Forward the TCP port of one node on its router, or add a node with a public address; ${DOCTOR}`
+  }
+
+  /** False: it has ended. */
+  hold(): boolean {
+    if (this.#holders > 0) this.#holders++
+    return this.#holders > 0
+  }
+
+  release(): void {
+    if (--this.#holders > 0) return
+    clearTimeout(this.#timer)
+    // A client that closes says goodbye first, over a stream that discovery owns.
+    const gone = new Promise<void>((resolve) => {
+      this.#disconnected = resolve
+    })
+    this.ending = this.#discovery.close(this.#connections === 0 ? undefined : gone)
+  }
+
+  /** Behind a router that is not this machine's. */
+  readonly #isHidden = ({ nat }: SeenNode): boolean =>
+    nat.address !== null && nat.address !== this.#discovery.view().nat.address
+}
+
+function isRandom({ nat }: Pick<SeenNode, 'nat'>): boolean {
+  return nat.kind === 'random-ports'
+}
+
+function punchedUrlOf({ nodeKey }: SeenNode): string {
+  return `ws://${nodeKey}.punched.invalid`
+}

@@ -1,0 +1,115 @@
+/**
+ * Where `connect` of the client library goes, and with which credentials: as a command would in the same environment. The one file of cli/
+ * that the library loads, and only when the program leaves something open. Discovery is native code, and is loaded only when it is needed.
+ */
+
+import { loadNativeCode } from '../base/native-code.ts'
+import { CommandError, failureOf } from '../cli/command.ts'
+import type { ConnectOptions, Destination } from '../client/connect-to.ts'
+import { clientUrl } from '../client/connection/addresses.ts'
+import type { LocalPass } from '../client/connection/local-web-socket.ts'
+import { processExists } from '../directory/lock-holder.ts'
+import { runsInOtherContainer } from '../directory/pid-namespace.ts'
+import { namesHere } from '../discovery/hint-rules.ts'
+import { loadConfigFile } from '../options/given-options.ts'
+import { RaftError } from '../protocol/errors.ts'
+import { CLIENT_PATH } from '../protocol/protocol.ts'
+import { CAPABILITY_BYTES } from '../protocol/secure/client-hello.ts'
+import {
+  findCluster,
+  localNodes,
+  namesDirectory,
+  nodesOfUser,
+  type Target,
+} from './find-cluster.ts'
+import { endpointsOf, passAmong } from './local-pass.ts'
+import { withContext } from './saved-contexts.ts'
+import type { Wanted } from './wanted.ts'
+
+const ADVICE =
+  'Give connect an address, or set RAFT_P2P_CONNECT; for a node of this machine, RAFT_P2P_DATA or RAFT_P2P_TOPIC; for a private DHT, `bootstrap` or RAFT_P2P_BOOTSTRAP'
+
+/** `urls` null: the program gave none. What it gave wins over the environment. */
+export async function destinationOf(
+  urls: readonly string[] | null,
+  given: ConnectOptions,
+): Promise<Destination> {
+  const { token, topic, role, timeoutMs, bootstrap } = given
+  const flags = {
+    connect: urls?.map(nodeUrlOf).join(),
+    topic: urls === null && !process.env.RAFT_P2P_CONNECT ? await textOf(topic) : undefined,
+    bootstrap: typeof bootstrap === 'string' ? bootstrap : bootstrap?.join(),
+    token,
+    timeout: timeoutMs === undefined ? undefined : String(Math.ceil(timeoutMs)),
+  }
+  const target = await findCluster(await wantedWith(flags)).catch(explain)
+  if (target.finder !== undefined) {
+    const options = { ...given, topic: await topicOf(target) }
+    return { urls: target.urls, options, finder: target.finder }
+  }
+  const place = { urls: urls ?? target.urls, options: { ...given, tls: given.tls ?? target.tls } }
+  if (topic !== undefined) return place
+  // Without a token the kernel may vouch for the program, which then has the write role. A pass gives no more.
+  if (target.local !== undefined && role !== 'admin') return place
+  // The program's own class would show the token to whatever listens there later.
+  if (target.local !== undefined && given.WebSocket !== undefined) return place
+  const credentials =
+    target.token === null ? { topic: await topicOf(target) } : { token: target.token }
+  return { ...place, options: { ...place.options, ...credentials }, local: target.local }
+}
+
+/** The write token of the node that listens there, if it is this user's and runs in this container. Never rejects. */
+export async function writePassAt(url: string): Promise<LocalPass | null> {
+  try {
+    const wanted = await wantedWith({})
+    const named = namesDirectory(wanted) ? await localNodes(wanted) : []
+    const running = endpointsOf([...named, ...(await nodesOfUser(process.env))]).filter(
+      // A node of 0.1.0 keeps the record of its killed predecessor until it listens.
+      (endpoint) => !runsInOtherContainer(endpoint) && processExists(endpoint.pid),
+    )
+    return passAmong(running, url, 'write')
+  } catch {
+    return null
+  }
+}
+
+/** A bundled program cannot prove a topic that is in its environment. It may need none. */
+async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined> {
+  try {
+    return (await proof()) ?? undefined
+  } catch (error) {
+    if (failureOf(error).code === 'native-code' && urls.some(namesHere)) return undefined
+    throw error
+  }
+}
+
+/** Undefined for a link capability, which cannot find nodes, and for a file that has two readings. */
+async function textOf(topic: ConnectOptions['topic']): Promise<string | undefined> {
+  if (!(topic instanceof Uint8Array)) return topic
+  if (topic.length === CAPABILITY_BYTES) return undefined
+  await loadNativeCode()
+  const { spelledTopic, writtenTopic } = await import('../protocol/secure/written-topic.ts')
+  const { meant, former } = writtenTopic(topic)
+  return typeof meant === 'string' && former === null ? spelledTopic(meant) : undefined
+}
+
+/** As `--connect` takes it. */
+function nodeUrlOf(address: string): string {
+  const { origin, pathname } = new URL(clientUrl(address))
+  return origin + pathname.slice(0, -CLIENT_PATH.length)
+}
+
+async function wantedWith(flags: Wanted['flags']): Promise<Wanted> {
+  const { env } = process
+  const config = env.RAFT_P2P_CONFIG ? { config: await loadConfigFile(env.RAFT_P2P_CONFIG) } : {}
+  return withContext({ flags, io: { env }, ...config })
+}
+
+/** The advice of a command names its flags. */
+function explain(cause: unknown): never {
+  if (!(cause instanceof CommandError)) throw cause
+  if (cause.code !== 'unreachable' && !cause.message.includes('--data DIR')) throw cause
+  const message = `${cause.message.replace(/: say which.*/s, '')}. ${ADVICE}`
+  if (cause.code !== 'unreachable') throw new CommandError(cause.code, message)
+  throw new RaftError({ code: 'unreachable', message, retriable: true, maybeApplied: false, cause })
+}

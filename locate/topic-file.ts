@@ -1,0 +1,30 @@
+/** The file of `--topic-file`. */
+
+import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../base/text/read.ts'
+import { CommandError } from '../cli/command.ts'
+import { type WrittenTopic, writtenTopic } from '../protocol/secure/written-topic.ts'
+
+const HINT = 'Make one with: raft-p2p topic > FILE'
+
+/** Read it once: it may be a pipe. Throws CommandError. */
+export function topicInFile(path: string): WrittenTopic {
+  const bytes = bytesOf(path)
+  const written = writtenTopic(bytes, `the topic file ${path}`)
+  if (/^[\s\0\xfe\xff]*$/.test(bytes.toString('latin1')) && written.former === null) {
+    throw new CommandError('topic-file', `the topic file ${path} is empty`, HINT)
+  }
+  return written
+}
+
+function bytesOf(path: string): Buffer {
+  try {
+    return readFileBytes(path, INPUT_BYTES_MAX.topic)
+  } catch (error) {
+    if (!isMissing(error)) throw error
+    // The topic itself may have been given in place of its file.
+    const shown = /^rp1\w{20}/i.test(path)
+      ? 'of that name: give a topic without --topic-file'
+      : path
+    throw new CommandError('topic-file', `there is no topic file ${shown}`, HINT)
+  }
+}

@@ -1,0 +1,141 @@
+/** What an HTTP/2 connection sends: the frames of a turn leave in one write, and streams share the client's window in turns. */
+import type { Socket } from 'node:net'
+import { PassingMap } from '../../../../base/churn-map.ts'
+import { FLAG, FRAME_HEAD_BYTES, PAYLOAD_BYTES_MAX, TYPE, WINDOW_DEFAULT } from './frames.ts'
+import { NO_TABLE } from './hpack.ts'
+
+/** No further DATA frame is made while the socket has not taken this much. */
+const UNSENT_BYTES_MAX = 256 * 1024
+/** Other frames cannot wait. Beyond this many of their bytes the client's frames are not read. */
+const UNSENT_CONTROL_BYTES_MAX = 64 * 1024
+
+/** Told of each part of a body that has left the process, or never will. */
+export type Taken = (bytes: number) => void
+
+export interface Sender {
+  readonly id: number
+  /** Adds one DATA frame of at most this size. False: it has no data, or no window. */
+  sendFrame(bytesMax: number): boolean
+}
+
+interface Unsent {
+  readonly type: number
+  readonly flags: number
+  readonly streamId: number
+  readonly payload: Uint8Array
+  readonly taken: Taken | null
+}
+
+export class Outbox {
+  /** What the client accepts on all streams together. */
+  window = WINDOW_DEFAULT
+  /** What it accepts on a new stream. */
+  streamWindow = WINDOW_DEFAULT
+  /** The streams that have data to send, by their ids. The first is next. */
+  readonly senders = new PassingMap<number, Sender>()
+  readonly #socket: Socket
+  readonly #written: () => void
+  #frames: Unsent[] = []
+  #unsentBytes = 0
+  #unsentControlBytes = 0
+  #hasSentHeaders = false
+  #isScheduled = false
+  #isEnding = false
+
+  /** `written` is called whenever the socket has taken a write. */
+  constructor(socket: Socket, written: () => void) {
+    this.#socket = socket
+    this.#written = written
+  }
+
+  get isClogged(): boolean {
+    return this.#unsentControlBytes > UNSENT_CONTROL_BYTES_MAX
+  }
+
+  control(type: number, flags: number, streamId: number, payload: Uint8Array): void {
+    this.#unsentControlBytes += FRAME_HEAD_BYTES + payload.length
+    this.#add({ type, flags, streamId, payload, taken: null })
+  }
+
+  /** The block fits into one frame. */
+  headers(streamId: number, block: Buffer, isLast: boolean): void {
+    const payload = this.#hasSentHeaders ? block : Buffer.concat([NO_TABLE, block])
+    this.#hasSentHeaders = true
+    this.control(TYPE.headers, FLAG.endHeaders | (isLast ? FLAG.endStream : 0), streamId, payload)
+  }
+
+  /** For `sendFrame` alone. */
+  data(streamId: number, payload: Uint8Array, taken: Taken): void {
+    this.window -= payload.length
+    this.#add({ type: TYPE.data, flags: 0, streamId, payload, taken })
+  }
+
+  /** A stream has new data, or a window has grown. */
+  schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    process.nextTick(this.#flush)
+  }
+
+  /** Ends the socket after the frames so far. */
+  end(): void {
+    this.#isEnding = true
+    this.schedule()
+  }
+
+  #add(frame: Unsent): void {
+    this.#frames.push(frame)
+    this.#unsentBytes += FRAME_HEAD_BYTES + frame.payload.length
+    this.schedule()
+  }
+
+  readonly #flush = (): void => {
+    this.#takeTurns()
+    const frames = this.#frames
+    this.#frames = []
+    this.#isScheduled = false
+    if (!this.#socket.writable) return
+    if (frames.length > 0) this.#socket.write(bytesOf(frames), () => this.#left(frames))
+    if (this.#isEnding) this.#socket.end()
+  }
+
+  #takeTurns(): void {
+    let next = this.senders.values()
+    while (next.length > 0) next = next.filter((sender) => this.#serve(sender))
+  }
+
+  /** True: it has sent a frame and has more, so it moves to the end of the queue. */
+  #serve(sender: Sender): boolean {
+    if (this.window <= 0 || this.#unsentBytes >= UNSENT_BYTES_MAX) return false
+    const hasSent = sender.sendFrame(Math.min(this.window, PAYLOAD_BYTES_MAX))
+    if (!hasSent || this.senders.get(sender.id) === undefined) return false
+    this.senders.delete(sender.id)
+    this.senders.set(sender.id, sender)
+    return true
+  }
+
+  #left(frames: readonly Unsent[]): void {
+    for (const { payload, taken } of frames) {
+      this.#unsentBytes -= FRAME_HEAD_BYTES + payload.length
+      if (taken === null) this.#unsentControlBytes -= FRAME_HEAD_BYTES + payload.length
+      else taken(payload.length)
+    }
+    if (this.senders.size > 0) this.schedule()
+    this.#written()
+  }
+}
+
+function bytesOf(frames: readonly Unsent[]): Buffer {
+  let length = 0
+  for (const { payload } of frames) length += FRAME_HEAD_BYTES + payload.length
+  const bytes = Buffer.allocUnsafe(length)
+  let at = 0
+  for (const { type, flags, streamId, payload } of frames) {
+    bytes.writeUInt32BE((payload.length << 8) | type, at)
+    bytes[at + 4] = flags
+    bytes.writeUInt32BE(streamId, at + 5)
+    bytes.set(payload, at + FRAME_HEAD_BYTES)
+    at += FRAME_HEAD_BYTES + payload.length
+  }
+  return bytes
+}

@@ -1,0 +1,439 @@
+/**
+ * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths, methods and roles come from the router, and the
+ * rest from the tables of the gateway. The routes of the store describe themselves (store-routes.ts); the others are described here.
+ */
+
+import { CARRIERS } from '../../../../protocol/carriers.ts'
+import { STEP_TYPES } from '../../../../protocol/kv/operation-table.ts'
+import { ERROR_CODES, type ErrorCode, RELATIONS } from '../../../../protocol/protocol.ts'
+import type { ClientRole } from '../../../../protocol/secure/client-hello.ts'
+import type { LostQuorum, NetworkStatus } from '../../../../protocol/status.ts'
+import type { MemberReport, MemberStatus, NodeStatus } from '../../../service.ts'
+import type { GatewayLimits } from '../../limits.ts'
+import {
+  ADMIN_VERBS,
+  type AdminVerb,
+  type Field,
+  pathOfVerb,
+  REQUIRED,
+  VERBS,
+} from '../routes/admin.ts'
+import { STORE_ROUTES } from '../routes/store-routes.ts'
+import { TICKET_OPERATION, TICKET_PATH } from '../routes/watch-tickets.ts'
+import { UNKNOWN_CODING } from '../wire/content-coding.ts'
+import { MEANINGS, OTHER_REQUEST } from '../wire/problem.ts'
+import {
+  ANY_WHOLE,
+  BASE64,
+  bytes,
+  COUNT,
+  FLAG,
+  HEADERS,
+  type HeaderName,
+  inHeader,
+  type Json,
+  json,
+  KEPT,
+  list,
+  type Operation,
+  object,
+  oneOfWords,
+  orNull,
+  ref,
+  request,
+  TEXT,
+  WHOLE,
+} from './openapi-parts.ts'
+
+export interface RouteRow {
+  readonly method: string
+  /** With `{key}` for the key of `/v1/kv/{key}`. */
+  readonly path: string
+  readonly role: ClientRole | null
+}
+
+// --- schemas --------------------------------------------------------------------------------------------------------
+
+const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
+const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
+const DURATIONS = object({ count: COUNT, meanMs: { type: 'number' }, p99Ms: { type: 'number' } })
+const NAT = oneOfWords('open', 'keeps-ports', 'random-ports', 'unknown')
+const CARRIED = { carrier: orNull(oneOfWords(...CARRIERS)), relay: orNull(TEXT) }
+const STATE_HASH = object({ index: WHOLE, hash: TEXT })
+
+const SCHEMAS: Readonly<Record<string, Json>> = {
+  Item: ITEM,
+  Comparison: request(
+    { target: oneOfWords('value', 'exists', 'revision', 'createRevision', 'version', 'lease') },
+    {
+      ...bytes('key'),
+      op: { ...oneOfWords(...RELATIONS), default: '=' },
+      value: { type: ['string', 'integer', 'boolean'] },
+      valueBase64: BASE64,
+    },
+  ),
+  Step: {
+    oneOf: STEP_TYPES.map((op) => request({ op: { const: op } }, STORE_ROUTES[op].step)),
+  },
+  Member: object({
+    memberId: COUNT,
+    nodeId: TEXT,
+    name: TEXT,
+    url: orNull(TEXT),
+    role: oneOfWords('voter', 'learner'),
+    isLeader: FLAG,
+    matchIndex: orNull(WHOLE),
+    lag: orNull(WHOLE),
+    link: oneOfWords('direct', 'down', 'self'),
+    ...CARRIED,
+    rttMs: orNull({ type: 'number' }),
+  } satisfies Record<keyof MemberStatus, Json>),
+  Network: object({
+    nat: NAT,
+    outsideAddress: orNull(TEXT),
+    localAddress: orNull(TEXT),
+    port: WHOLE,
+    unreached: list(
+      object({
+        nodeId: TEXT,
+        name: orNull(TEXT),
+        nat: NAT,
+        outsideAddress: orNull(TEXT),
+        forMs: WHOLE,
+        isRunning: FLAG,
+        isOverdue: FLAG,
+      }),
+    ),
+  } satisfies Record<keyof NetworkStatus, Json>),
+  Report: object(
+    {
+      memberId: COUNT,
+      clockOffsetMs: orNull(ANY_WHOLE),
+      leaderId: orNull(COUNT),
+      appliedIndex: WHOLE,
+      stalledMs: WHOLE,
+      missingLinks: list(
+        object({
+          memberId: COUNT,
+          forMs: WHOLE,
+          dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
+        }),
+      ),
+      alarms: ALARMS,
+      directory: TEXT,
+      freeBytes: orNull(WHOLE),
+      clients: WHOLE,
+      writesPerSecond: WHOLE,
+      readsPerSecond: WHOLE,
+      fsync: orNull(DURATIONS),
+      commit: orNull(DURATIONS),
+    } satisfies Record<Exclude<keyof MemberReport, 'lastEntry' | 'isLogFull' | 'behind'>, Json>,
+    {
+      lastEntry: object({ term: WHOLE, index: WHOLE }),
+      isLogFull: FLAG,
+      behind: list(
+        object({ memberId: COUNT, bytes: WHOLE, bytesPerSecond: WHOLE, isLineBusy: FLAG }),
+      ),
+    },
+  ),
+  LostQuorum: object({
+    lostDisks: list(TEXT),
+    missing: list(TEXT),
+    waiting: list(TEXT),
+    isFinal: FLAG,
+    survivor: orNull(TEXT),
+  } satisfies Record<keyof LostQuorum, Json>),
+  Status: object(
+    {
+      version: TEXT,
+      clusterId: orNull(TEXT),
+      topic: { ...TEXT, description: 'masked' },
+      nodeId: TEXT,
+      memberId: orNull(COUNT),
+      name: TEXT,
+      runtime: TEXT,
+      machine: { ...orNull(TEXT), description: 'null: the key-value store' },
+      role: oneOfWords('follower', 'preCandidate', 'candidate', 'leader', 'learner', 'blank'),
+      term: WHOLE,
+      leaderId: orNull(COUNT),
+      leaderUrl: orNull(TEXT),
+      commitIndex: WHOLE,
+      appliedIndex: WHOLE,
+      firstIndex: WHOLE,
+      lastIndex: WHOLE,
+      snapshotIndex: WHOLE,
+      featureLevel: WHOLE,
+      snapshot: orNull(
+        object({
+          state: oneOfWords('idle', 'writing', 'receiving', 'loading', 'sending'),
+          index: orNull(WHOLE),
+          bytes: WHOLE,
+          sizeBytes: orNull(WHOLE),
+        }),
+      ),
+      state: orNull(object({ bytes: WHOLE, bytesMax: WHOLE })),
+      stateHash: orNull(STATE_HASH),
+      stateHashes: list(STATE_HASH),
+      quorum: object({ needed: WHOLE, alive: WHOLE }),
+      founding: orNull(
+        object({ have: WHOLE, need: WHOLE, missing: list(TEXT) }, { unlinked: list(list(TEXT)) }),
+      ),
+      members: list(ref('Member')),
+      applicants: list(object({ nodeId: TEXT, name: TEXT, url: orNull(TEXT), ...CARRIED })),
+      alarms: ALARMS,
+      reports: list(ref('Report')),
+      uptimeMs: { type: 'number' },
+    } satisfies Record<
+      Exclude<keyof NodeStatus, 'keys' | 'logTimeMs' | 'network' | 'electionMs' | 'lostQuorum'>,
+      Json
+    >,
+    {
+      keys: WHOLE,
+      logTimeMs: WHOLE,
+      network: ref('Network'),
+      electionMs: WHOLE,
+      lostQuorum: ref('LostQuorum'),
+    },
+  ),
+  Change: object({
+    configIndex: WHOLE,
+    changes: { ...list(TEXT), description: 'one sentence each' },
+    dryRun: FLAG,
+    voters: list(COUNT),
+    learners: list(COUNT),
+  }),
+  Problem: object({
+    type: TEXT,
+    title: TEXT,
+    status: COUNT,
+    code: oneOfWords(...ERROR_CODES),
+    detail: TEXT,
+    retriable: { ...FLAG, description: 'the same request may succeed later' },
+    maybeApplied: { ...FLAG, description: 'the write may have run, or may still run' },
+  }),
+}
+
+// --- parameters and headers -----------------------------------------------------------------------------------------
+
+const CLUSTER = inHeader('Raft-Cluster-Id', TEXT, 'refuse this if the node is in another cluster')
+/** A refused write names the present revision of its key, if there is one. */
+const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
+  400: ['ETag'],
+  401: ['WWW-Authenticate'],
+  404: ['ETag'],
+  412: ['ETag'],
+  413: ['ETag'],
+  429: ['Retry-After'],
+  503: ['Retry-After'],
+}
+
+// --- operations -----------------------------------------------------------------------------------------------------
+
+const PLAIN = { 'text/plain': { schema: TEXT } }
+
+/** Of every request that needs a role. */
+const COMMON_ERRORS: readonly ErrorCode[] = [
+  ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
+  ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
+]
+const FIELDS: Readonly<Record<Field, Json>> = {
+  id: { type: ['string', 'integer'], description: 'a member: its id, name, or start of its key' },
+  with: { type: ['string', 'integer'], description: 'the stand-by that votes instead' },
+  to: { type: ['string', 'integer'], description: 'the next leader' },
+  dryRun: { ...FLAG, description: 'change nothing' },
+  ifConfig: { ...COUNT, description: 'only if the configuration is still the one at this index' },
+  settings: { type: 'object' },
+  revoke: { ...FLAG, description: 'renew the secret, and give it to no client' },
+  once: { ...FLAG, description: 'for one machine only' },
+  graceMs: { ...WHOLE, description: 'how long the old tokens stay valid' },
+  validMs: { ...WHOLE, description: 'how long the invitation is valid' },
+  role: oneOfWords('read', 'write', 'admin'),
+}
+
+const CHANGE = ref('Change')
+const VERB_ANSWERS: Readonly<Record<AdminVerb, readonly [summary: string, answer: Json]>> = {
+  'members.add': ['admit a node that waits, as a stand-by', CHANGE],
+  'members.remove': ['a member leaves for good', CHANGE],
+  'members.promote': ['a stand-by becomes a voter', CHANGE],
+  'members.replace': ['a stand-by votes in place of a voter', CHANGE],
+  'leader.transfer': ['hand leadership over', CHANGE],
+  leave: ['this node leaves the cluster and stops', CHANGE],
+  token: ['a client token', object({ role: TEXT, epoch: WHOLE, token: TEXT })],
+  'token.rotate': ['renew the secret, and with it all tokens', CHANGE],
+  invite: ['an invitation for new machines', object({ clusterId: TEXT, key: orNull(TEXT) })],
+  'config.set': ['change the settings that all nodes share', CHANGE],
+}
+
+const VERB_OPERATIONS = Object.fromEntries(
+  ADMIN_VERBS.map((verb): [string, Operation] => {
+    const [summary, answer] = VERB_ANSWERS[verb]
+    const fields: readonly Field[] = VERBS[verb]
+    const [needed = {}, optional = {}] = [true, false].map((isNeeded) =>
+      Object.fromEntries(
+        fields
+          .filter((field) => REQUIRED.includes(field) === isNeeded)
+          .map((field) => [field, FIELDS[field]]),
+      ),
+    )
+    const operation: Operation = {
+      summary,
+      body: json(request(needed, optional)),
+      isBodyOptional: Object.keys(needed).length === 0,
+      answer: json(answer),
+      errors: ['not-found', 'unsafe', 'too-large', 'disk-full'],
+    }
+    return [verb === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfVerb(verb)}`, operation]
+  }),
+)
+
+/** By method and path, such as `GET /v1/status`. */
+export function operationsWith(limits: GatewayLimits): Readonly<Record<string, Operation>> {
+  const ofStore = Object.values(STORE_ROUTES).map(({ method, path, describe }) => [
+    `${method} ${path}`,
+    describe(limits),
+  ])
+  return {
+    ...Object.fromEntries(ofStore),
+    [`POST ${TICKET_PATH}`]: TICKET_OPERATION,
+    ...VERB_OPERATIONS,
+    'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
+    'GET /healthz': { summary: 'the process lives', answer: PLAIN },
+    'GET /readyz': {
+      summary: 'the node knows a leader and has caught up',
+      answer: PLAIN,
+      errors: ['no-leader', 'not-founded'],
+    },
+    'GET /metrics': { summary: 'metrics in the text format of Prometheus', answer: PLAIN },
+    'GET /v1/openapi.json': { summary: 'this document', answer: json({ type: 'object' }) },
+    'GET /v1/status': {
+      summary: 'how the node sees the cluster',
+      answer: json(ref('Status')),
+      headers: ['Raft-Role'],
+    },
+    'GET /v1/members': { summary: 'the members', answer: json(list(ref('Member'))) },
+    'GET /v1/leader': {
+      summary: 'the leader; null while none is known',
+      answer: json(object({ leaderId: orNull(COUNT), leaderUrl: orNull(TEXT), term: WHOLE })),
+    },
+    'GET /v1/snapshot': {
+      summary: 'a backup of the whole state',
+      answer: { 'application/octet-stream': {} },
+      headers: ['Raft-Cluster-Id', 'Raft-Index', 'Raft-Snapshot-Sha256'],
+      errors: ['disk-full'],
+    },
+    'GET /v1/config': {
+      summary: 'the settings that all nodes share',
+      answer: json(object({ configIndex: WHOLE, settings: { type: 'object' } })),
+    },
+  }
+}
+
+// --- the document ---------------------------------------------------------------------------------------------------
+
+/** Throws when a route is not described here. */
+export function openApiOf(routes: readonly RouteRow[], limits: GatewayLimits): Json {
+  const operations = operationsWith(limits)
+  const paths: Record<string, Record<string, Json>> = {}
+  // HEAD is GET without the body.
+  for (const route of routes.filter(({ method }) => method !== 'HEAD')) {
+    const operation = operations[`${route.method} ${route.path}`]
+    if (operation === undefined) throw new Error(`${route.method} ${route.path} is not described`)
+    const method = route.method.toLowerCase()
+    paths[route.path] = { ...paths[route.path], [method]: operationJson(route, operation) }
+  }
+  return {
+    openapi: '3.1.0',
+    info: {
+      title: 'raft-p2p',
+      version: '1',
+      description:
+        'Any node answers. A program of the same user on the machine of the node needs no token for the roles read and write.',
+    },
+    paths,
+    components: {
+      schemas: SCHEMAS,
+      responses: {
+        ...PROBLEMS,
+        [OTHER_REQUEST]: {
+          ...problem(['bad-request']),
+          description: 'the Idempotency-Key came with another request before',
+        },
+        [UNKNOWN_CODING]: {
+          ...problem(['bad-request']),
+          description: 'Content-Encoding is neither gzip nor deflate',
+        },
+      },
+      parameters: { cluster: CLUSTER },
+      securitySchemes: {
+        token: { type: 'http', scheme: 'bearer', description: 'what `raft-p2p token` prints' },
+      },
+    },
+  }
+}
+
+function operationJson({ method, path, role }: RouteRow, operation: Operation): Json {
+  const { summary, parameters = [], body, isBodyOptional = false, answer } = operation
+  const { headers = [], unchanged, errors = [] } = operation
+  const key = { name: 'key', in: 'path', required: true, schema: TEXT }
+  const all = [...(path.includes('{key}') ? [key] : []), ...parameters]
+  const needsToken = { token: role === null ? [] : [role] }
+  return {
+    operationId: nameOf(method, path),
+    summary,
+    // The empty one: a caller on the same machine needs no token.
+    security: role === null ? [] : role === 'admin' ? [needsToken] : [needsToken, {}],
+    parameters: role === null ? all : [...all, { $ref: '#/components/parameters/cluster' }],
+    ...(body !== undefined && { requestBody: { required: !isBodyOptional, content: body } }),
+    responses: {
+      200: {
+        description: 'done',
+        ...(headers.length > 0 && { headers: headersJson(headers) }),
+        content: answer,
+      },
+      ...(unchanged !== undefined && {
+        304: { description: unchanged, headers: headersJson(['ETag']) },
+      }),
+      ...problemsOf([...(role === null ? [] : COMMON_ERRORS), ...errors], all),
+      ...(body !== undefined && {
+        [UNKNOWN_CODING]: { $ref: `#/components/responses/${UNKNOWN_CODING}` },
+      }),
+    },
+  }
+}
+
+/** `POST /v1/members/add` is postMembersAdd. */
+function nameOf(method: string, path: string): string {
+  const words = path.replace(/^\/v1/, '').match(/[a-z]+/g) ?? ['root']
+  const capitals = words.map((word) => word.charAt(0).toUpperCase() + word.slice(1))
+  return method.toLowerCase() + capitals.join('')
+}
+
+function headersJson(names: readonly HeaderName[]): Json {
+  return Object.fromEntries(names.map((name) => [name, HEADERS[name]]))
+}
+
+/** One answer for each status, with the codes that it may have. */
+const PROBLEMS = Object.fromEntries(
+  [...new Set(ERROR_CODES.map((code) => MEANINGS[code].status))].map((status) => {
+    const codes = ERROR_CODES.filter((code) => MEANINGS[code].status === status)
+    return [status, problem(codes, PROBLEM_HEADERS[status])]
+  }),
+)
+
+function problem(codes: readonly ErrorCode[], headers: readonly HeaderName[] = []): Json {
+  return {
+    description: codes.map((code) => `${code}: ${MEANINGS[code].title}`).join('; '),
+    ...(headers.length > 0 && { headers: headersJson(headers) }),
+    content: { 'application/problem+json': { schema: ref('Problem') } },
+  }
+}
+
+function problemsOf(codes: readonly ErrorCode[], parameters: readonly Json[]): Json {
+  const statuses = [
+    ...codes.map((code) => MEANINGS[code].status),
+    ...(parameters.includes(KEPT) ? [OTHER_REQUEST] : []),
+  ]
+  return Object.fromEntries(
+    statuses.map((status) => [status, { $ref: `#/components/responses/${status}` }]),
+  )
+}

@@ -1,0 +1,127 @@
+/**
+ * Changes of the cluster itself, over HTTP: members, leader, settings. This file checks the shape of a request and passes it on by name.
+ * The leader decides whether the change may be made now.
+ */
+import { decodeJsonObject } from '../../../../base/json.ts'
+import { flag, integer, isInteger, isObject, oneOf, text } from '../../../../base/pure/shapes.ts'
+import { CLIENT_ROLES } from '../../../../protocol/secure/client-hello.ts'
+import type { Service } from '../../../service.ts'
+import type { GatewayLimits } from '../../limits.ts'
+import { requireBoundedJson } from '../../requests/json-bounds.ts'
+import { errorBody, errorBodyOf, Refusal, refuse } from '../../requests/refusal.ts'
+import type { Exchange } from '../wire/exchange.ts'
+
+/** A request names members and settings: far less than this. */
+const BODY_BYTES_MAX = 16 * 1024
+/** A memberId, a name, or digits of a node key. */
+const ID_CHARS_MAX = 128
+
+export interface AdminParts {
+  readonly service: Service
+  readonly limits: GatewayLimits
+}
+
+type Check = readonly [what: string, isRight: (value: unknown) => boolean]
+
+const MEMBER: Check = [
+  'a member: its id, name, or the start of its key',
+  (value) => value !== '' && text(ID_CHARS_MAX)(value),
+]
+const SWITCH: Check = ['true or false', flag]
+const PERIOD: Check = ['a number of milliseconds', integer(0)]
+const FIELDS = {
+  ...{ id: MEMBER, with: MEMBER, to: MEMBER },
+  ...{ dryRun: SWITCH, revoke: SWITCH, once: SWITCH, graceMs: PERIOD, validMs: PERIOD },
+  role: ['read, write or admin', oneOf(CLIENT_ROLES)],
+  ifConfig: ['the index of a configuration', integer(1)],
+  settings: ['an object of names and values', isObject],
+} as const satisfies Record<string, Check>
+export type Field = keyof typeof FIELDS
+
+/** A verb that has them does nothing without them. */
+export const REQUIRED: readonly Field[] = ['id', 'settings']
+
+/** The fields of each verb, by the name that the service knows; the path is the same with slashes. */
+export const VERBS = {
+  'members.add': ['id', 'dryRun', 'ifConfig'],
+  'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs'],
+  'members.promote': ['id', 'dryRun', 'ifConfig'],
+  'members.replace': ['id', 'with', 'dryRun', 'ifConfig'],
+  'leader.transfer': ['to'],
+  leave: [],
+  token: ['role'],
+  'token.rotate': ['graceMs', 'revoke'],
+  invite: ['once', 'validMs'],
+  'config.set': ['settings', 'dryRun', 'ifConfig'],
+} as const satisfies Record<string, readonly Field[]>
+
+export type AdminVerb = keyof typeof VERBS
+export const ADMIN_VERBS = Object.keys(VERBS) as AdminVerb[]
+
+export function pathOfVerb(verb: AdminVerb): string {
+  return `/v1/${verb.replace('.', '/')}`
+}
+
+export async function runVerb(
+  parts: AdminParts,
+  exchange: Exchange,
+  name: AdminVerb,
+): Promise<void> {
+  const bytes = await exchange.body('a request of this kind', BODY_BYTES_MAX)
+  requireBoundedJson(bytes, parts.limits)
+  exchange.json(await ask(parts, exchange, name, parseArguments(name, bytes)))
+}
+
+export async function showConfig(parts: AdminParts, exchange: Exchange): Promise<void> {
+  exchange.json(await ask(parts, exchange, 'config.get'))
+}
+
+/** No body is no arguments. Throws a Refusal. */
+export function parseArguments(name: AdminVerb, bytes: Uint8Array): Record<string, unknown> {
+  const fields: readonly Field[] = VERBS[name]
+  const body = bytes.length === 0 ? {} : decodeJsonObject(bytes)
+  if (body === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
+  const args: Record<string, unknown> = {}
+  for (const [word, value] of Object.entries(body)) {
+    const field = fields.find((one) => one === word)
+    if (field === undefined) {
+      const known = fields.join(', ') || 'nothing'
+      throw refuse('bad-request', `${JSON.stringify(word)} is unknown here; this takes ${known}`)
+    }
+    if (value === null) continue
+    const [what, isRight] = FIELDS[field]
+    const given = FIELDS[field] === MEMBER && isInteger(value, 1) ? String(value) : value
+    if (!isRight(given)) throw refuse('bad-request', `${field} is ${what}`)
+    args[field] = given
+  }
+  const missing = fields.filter((field) => REQUIRED.includes(field) && !(field in args))
+  if (missing.length > 0) throw refuse('bad-request', `${missing.join(', ')} is missing`)
+  return args
+}
+
+type Outcome = { readonly ok: true; readonly result: unknown } | { readonly error: Refusal }
+
+async function ask(
+  { service, limits }: AdminParts,
+  exchange: Exchange,
+  name: AdminVerb | 'config.get',
+  args: object = {},
+): Promise<unknown> {
+  const effect = name === 'config.get' ? 'read' : 'write'
+  const outcome = await exchange.call.ask<Outcome>(effect, (done) => {
+    const timer = setTimeout(() => {
+      const message = 'no answer of the leader in time'
+      done({ error: new Refusal(errorBody('timeout', message, effect === 'write')) })
+    }, limits.requestTimeoutMs)
+    service
+      .admin(name, args)
+      .then(
+        (result) => done({ ok: true, result: result ?? null }),
+        (failure) => done({ error: new Refusal(errorBodyOf(failure)) }),
+      )
+      .finally(() => clearTimeout(timer))
+    return () => clearTimeout(timer)
+  })
+  if ('error' in outcome) throw outcome.error
+  return outcome.result
+}

@@ -1,0 +1,190 @@
+/** Locks, elections and `once` over HTTP (docs/reference/http.md). The node waits for the caller, who then keeps the lease alive. */
+import { isUtf8 } from 'node:buffer'
+import { decodeJson } from '../../../../base/json.ts'
+import type { Delegate } from '../../../../client/coordination/delegate.ts'
+import { RaftError } from '../../../../protocol/errors.ts'
+import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../../../protocol/kv/once-results.ts'
+import { describeQueue } from '../../../../protocol/kv/queues.ts'
+import { bytesOf, textOf } from '../../../../protocol/kv/transaction.ts'
+import {
+  type ClaimKind,
+  errorBodyIn,
+  KEY_TTL_MS_MAX,
+  LEASE_MS_DEFAULT,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+  type QueuePage,
+  queueNamed,
+} from '../../../../protocol/protocol.ts'
+import { requireBoundedJson } from '../../requests/json-bounds.ts'
+import { errorBody, Refusal, refuse } from '../../requests/refusal.ts'
+import type { Store } from '../../requests/store.ts'
+import type { Exchange } from '../wire/exchange.ts'
+import { pageOf, printPage } from './kv.ts'
+import { jsonBody } from './multi-key.ts'
+
+/** Made at the first request that needs it. */
+export type FindDelegate = () => Promise<Delegate>
+
+type Fields = Readonly<Record<string, unknown>>
+
+export async function acquireLock(
+  store: Store,
+  exchange: Exchange,
+  find: FindDelegate,
+): Promise<void> {
+  const body = await jsonBody(store, exchange, (json) => json)
+  const [name, places] = [nameIn(body, 'name'), wholeIn(body, 'places', 1) ?? 1]
+  const options = { ...holdingIn(body), caller: textIn(body, 'caller') }
+  const handed = await delegated(exchange, find, (delegate, signal) =>
+    delegate.lock(name, places, { ...options, signal }),
+  )
+  exchange.json({ ...handed, ttlMs: options.ttlMs })
+}
+
+export async function campaign(
+  store: Store,
+  exchange: Exchange,
+  find: FindDelegate,
+): Promise<void> {
+  const body = await jsonBody(store, exchange, (json) => json)
+  const [name, value, options] = [nameIn(body, 'name'), nameIn(body, 'value'), holdingIn(body)]
+  const handed = await delegated(exchange, find, (delegate, signal) =>
+    delegate.elect(name, value, { ...options, signal }),
+  )
+  exchange.json({ ...handed, ttlMs: options.ttlMs })
+}
+
+export function listQueues(store: Store, exchange: Exchange, kind: ClaimKind): Promise<void> {
+  const { name, after } = queryOf(exchange)
+  const prefix = bytesOf(name === undefined ? `${kind}/` : queueNamed(kind, name))
+  const last = after === undefined ? null : bytesOf(queueNamed(kind, after))
+  const print = printPage(exchange, pageJson)
+  return store.listQueues(exchange.call, { prefix, after: last, ...pageOf(exchange) }, print)
+}
+
+function pageJson({ queues, more }: QueuePage, revision: number): string[] {
+  return [JSON.stringify({ queues: queues.map(describeQueue), revision, more })]
+}
+
+export async function beginOnce(
+  store: Store,
+  exchange: Exchange,
+  find: FindDelegate,
+): Promise<void> {
+  const body = await jsonBody(store, exchange, (json) => json)
+  const { retry = false } = body
+  if (typeof retry !== 'boolean') throw refuse('bad-request', 'retry is true or false')
+  const name = nameIn(body, 'name')
+  const options = { ...holdingIn(body), keepMs: keepMsIn(body), retry }
+  const begun = await delegated(exchange, find, (delegate, signal) =>
+    delegate.begin(name, { ...options, signal }),
+  )
+  if ('token' in begun) return exchange.json({ run: true, ...begun, ttlMs: options.ttlMs })
+  const { value, mediaType } = begun
+  if (mediaType === ONCE_TYPES.bytes) {
+    return exchange.json({ run: false, resultBase64: Buffer.from(value).toString('base64') })
+  }
+  if (decodeJson(value) === undefined) return exchange.json({ run: false })
+  // As it was stored: JavaScript would round a large whole number.
+  const text = `{"run":false,"result":${textOf(value)}}\n`
+  exchange.reply({ status: 200, headers: { 'content-type': ONCE_TYPES.json }, body: text })
+}
+
+export async function finishOnce(
+  store: Store,
+  exchange: Exchange,
+  find: FindDelegate,
+): Promise<void> {
+  const query = queryOf(exchange)
+  const numbers = Object.fromEntries(
+    Object.entries(query).map(([name, word]) => [name, /^\d+$/.test(word) ? Number(word) : word]),
+  )
+  const [lease, token] = [wholeIn(numbers, 'lease', 1), wholeIn(numbers, 'token', 1)]
+  if (lease === undefined || token === undefined) {
+    throw refuse('bad-request', 'lease and token are missing: give those that the begin answered')
+  }
+  const [name, keepMs] = [nameIn(query, 'name'), keepMsIn(numbers)]
+  const value = await exchange.body('a result', RESULT_BYTES_MAX)
+  const isBytes = exchange.request.headers['content-type']?.startsWith(ONCE_TYPES.bytes) === true
+  if (!isBytes && value.length > 0) {
+    requireBoundedJson(value, store.limits)
+    if (decodeJson(value) === undefined) {
+      throw refuse('bad-request', `a result is JSON, nothing, or of the type ${ONCE_TYPES.bytes}`)
+    }
+  }
+  const result = { value, mediaType: isBytes ? ONCE_TYPES.bytes : ONCE_TYPES.json }
+  await delegated(exchange, find, (delegate, signal) =>
+    delegate.finish({ name, lease, token, result }, { keepMs, signal }),
+  )
+  exchange.json({ token })
+}
+
+/** The signal aborts when the client goes, or the node closes. */
+function delegated<T>(
+  { call }: Exchange,
+  find: FindDelegate,
+  run: (delegate: Delegate, signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  return call.wait((resolve, reject, onAbandon) => {
+    const stop = new AbortController()
+    onAbandon(() => stop.abort())
+    const failed = (error: unknown): void => {
+      if (!(error instanceof RaftError)) return reject(error)
+      reject(new Refusal(errorBodyIn(error) ?? errorBody('closing', error.message, true)))
+    }
+    find()
+      .then((delegate) => run(delegate, stop.signal))
+      .then(resolve, failed)
+  }, true)
+}
+
+// --- fields: each of these throws a Refusal ----------------------------------------------------------------------------
+
+function queryOf({ target }: Exchange): Readonly<Record<string, string>> {
+  return Object.fromEntries([...target.query].map(([name, bytes]) => [name, utf8Of(name, bytes)]))
+}
+
+function utf8Of(name: string, bytes: Uint8Array): string {
+  if (isUtf8(bytes)) return textOf(bytes)
+  throw refuse('bad-request', `${name} is not UTF-8`)
+}
+
+function holdingIn(body: Fields): { readonly ttlMs: number; readonly waitMs: number | undefined } {
+  const ttlMs = wholeIn(body, 'ttlMs', LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX) ?? LEASE_MS_DEFAULT
+  return { ttlMs, waitMs: wholeIn(body, 'waitMs', 0) }
+}
+
+function keepMsIn(fields: Fields): number | undefined {
+  if (fields.keepMs === 'forever') return Number.POSITIVE_INFINITY
+  return wholeIn(fields, 'keepMs', LEASE_TTL_MS_MIN, KEY_TTL_MS_MAX)
+}
+
+/** An empty variable in a script must not name one lock for all. */
+function nameIn(fields: Fields, name: string): string {
+  const text = textIn(fields, name)
+  if (text === undefined || text === '') throw refuse('bad-request', `${name} is missing`)
+  return text
+}
+
+function textIn(fields: Fields, name: string): string | undefined {
+  const value = fields[name]
+  if (value === undefined || (typeof value === 'string' && !/\p{Surrogate}/u.test(value))) {
+    return value
+  }
+  throw refuse('bad-request', `${name} is a string of whole characters`)
+}
+
+function wholeIn(
+  fields: Fields,
+  name: string,
+  min: number,
+  max = Number.MAX_SAFE_INTEGER,
+): number | undefined {
+  const value = fields[name]
+  if (value === undefined) return undefined
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) {
+    return value
+  }
+  throw refuse('bad-request', `${name} is a whole number from ${min} to ${max}`)
+}

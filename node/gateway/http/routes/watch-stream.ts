@@ -1,0 +1,133 @@
+/** `GET /v1/watch`: the changes of keys as server-sent events (docs/reference/http.md). */
+import { itemJson } from '../../../../protocol/kv/kv-json.ts'
+import {
+  type Changes,
+  type ErrorBody,
+  parsePlace,
+  placeAfter,
+  textOfPlace,
+  type WatchPlace,
+} from '../../../../protocol/protocol.ts'
+import { RENEWAL_MARK } from '../../access/tickets.ts'
+import { refuse } from '../../requests/refusal.ts'
+import type { Store } from '../../requests/store.ts'
+import type { Watch, WatchRequest } from '../../requests/watch.ts'
+import { EVENT_STREAM_HEADERS, errorEvent, RETRY_MS } from '../wire/browsers.ts'
+import type { Exchange } from '../wire/exchange.ts'
+import { flagOf, wordOf } from '../wire/request-target.ts'
+import type { StreamSource } from '../wire/wire.ts'
+
+/** Changes as the text of the stream, or why it ends. */
+type Given = Uint8Array | ErrorBody
+
+const NOTHING = new Uint8Array(0)
+
+export async function watchKeys(store: Store, exchange: Exchange): Promise<void> {
+  const request = requestOf(exchange)
+  const textOf = printerFrom(request, flagOf(exchange.target, 'cursors'))
+  const idSuffix = exchange.caller?.idSuffix ?? (() => '')
+  const print = (changes: Changes): Uint8Array => Buffer.from(textOf(changes, idSuffix()))
+  exchange.stream(new WatchStream(await store.watch(exchange.call, request, print)))
+}
+
+function requestOf(exchange: Exchange): WatchRequest {
+  const { target } = exchange
+  const key = target.query.get('key')
+  const prefix = target.query.get('prefix') ?? NOTHING
+  if (key !== undefined && prefix.length > 0) {
+    throw refuse('bad-request', 'a watch takes key or prefix, not both')
+  }
+  return {
+    target: key ?? prefix,
+    isKey: key !== undefined,
+    ...startOf(exchange),
+    hasPrevious: flagOf(target, 'previous'),
+  }
+}
+
+/** The browser sends the id of the last event when it asks again, with the same address as before. */
+function startOf({ target, request }: Exchange): WatchPlace {
+  const last = request.headers['last-event-id'] || undefined
+  const [word = ''] = String(last ?? wordOf(target, 'from') ?? '0').split(RENEWAL_MARK)
+  if (/^\d{1,15}$/.test(word)) return { from: Number(word) + (last === undefined ? 0 : 1), skip: 0 }
+  const place = parsePlace(word)
+  if (place !== null) return place
+  throw refuse('bad-request', 'from and Last-Event-ID are revisions, or cursors such as 17:2')
+}
+
+class WatchStream implements StreamSource {
+  readonly headers = EVENT_STREAM_HEADERS
+  readonly sizeBytes = null
+  readonly #watch: Watch
+  /** What came before the stream was ready for it. */
+  #ready: Given | null
+  #take: ((given: Given) => void) | null = null
+  #cancel = (): void => {}
+  #isOver = false
+
+  constructor(watch: Watch) {
+    this.#watch = watch
+    this.#ready = watch.first
+  }
+
+  next(give: (bytes: Uint8Array | null) => void): void {
+    if (this.#isOver) return give(NOTHING)
+    this.#take = (given) => {
+      this.#take = null
+      give(this.#textOf(given))
+    }
+    const ready = this.#ready
+    this.#ready = null
+    if (ready !== null) return this.#take(ready)
+    this.#cancel = this.#watch.next((given) => {
+      setImmediate(() => this.#take?.(given))
+    })
+  }
+
+  interrupt(error: ErrorBody): void {
+    this.#cancel()
+    if (this.#take === null) this.#ready = error
+    else this.#take(error)
+  }
+
+  close(): void {
+    this.#take = null
+    this.#cancel()
+  }
+
+  #textOf(given: Given): Uint8Array {
+    if ('code' in given) {
+      this.#isOver = true
+      return Buffer.from(errorEvent(given))
+    }
+    return given
+  }
+}
+
+/**
+ * With `hasCursors` the id of each event is its cursor. Otherwise only the last event of a revision has an id, the revision: a client that
+ * goes on behind it gets each revision whole. Without events the id alone moves on, which no browser shows to the page.
+ */
+function printerFrom(
+  start: WatchPlace,
+  hasCursors: boolean,
+): (changes: Changes, idSuffix: string) => string {
+  let place = start
+  const idLine = (at: WatchPlace, suffix: string): string => {
+    if (hasCursors) return `id: ${textOfPlace(at)}${suffix}\n`
+    return at.skip === 0 ? `id: ${at.from - 1}${suffix}\n` : ''
+  }
+  return (changes, idSuffix) => {
+    const { from, events } = changes
+    if (events.length === 0) return `retry: ${RETRY_MS}\n${idLine(changes, idSuffix)}\n`
+    const texts = events.map(({ type, item, previous }, at) => {
+      const { revision } = item
+      const isLast = revision < from && events[at + 1]?.item.revision !== revision
+      place = placeAfter(place, revision, isLast)
+      const before = previous === null ? {} : { previous: itemJson(previous) }
+      const data = JSON.stringify({ type, ...itemJson(item), ...before })
+      return `${idLine(place, idSuffix)}data: ${data}\n\n`
+    })
+    return texts.join('')
+  }
+}

@@ -1,0 +1,66 @@
+/** The route that issues tickets (access/tickets.ts), and the check of a request that shows one. */
+
+import { isInteger } from '../../../../base/pure/shapes.ts'
+import type { TokenEpochs } from '../../../local/client-tokens.ts'
+import type { Service } from '../../../service.ts'
+import type { Caller } from '../../access/access.ts'
+import { holderOfTicket, issueTicket, TICKET_MS } from '../../access/tickets.ts'
+import { Refusal, refuse } from '../../requests/refusal.ts'
+import type { Store } from '../../requests/store.ts'
+import { declaredNames } from '../openapi/declared-inputs.ts'
+import {
+  COUNT,
+  inQuery,
+  json,
+  type Operation,
+  object,
+  request,
+  TEXT,
+} from '../openapi/openapi-parts.ts'
+import type { Exchange } from '../wire/exchange.ts'
+import { wordOf } from '../wire/request-target.ts'
+import { jsonBody } from './multi-key.ts'
+
+export interface TicketParts {
+  readonly service: Service
+  readonly store: Store
+  /** Those that count now. */
+  readonly tokens: () => TokenEpochs
+}
+
+export const TICKET_PATH = '/v1/watch/ticket'
+/** A route that declares it takes tickets. */
+export const TICKET = inQuery('ticket', TEXT, `in place of a token: from POST ${TICKET_PATH}`)
+
+const { min: minimum, max: maximum } = TICKET_MS
+
+export const TICKET_OPERATION: Operation = {
+  summary: 'a short-lived ticket for watches, for an EventSource',
+  body: json(request({}, { validMs: { ...COUNT, minimum, maximum, default: TICKET_MS.default } })),
+  isBodyOptional: true,
+  answer: json(object({ ticket: TEXT, validMs: COUNT })),
+  errors: ['too-large'],
+}
+
+export async function sendTicket(parts: TicketParts, exchange: Exchange): Promise<void> {
+  const validMs = await jsonBody(parts.store, exchange, (body) => body.validMs ?? TICKET_MS.default)
+  if (!isInteger(validMs, minimum) || validMs > maximum) {
+    throw refuse('bad-request', `validMs is a whole number from ${minimum} to ${maximum}`)
+  }
+  const ticket = issueTicket(parts.tokens(), exchange.caller?.epoch, Date.now() + validMs)
+  exchange.json({ ticket, validMs })
+}
+
+/** Null: the request shows no ticket, or its route takes none. */
+export function ticketHolderOf(parts: TicketParts, exchange: Exchange): Caller | Refusal | null {
+  const { target, operation } = exchange
+  const { authorization, origin = null, 'last-event-id': last = '' } = exchange.request.headers
+  const ticket = wordOf(target, 'ticket')
+  if (ticket === null || authorization !== undefined || operation === null) return null
+  if (!declaredNames(operation, 'query').includes('ticket')) return null
+  const holder = holderOfTicket(parts.tokens(), { ticket, lastEventId: String(last), origin })
+  if (!(holder instanceof Refusal)) return holder
+  // A node that has not caught up may not know the newest tokens, and a 401 would end the EventSource.
+  const { ready, reason } = parts.service.readiness()
+  return ready ? holder : refuse('no-leader', reason)
+}

@@ -1,0 +1,66 @@
+/** Compressed request bodies (RFC 9110, 8.4). A value is stored decoded, because the store keeps no coding with it. */
+import type { IncomingHttpHeaders } from 'node:http'
+import { gunzipSync, inflateSync } from 'node:zlib'
+import { type Refusal, refuse } from '../../requests/refusal.ts'
+import type { ProblemOptions } from './problem.ts'
+
+/** The status for a `Content-Encoding` without a decoder. */
+export const UNKNOWN_CODING = 415
+
+const DECODERS = new Map([
+  ['gzip', gunzipSync],
+  ['x-gzip', gunzipSync],
+  ['deflate', inflateSync],
+])
+
+/** What zlib returns with `info`. */
+interface Decoded {
+  readonly buffer: Buffer
+  readonly engine: { readonly bytesWritten: number }
+}
+
+/** In lower case; empty for a body that is sent as it is. */
+export function codingOf(headers: IncomingHttpHeaders): string {
+  const header = headers['content-encoding']
+  if (header === undefined) return ''
+  const names = header.toLowerCase().split(/\s*,\s*/)
+  return names.filter((name) => name !== '' && name !== 'identity').join(', ')
+}
+
+/** Null when the node can decode the body. */
+export function unknownCoding(headers: IncomingHttpHeaders): [Refusal, ProblemOptions] | null {
+  // The parser undoes only the chunks of `gzip, chunked`.
+  const transfer = headers['transfer-encoding'] ?? 'chunked'
+  if (transfer.toLowerCase() !== 'chunked') {
+    return [refuse('bad-request', `Transfer-Encoding is chunked, not ${transfer}`), { status: 501 }]
+  }
+  const coding = codingOf(headers)
+  if (coding === '' || DECODERS.has(coding)) return null
+  const refusal = refuse('bad-request', `Content-Encoding is gzip or deflate, not ${coding}`)
+  return [refusal, { status: UNKNOWN_CODING, headers: { 'accept-encoding': 'gzip, deflate' } }]
+}
+
+/** Data that does not compress grows a little. */
+export function codedBytesMax(bytesMax: number): number {
+  return bytesMax + Math.ceil(bytesMax / 100) + 1024
+}
+
+/** Stops at `bytesMax`, however much the input would expand. Throws a Refusal. */
+export function uncompressed(
+  coded: Uint8Array,
+  coding: string,
+  limit: { readonly what: string; readonly bytesMax: number },
+): Uint8Array {
+  const { what, bytesMax } = limit
+  try {
+    const options = { maxOutputLength: bytesMax, info: true }
+    const decoded = DECODERS.get(coding)?.(coded, options) as Decoded | undefined
+    // zlib drops what follows the end of its stream.
+    if (coded.length > 0 && decoded?.engine.bytesWritten === coded.length) return decoded.buffer
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') {
+      throw refuse('too-large', `${what} has at most ${bytesMax} bytes, also after decoding`)
+    }
+  }
+  throw refuse('bad-request', `the body is not valid ${coding}, as Content-Encoding says`)
+}

@@ -1,0 +1,149 @@
+/**
+ * One HTTP request and its answer. It is answered exactly once, whatever happens: by its handler, by a refusal, or by
+ * `interrupt` when the node closes. Knows nothing of keys or of Raft.
+ */
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import type { ErrorBody } from '../../../../protocol/protocol.ts'
+import type { Caller } from '../../access/access.ts'
+import type { Call } from '../../requests/call.ts'
+import { errorBody, Refusal, tooLarge } from '../../requests/refusal.ts'
+import type { Operation } from '../openapi/openapi-parts.ts'
+import { etagOf } from '../routes/conditions.ts'
+import { corsHeaders, EVENT_STREAM_HEADERS, retryStream } from './browsers.ts'
+import { codedBytesMax, codingOf, uncompressed } from './content-coding.ts'
+import { type ProblemOptions, problemOf } from './problem.ts'
+import { NO_QUERY, type Target } from './request-target.ts'
+import { hasBody, type Reply, type StreamSource, type Wire } from './wire.ts'
+
+const NO_TARGET: Target = { path: '', query: NO_QUERY }
+const JSON_TYPE = { 'content-type': 'application/json' }
+
+export type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
+
+export class Exchange {
+  readonly request: IncomingMessage
+  readonly #wire: Wire
+  readonly call: Call
+  target: Target = NO_TARGET
+  /** What its route declares. Null until the route is found. */
+  operation: Operation | null = null
+  /** Null for requests that are open to every caller. */
+  caller: Caller | null = null
+  readonly hasBody: boolean
+  readonly #headers: OutgoingHttpHeaders = {
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+  }
+  #source: StreamSource | null = null
+  #expired: ErrorBody | null = null
+
+  /** `closed`: the answer has left, or the client is gone. */
+  constructor(wire: Wire, call: Call, closed: (exchange: Exchange) => void) {
+    this.request = wire.request
+    this.#wire = wire
+    this.call = call
+    this.hasBody = hasBody(wire.request)
+    wire.onClose = () => {
+      call.end()
+      this.#source?.interrupt?.(errorBody('closing', 'the client has gone'))
+      closed(this)
+      this.#source?.close()
+    }
+  }
+
+  get answered(): boolean {
+    return this.call.isOver
+  }
+
+  /** Headers of every answer, errors included. */
+  header(headers: OutgoingHttpHeaders): void {
+    Object.assign(this.#headers, headers)
+  }
+
+  /** The whole body, decoded, which is `what`. Refuses before it holds much more than `bytesMax`. */
+  async body(what: string, bytesMax: number): Promise<Uint8Array> {
+    const coding = this.hasBody ? codingOf(this.request.headers) : ''
+    if (coding === '') return this.#receive(what, bytesMax, bytesMax)
+    const coded = await this.#receive(what, bytesMax, codedBytesMax(bytesMax))
+    const decode = (): Uint8Array => uncompressed(coded, coding, { what, bytesMax })
+    return this.call.whenRoom('read', decode, ({ length }) => length)
+  }
+
+  /** `bytesMax` is the limit that a refusal names. */
+  #receive(what: string, bytesMax: number, sentBytesMax: number): Uint8Array | Promise<Uint8Array> {
+    const announced = Number(this.request.headers['content-length'] ?? 0)
+    if (announced > sentBytesMax) throw tooLarge(what, announced, bytesMax)
+    return this.#wire.receive(this.call, { what, bytesMax, sentBytesMax })
+  }
+
+  reply(reply: Reply): void {
+    if (this.answered) return
+    this.call.answered()
+    const { parts, body = '' } = reply
+    const partBytes = parts?.reduce((sum, { length }) => sum + length, 0) ?? 0
+    const headers = Object.assign(this.#headers, reply.headers)
+    // These two have no body, and a length would be wrong for the one and is forbidden for the other.
+    if (reply.status !== 204 && reply.status !== 304) {
+      headers['content-length'] = partBytes + Buffer.byteLength(body)
+    }
+    this.call.reader.sent(partBytes + body.length)
+    this.#wire.send(reply, headers)
+  }
+
+  /** A body in parts, each made when the one before has left. It is cut off when a part cannot be made. */
+  stream(source: StreamSource): void {
+    if (this.answered) return source.close()
+    this.call.answered()
+    const { sizeBytes } = source
+    const headers = {
+      ...this.#headers,
+      ...source.headers,
+      ...(sizeBytes !== null && { 'content-length': sizeBytes }),
+    }
+    this.#source = source
+    if (this.#expired !== null) source.interrupt?.(this.#expired)
+    this.#wire.stream(this.call, source, headers)
+  }
+
+  json(value: unknown, more?: { readonly headers: OutgoingHttpHeaders }): void {
+    const headers = more === undefined ? JSON_TYPE : { ...JSON_TYPE, ...more.headers }
+    this.reply({ status: 200, headers, body: `${JSON.stringify(value)}\n` })
+  }
+
+  /** As `json`, from pieces of the text. Each piece is a slice. */
+  *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
+    const parts: Uint8Array[] = []
+    for (const piece of pieces) {
+      const part = Buffer.from(piece)
+      parts.push(part)
+      yield part.length
+    }
+    this.reply({ status: 200, headers: JSON_TYPE, parts, body: '\n' })
+  }
+
+  refuse(refusal: Refusal, options?: ProblemOptions): void {
+    const body = retryStream(this.request, this.operation, refusal.body)
+    if (body !== null) {
+      const headers = { ...EVENT_STREAM_HEADERS, ...corsHeaders(this.request) }
+      return this.reply({ status: 200, headers, body })
+    }
+    const { revision } = refusal.details
+    if (revision !== undefined) this.header({ etag: etagOf(revision) })
+    const { status, headers, text } = problemOf(refusal, options)
+    this.reply({ status, headers, body: text })
+  }
+
+  /** The node closes: answers now, and gives up what the handler waits for. */
+  interrupt(): void {
+    this.header({ connection: 'close' })
+    const refusal = new Refusal(errorBody('closing', 'the node is stopping'))
+    if (this.#source !== null) this.#source.interrupt?.(refusal.body)
+    else if (!this.call.abandon(refusal)) this.refuse(refusal)
+  }
+
+  /** The caller's token is not valid any more. What it has asked for is still answered, but a stream that has no end of its own ends. */
+  expire(error: ErrorBody): void {
+    this.#expired = error
+    this.#source?.interrupt?.(error)
+  }
+}

@@ -1,0 +1,61 @@
+/** Adapts the runtime's HTTP parser to RFC 9110 and 9112: offers of other protocols, absolute targets, and requests that do not parse. */
+import { IncomingMessage } from 'node:http'
+import { type Refusal, refuse } from '../../requests/refusal.ts'
+import { splitAuthority } from './request-target.ts'
+
+/** A server may ignore an offer to upgrade. Java's HttpClient offers h2c with every request. */
+function wantsWebSocket({ headers }: IncomingMessage): boolean {
+  return /\bwebsocket\b/i.test(headers.upgrade ?? '')
+}
+
+/** Node 20 and Deno ask no callback. They serve a request as an ordinary one, with its body, when its `upgrade` is false. */
+class WebSocketUpgradesOnly extends IncomingMessage {
+  /** Not private, and without an initial value: the constructor of the base class sets it. */
+  declare offersUpgrade: boolean | null
+
+  get upgrade(): boolean {
+    return this.offersUpgrade === true && (this.method === 'CONNECT' || wantsWebSocket(this))
+  }
+
+  set upgrade(isOffered: boolean | null) {
+    this.offersUpgrade = isOffered
+  }
+}
+
+/** Options of `createServer`. */
+export const UPGRADE_SETTINGS = {
+  IncomingMessage: WebSocketUpgradesOnly,
+  shouldUpgradeCallback: wantsWebSocket,
+}
+
+/** The authority of an absolute target replaces `Host` (RFC 9112, 3.2.2), so that the access rules judge the name that the caller used. */
+export function useOriginForm(request: IncomingMessage): void {
+  const absolute = splitAuthority(request.url ?? '')
+  if (absolute === null) return
+  request.url = absolute.rest
+  request.headers.host = absolute.authority
+}
+
+/** Room for two percent-encoded keys, as in `prefix` and `after`, and for the headers. */
+export function headBytesMaxFor(keyBytesMax: number): number {
+  return Math.max(16 * 1024, 10 * 1024 + 6 * keyBytesMax)
+}
+
+/** The answer to an error of the parser. */
+export function refusalOfUnparsed(
+  { code }: NodeJS.ErrnoException,
+  headBytesMax: number,
+): { readonly refusal: Refusal; readonly status: number } {
+  if (code === 'HPE_HEADER_OVERFLOW') {
+    const message = `the URL and the headers have at most ${headBytesMax} bytes together`
+    return { refusal: refuse('too-large', message), status: 431 }
+  }
+  if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
+    return { refusal: refuse('timeout', 'the request did not arrive in time'), status: 408 }
+  }
+  const message =
+    code === 'HPE_INVALID_URL'
+      ? 'the URL is malformed: spaces and bytes beyond ASCII must be percent-encoded'
+      : `this is no valid HTTP/1.1 request (${code})`
+  return { refusal: refuse('bad-request', message), status: 400 }
+}

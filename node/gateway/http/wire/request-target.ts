@@ -1,0 +1,83 @@
+/**
+ * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..` in a key for a path, so this
+ * file undoes percent-encoding itself.
+ */
+import { refuse } from '../../requests/refusal.ts'
+
+export interface Target {
+  /** Still percent-encoded. */
+  readonly path: string
+  /** Decoded to bytes; a parameter without `=` is empty. */
+  readonly query: ReadonlyMap<string, Uint8Array>
+}
+
+export const NO_QUERY: Target['query'] = new Map()
+
+/** Of a target such as `http://host:7700/v1/kv`. Null for any other form, and with a user name, which could hide the host. */
+export function splitAuthority(
+  url: string,
+): { readonly authority: string; readonly rest: string } | null {
+  if (url.startsWith('/')) return null
+  const [start, authority] = /^https?:\/\/([^/?#@]+)(?=[/?]|$)/i.exec(url) ?? []
+  if (start === undefined || authority === undefined) return null
+  const rest = url.slice(start.length)
+  return { authority, rest: rest.startsWith('/') ? rest : `/${rest}` }
+}
+
+/** Of the origin form. Throws a Refusal. */
+export function parseTarget(url: string): Target {
+  if (!url.startsWith('/'))
+    throw refuse('bad-request', 'the request target is a path or an http URL')
+  const mark = url.indexOf('?')
+  if (mark === -1) return { path: url, query: NO_QUERY }
+  const query = new Map<string, Uint8Array>()
+  for (const pair of url.slice(mark + 1).split('&')) {
+    if (pair === '') continue
+    const equals = pair.indexOf('=')
+    const name = nameOf(equals === -1 ? pair : pair.slice(0, equals))
+    if (query.has(name)) throw refuse('bad-request', `the parameter "${name}" is there twice`)
+    query.set(name, decodePercent(equals === -1 ? '' : pair.slice(equals + 1), 'form'))
+  }
+  return { path: url.slice(0, mark), query }
+}
+
+/** All known names are ASCII, so other escapes stay as they are. */
+function nameOf(encoded: string): string {
+  return encoded.replaceAll('+', ' ').replace(/%[0-7][0-9a-f]/gi, decodeURIComponent)
+}
+
+/** In a `form` (the query), "+" is a space; in a `path` it is itself. Throws a Refusal. */
+export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array {
+  const bytes = new Uint8Array(text.length)
+  let length = 0
+  for (let at = 0; at < text.length; at++) {
+    let code = text.charCodeAt(at)
+    if (code === 0x25) {
+      const digits = text.slice(at + 1, at + 3)
+      if (!/^[0-9a-f]{2}$/i.test(digits)) throw refuse('bad-request', '"%" without two hex digits')
+      code = Number.parseInt(digits, 16)
+      at += 2
+    } else if (code === 0x2b && where === 'form') {
+      code = 0x20
+    } else if (code > 0x7e) {
+      throw refuse('bad-request', 'bytes beyond ASCII must be percent-encoded')
+    }
+    bytes[length++] = code
+  }
+  // The first view of a small array moves it out of the engine's heap, which costs more than all of the above.
+  return length === bytes.length ? bytes : bytes.slice(0, length)
+}
+
+/** A parameter as text, or null when it is absent. Only for parameters whose values are ASCII words and numbers. */
+export function wordOf(target: Target, name: string): string | null {
+  const bytes = target.query.get(name)
+  return bytes === undefined ? null : String.fromCharCode(...bytes.subarray(0, 64))
+}
+
+/** False when it is absent. Python writes `True`, and PHP `1`. Throws a Refusal. */
+export function flagOf(target: Target, name: string): boolean {
+  const word = wordOf(target, name)?.toLowerCase() ?? 'false'
+  if (word === 'true' || word === '1') return true
+  if (word === 'false' || word === '0') return false
+  throw refuse('bad-request', `${name} is true or false`)
+}

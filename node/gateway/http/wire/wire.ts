@@ -1,0 +1,179 @@
+/** A request and its answer on node:http: bodies that come in pieces, `100 Continue`, early answers, and streams. */
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { ErrorBody } from '../../../../protocol/protocol.ts'
+import type { Call } from '../../requests/call.ts'
+import { refuse, tooLarge } from '../../requests/refusal.ts'
+
+/** After an early answer the rest of the body is thrown away. Beyond this many bytes the connection is cut. */
+const LINGER_BYTES_MAX = 8 * 1024 * 1024
+
+const SMALL_BODY_BYTES = 64 * 1024
+const NO_BODY = new Uint8Array(0)
+
+function ignore(): void {}
+
+export interface Reply {
+  readonly status: number
+  readonly headers?: OutgoingHttpHeaders
+  /** Sent before `body`, without the copy that would join them. */
+  readonly parts?: readonly Uint8Array[]
+  /** A string is sent as UTF-8. A stored value must be given as bytes. */
+  readonly body?: Uint8Array | string
+}
+
+export interface StreamSource {
+  readonly headers: OutgoingHttpHeaders
+  /** Null: the stream ends with an empty part. */
+  readonly sizeBytes: number | null
+  /** Gives the next part in a later turn; null when there is none because of a failure. */
+  next(give: (bytes: Uint8Array | null) => void): void
+  /**
+   * The node closes, or the caller's token has expired. A stream without this may go on: for a moment when the node closes, and to its end
+   * when the token has expired.
+   */
+  interrupt?(error: ErrorBody): void
+  /** Called once, when the answer has left or the client is gone. */
+  close(): void
+}
+
+export interface BodyLimit {
+  readonly what: string
+  /** The limit that a refusal names. */
+  readonly bytesMax: number
+  readonly sentBytesMax: number
+}
+
+export function hasBody({ headers }: IncomingMessage): boolean {
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
+}
+
+export class Wire {
+  readonly request: IncomingMessage
+  /** The exchange sets this. It is called once, when the answer has left or the client is gone. */
+  onClose = ignore
+  readonly #response: ServerResponse
+  readonly #lingerMs: number
+  #continued = false
+
+  constructor(request: IncomingMessage, response: ServerResponse, lingerMs: number) {
+    this.request = request
+    this.#response = response
+    this.#lingerMs = lingerMs
+    // A client may go in the middle of a request. Without a listener Bun would end the process.
+    request.on('error', ignore)
+    response.on('error', ignore)
+    response.on('close', () => this.onClose())
+  }
+
+  /** Reads the body as it was sent. The caller has checked its announced length. */
+  receive(
+    call: Call,
+    { what, bytesMax, sentBytesMax }: BodyLimit,
+  ): Uint8Array | Promise<Uint8Array> {
+    const { request } = this
+    if (!hasBody(request)) return NO_BODY
+    // A small body usually arrives with its head, and is taken without the events of a stream.
+    const { readableLength } = request
+    const isWhole = readableLength === Number(request.headers['content-length'])
+    if (isWhole && readableLength <= SMALL_BODY_BYTES) return request.read(readableLength)
+    return call.wait((resolve, reject, onAbandon) => {
+      const chunks: Uint8Array[] = []
+      let length = 0
+      let resuming: ReturnType<typeof setImmediate> | undefined
+      const onData = (chunk: Uint8Array): void => {
+        length += chunk.length
+        chunks.push(chunk)
+        if (length > sentBytesMax) {
+          stop()
+          reject(tooLarge(what, length, bytesMax))
+        } else if (length > SMALL_BODY_BYTES && !call.reader.received(chunk.length)) {
+          // Node would read up to 2 MiB of each connection in one turn.
+          request.pause()
+          resuming = setImmediate(() => request.resume())
+        }
+      }
+      const onEnd = (): void => {
+        stop()
+        resolve(Buffer.concat(chunks, length))
+      }
+      const onBroken = (): void => {
+        stop()
+        reject(refuse('bad-request', 'the body ended early'))
+      }
+      const stop = (): void => {
+        clearImmediate(resuming)
+        request.pause()
+        request.off('data', onData).off('end', onEnd).off('close', onBroken).off('error', onBroken)
+      }
+      onAbandon(stop)
+      this.#continue()
+      request.on('data', onData).on('end', onEnd).on('close', onBroken).on('error', onBroken)
+    }, false)
+  }
+
+  /** `headers` are all headers of the answer, those of the reply included. */
+  send({ status, parts = [], body = '' }: Reply, headers: OutgoingHttpHeaders): void {
+    const unread = hasBody(this.request) && !this.request.complete
+    if (unread) headers.connection = 'close'
+    this.#response.writeHead(status, headers)
+    for (const part of parts) this.#response.write(part)
+    if (unread && this.#expectsMore()) this.#linger(body)
+    else this.#response.end(body)
+  }
+
+  stream(call: Call, source: StreamSource, headers: OutgoingHttpHeaders): void {
+    const response = this.#response
+    const { sizeBytes } = source
+    response.writeHead(200, headers)
+    let left = this.request.method === 'HEAD' ? 0 : (sizeBytes ?? Number.POSITIVE_INFINITY)
+    const step = (): void => {
+      if (response.destroyed) return
+      if (left === 0) return void response.end()
+      source.next((bytes) => {
+        if (response.destroyed) return
+        if (bytes?.length === 0 && sizeBytes === null) return void response.end()
+        if (bytes === null || bytes.length === 0) return void response.destroy()
+        left -= bytes.length
+        if (sizeBytes === null) call.reader.sent(bytes.length)
+        const taken = () => sizeBytes === null && call.reader.taken(bytes.length)
+        if (response.write(bytes, taken)) step()
+        else response.once('drain', step)
+      })
+    }
+    step()
+  }
+
+  /** True unless the client waits for `100 Continue`, which it will not get any more. */
+  #expectsMore(): boolean {
+    // HTTP/1.0 has no interim answers (RFC 9110, 10.1.1).
+    const { headers, httpVersion } = this.request
+    return headers.expect === undefined || httpVersion === '1.0' || this.#continued
+  }
+
+  #continue(): void {
+    if (this.#expectsMore()) return
+    this.#continued = true
+    this.#response.writeContinue()
+  }
+
+  /**
+   * Closing a socket with unread bytes in it resets the connection, and the client would lose the answer. So the rest of the
+   * body is thrown away for a while before the connection ends.
+   */
+  #linger(body: Uint8Array | string): void {
+    const { request } = this
+    let left = LINGER_BYTES_MAX
+    const end = (): void => {
+      clearTimeout(timer)
+      this.#response.end()
+    }
+    const timer = setTimeout(end, this.#lingerMs)
+    this.#response.write(body)
+    this.#response.once('close', () => clearTimeout(timer))
+    request.once('end', end)
+    request.on('data', (chunk: Uint8Array) => {
+      left -= chunk.length
+      if (left < 0) request.socket.destroy()
+    })
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. It follows the longest prefix that holds the range
+ * (watch-answers.ts), and drops the other events.
+ */
+import { compareBytes, equalBytes } from '../../../../protocol/bytes.ts'
+import type {
+  KeyValue,
+  WatchCreateRequest,
+  WatchEvent,
+} from '../../../../protocol/etcd/messages.ts'
+import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
+import type { Revisions } from '../../../../protocol/etcd/results.ts'
+import {
+  cursorAt,
+  decodeChanges,
+  type ErrorBody,
+  errorBody,
+  isInRange,
+  type KeyRange,
+  type KvEvent,
+  type KvItem,
+  rangeOf,
+  type WatchCursor,
+} from '../../../../protocol/protocol.ts'
+import type { WatchRead } from '../../../service.ts'
+import type { SizeLimits } from '../request-checks.ts'
+import { answerWatch, type WatchParts } from '../watch-answers.ts'
+import { refuseEtcd, requireSpan } from './etcd-checks.ts'
+
+const LOWEST_KEY = Uint8Array.of(0)
+
+export type EtcdWatchAnswer =
+  /** Whole revisions, up to `revision`. There may be no events. */
+  | { readonly events: readonly WatchEvent[]; readonly revision: number }
+  /** The watch has ended: a new one can begin at this revision. */
+  | { readonly compactRevision: number }
+  | ErrorBody
+
+/** A copy, since a watch outlives its request. Throws a Refusal. */
+export function rangeOfWatch(request: WatchCreateRequest, limits: SizeLimits): KeyRange {
+  const key = request.key.length === 0 ? LOWEST_KEY : request.key
+  requireSpan({ key, rangeEnd: request.rangeEnd }, limits)
+  const range = rangeOfSpan({
+    key: new Uint8Array(key),
+    rangeEnd: new Uint8Array(request.rangeEnd),
+  })
+  if (range.to === null || compareBytes(range.from, range.to) < 0) return range
+  throw refuseEtcd('empty-watch-range')
+}
+
+export class EtcdWatch {
+  /** Of the store when the watch began. */
+  readonly revision: number
+  readonly #parts: WatchParts
+  readonly #range: KeyRange
+  readonly #dropped: Readonly<Record<KvEvent['type'], boolean>>
+  /** Not 0: the watch was to begin below it. */
+  readonly #compactRevision: number
+  #cursor: WatchCursor
+  /** The events so far of a revision that takes several reads. */
+  #partial: WatchEvent[] = []
+  /** The first change under the prefix will wake it. */
+  #isWaiting = false
+
+  constructor(
+    parts: WatchParts,
+    request: WatchCreateRequest & { readonly range: KeyRange },
+    { revision, compactRevision }: Revisions,
+  ) {
+    const { range, startRevision } = request
+    const from = startRevision === 0 ? revision + 1 : startRevision
+    const isKey = request.rangeEnd.length === 0
+    this.revision = revision
+    this.#parts = parts
+    this.#range = range
+    this.#dropped = { put: request.noPut, delete: request.noDelete }
+    this.#compactRevision = from < compactRevision ? compactRevision : 0
+    this.#cursor = {
+      target: isKey ? range.from : prefixOf(range),
+      isKey,
+      from: Math.min(Math.max(1, from), Number.MAX_SAFE_INTEGER),
+      skip: 0,
+      hasPrevious: request.prevKv,
+      isBrief: true,
+    }
+  }
+
+  /** Every event up to this revision was answered. While it is below the node's revision, `next` answers soon. */
+  get progress(): number {
+    const { service } = this.#parts
+    const quiet = this.#isWaiting ? (service.watched?.()?.revision ?? 0) : 0
+    return Math.max(quiet, Math.min(Math.max(1, service.revision()), this.#cursor.from - 1))
+  }
+
+  /**
+   * Answers once, and returns a function that cancels. The answer comes in a microtask: while the node is still waking the watches of a
+   * revision, the `progress` of the others would be ahead of their events.
+   */
+  next(answer: (given: EtcdWatchAnswer) => void): () => void {
+    const { service } = this.#parts
+    let isWanted = true
+    let cancel: (() => void) | null = null
+    const later = (make: () => EtcdWatchAnswer): void =>
+      queueMicrotask(() => isWanted && answer(make()))
+    const read = (): void => {
+      cancel = answerWatch(this.#parts, this.#cursor, (given) => later(() => this.#take(given)))
+    }
+    if (this.#compactRevision > 0) later(() => ({ compactRevision: this.#compactRevision }))
+    else if (this.#cursor.from <= service.revision()) read()
+    else {
+      cancel = service.awaitChange(this.#cursor, (from) => {
+        this.#isWaiting = false
+        this.#cursor = cursorAt(this.#cursor, { from, skip: 0 })
+        read()
+      })
+      this.#isWaiting = cancel !== null
+      if (cancel === null) later(() => errorBody('overloaded', 'too many watches on this node'))
+    }
+    return () => {
+      isWanted = false
+      this.#isWaiting = false
+      cancel?.()
+    }
+  }
+
+  #take(given: WatchRead | ErrorBody): EtcdWatchAnswer {
+    if ('code' in given) {
+      const watched = given.code === 'compacted' ? this.#parts.service.watched?.() : null
+      return watched ? { compactRevision: watched.history.firstRevision } : given
+    }
+    const { from, skip, events } = decodeChanges(given.body)
+    this.#cursor = cursorAt(this.#cursor, { from, skip })
+    const all = this.#partial
+    for (const event of events) {
+      const isWanted = !this.#dropped[event.type] && isInRange(event.item.key, this.#range)
+      if (isWanted) all.push(this.#eventOf(event))
+    }
+    // More events of revision `from` may follow.
+    const whole = all.findLastIndex(({ kv }) => kv.modRevision < from) + 1
+    this.#partial = whole === 0 ? all : all.slice(whole)
+    return { events: all.slice(0, whole), revision: this.progress }
+  }
+
+  #eventOf({ type, item, previous }: KvEvent): WatchEvent {
+    return { type, kv: this.#keyValueOf(item), prevKv: previous && this.#keyValueOf(previous) }
+  }
+
+  #keyValueOf({ key, value, createRevision, revision, version, lease }: KvItem): KeyValue {
+    const id = lease === 0 ? 0n : this.#parts.service.watched?.()?.history.etcdLeaseId?.(lease)
+    return {
+      key,
+      value,
+      createRevision,
+      modRevision: revision,
+      version,
+      lease: id ?? BigInt(lease),
+    }
+  }
+}
+
+/** The longest prefix of all keys in the range, or a shorter one. */
+function prefixOf({ from, to }: KeyRange): Uint8Array {
+  if (to === null) return from.subarray(0, 0)
+  if (equalBytes(rangeOf(from).to ?? from, to)) return from
+  let length = 0
+  while (length < from.length && from[length] === to[length]) length++
+  return from.subarray(0, length)
+}

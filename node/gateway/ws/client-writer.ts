@@ -1,0 +1,109 @@
+/**
+ * The answers to one WebSocket client: all those of a turn leave in one frame. A client that leaves too many unread is not read from, and
+ * one that takes nothing or answers no ping is cut off.
+ */
+import { ByteWriter } from '../../../protocol/bytes.ts'
+import { type Answer, writeAnswer } from '../../../protocol/protocol.ts'
+import type { Reader } from '../requests/read-scheduler.ts'
+
+/** Room for the answers to some 30 writes. */
+const TURN_BYTES = 1024
+/** An answer's header, for counting what waits in a turn. */
+const ANSWER_OVERHEAD_BYTES = 32
+
+/** The connection of a client: a WebSocket, or the same inside a link (protocol/secure/web-socket-over-channel.ts). */
+export interface ClientSocket {
+  readonly bufferedAmount: number
+  on(event: 'message', listener: (frame: Buffer, isBinary: boolean) => void): unknown
+  on(event: 'pong' | 'error' | 'close', listener: () => void): unknown
+  /** `taken` is called when the frame has left. */
+  send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): void
+  ping(): void
+  /** Only of a client that has proved the topic. */
+  tellKey?(key: Uint8Array): void
+  pause(): void
+  resume(): void
+  close(code: number, reason: string): void
+  terminate(): void
+}
+
+export class Outbox {
+  readonly #socket: ClientSocket
+  readonly #reader: Reader
+  readonly #queueBytesMax: number
+  /** Answers of this turn, sent together at its end. */
+  #turn: ByteWriter | null = null
+  #ended = false
+  #paused = false
+  #answeredPing = true
+  /** What lay unread at the last ping, and whether a frame has left since: a client that takes nothing is cut off. */
+  #unreadAtPing = 0
+  #tookFrame = false
+
+  constructor(socket: ClientSocket, reader: Reader, queueBytesMax: number) {
+    this.#socket = socket
+    this.#reader = reader
+    this.#queueBytesMax = queueBytesMax
+    socket.on('pong', () => {
+      this.#answeredPing = true
+    })
+  }
+
+  /** Nothing more is sent. */
+  end(): void {
+    this.#ended = true
+    this.#turn = null
+  }
+
+  send(answer: Answer): void {
+    if (this.#ended) return
+    if (this.#turn === null) {
+      this.#turn = new ByteWriter(TURN_BYTES)
+      queueMicrotask(() => this.flush())
+    }
+    const before = this.#turn.length
+    writeAnswer(this.#turn, answer)
+    this.#reader.sent(this.#turn.length - before)
+    // Large answers have waited, or were refused, before this point. So this client leaves a flood of small answers unread.
+    if (this.unreadBytes() > 2 * this.#queueBytesMax) this.#reader.cutOff()
+  }
+
+  ping(): void {
+    const unread = this.#socket.bufferedAmount
+    const stuck = this.#unreadAtPing > 0 && unread >= this.#unreadAtPing && !this.#tookFrame
+    // A client that still reads what is ahead of the ping cannot have answered it.
+    if (stuck || (!this.#answeredPing && this.#unreadAtPing === 0)) {
+      this.#reader.cutOff()
+      return
+    }
+    this.#unreadAtPing = unread
+    this.#tookFrame = false
+    this.#answeredPing = false
+    this.#socket.ping()
+  }
+
+  unreadBytes(): number {
+    return this.#socket.bufferedAmount + (this.#turn?.length ?? 0) + ANSWER_OVERHEAD_BYTES
+  }
+
+  flush(): void {
+    const turn = this.#turn
+    this.#turn = null
+    if (turn === null || this.#ended) return
+    const frame = turn.finishBriefly()
+    this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
+    if (!this.#paused && this.#socket.bufferedAmount > this.#queueBytesMax / 2) {
+      this.#paused = true
+      this.#socket.pause()
+    }
+  }
+
+  #taken(bytes: number): void {
+    this.#reader.taken(bytes)
+    this.#tookFrame = true
+    if (!this.#paused || this.#ended) return
+    if (this.#socket.bufferedAmount > this.#queueBytesMax / 4) return
+    this.#paused = false
+    this.#socket.resume()
+  }
+}

@@ -1,0 +1,47 @@
+/** The tokens of clients: derived from the topic and, after the first renewal, from the secret of the cluster too. */
+
+import type { DerivedTopic } from '../../options/topic.ts'
+import type { ClientRole } from '../../protocol/secure/client-hello.ts'
+import { clientKeyOf, provesKey } from '../../protocol/secure/client-key.ts'
+import type { ClientAccess, Epoch } from '../members/member-secret.ts'
+
+export type Tokens = Readonly<Record<ClientRole, string>>
+
+/** The tokens that open this node, and the epoch of the cluster's secret that they belong to. */
+export interface TokenEpochs {
+  readonly tokens: Tokens
+  readonly epoch?: number
+  /** The tokens of the epoch before, while they still count. They give no admin role, because an administrator could undo the renewal. */
+  readonly earlier?: { readonly epoch: number; readonly tokens: Tokens } | null
+  /** Clients that are connected by the topic are told this key, so that they can connect again. Null: they are told nothing. */
+  readonly clientKey?: Uint8Array | null
+}
+
+export function clientTokens(
+  derived: Pick<DerivedTopic, 'tokens'>,
+  { present, earlier, revoked }: ClientAccess,
+): TokenEpochs & { readonly epoch: number } {
+  const tokensOf = ({ epoch, secret }: Epoch): Tokens => ({
+    read: derived.tokens('read', epoch, secret),
+    write: derived.tokens('write', epoch, secret),
+    admin: derived.tokens('admin', epoch, secret),
+  })
+  return {
+    epoch: present.epoch,
+    tokens: tokensOf(present),
+    earlier: earlier && { epoch: earlier.epoch, tokens: tokensOf(earlier) },
+    clientKey: present.secret === null || revoked ? null : clientKeyOf(present.secret),
+  }
+}
+
+/** The epoch of a client that has proved the topic. Null: the client is refused, because its key is outdated. */
+export function epochOfClient(
+  { present, earlier }: ClientAccess,
+  proofs: readonly string[],
+  handshakeHash: Uint8Array,
+): number | null {
+  const counts = ({ secret }: Epoch): boolean =>
+    secret === null || provesKey(proofs, clientKeyOf(secret), handshakeHash)
+  if (counts(present)) return present.epoch
+  return earlier !== null && counts(earlier) ? earlier.epoch : null
+}

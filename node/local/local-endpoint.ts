@@ -1,0 +1,59 @@
+/**
+ * What a node leaves for the commands of its own user: its address and the admin token in its data directory (0600), and, for a
+ * directory that `--data` named, a record of where that is. A failure here must never end the node.
+ */
+
+import {
+  type DataDirectory,
+  dataRoot,
+  type Endpoint,
+  writeEndpoint,
+} from '../../directory/directory.ts'
+import { recordDirectory } from '../../directory/local-nodes.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { ownPidNamespace } from '../../directory/pid-namespace.ts'
+import { isWildcard, LOOPBACK, urlOf } from '../../discovery/addresses.ts'
+import type { Log } from '../../options/log.ts'
+import type { SideFiles } from '../runtime/side-files.ts'
+import type { IdentityRecord } from '../storage/identity.ts'
+import { StorageError } from '../storage/storage.ts'
+
+export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
+  readonly listener: { readonly host: string; readonly port: number }
+  /** Hex. */
+  readonly discoveryKey: string
+  readonly log: Log
+  readonly sideFiles: Pick<SideFiles, 'write'>
+}
+
+export function leaveEndpoint({ path, slot }: DataDirectory, left: LocalEndpoint): void {
+  const { listener, discoveryKey, log, sideFiles, ...endpoint } = left
+  const host = isWildcard(listener.host) ? LOOPBACK : listener.host
+  const scheme = endpoint.fingerprint === undefined ? 'ws' : 'wss'
+  const url = urlOf({ host, port: listener.port }, scheme)
+  const pidNamespace = ownPidNamespace()
+  const own = { url, pid: process.pid, ...(pidNamespace && { pidNamespace }), ...endpoint }
+  sideFiles.write('endpoint.json', () => writeEndpoint(nodeDisk, path, own))
+  if (slot !== null) return
+  const record = (): void => {
+    try {
+      recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })
+    } catch (error) {
+      if (error instanceof StorageError && error.code === 'disk-full') throw error
+      // A service may have no home folder, or one that it cannot write.
+      const detail = `commands find this node only with --data ${path}`
+      log('info', 'node.not-recorded', { detail, reason: (error as Error).message })
+    }
+  }
+  sideFiles.write('the record of the data directory', record, { isElsewhere: true })
+}
+
+/** The port of this node's last address that the members know. Null when they know none. */
+export function lastPort({ members, publicKey, storageId }: IdentityRecord): number | null {
+  const self = members.find(
+    (member) => member.nodeKey === publicKey && member.storageId === storageId,
+  )
+  const [url] = self?.urls ?? []
+  const port = url === undefined ? Number.NaN : Number(new URL(url).port)
+  return Number.isSafeInteger(port) && port > 0 ? port : null
+}

@@ -1,0 +1,25 @@
+/** The privileged verbs that are about this node alone. Those that change the cluster are in runtime/member-admin.ts. */
+import type { clientTokens, Tokens } from './client-tokens.ts'
+
+interface VerbTarget {
+  readonly tokens: () => ReturnType<typeof clientTokens>
+  readonly stop: () => Promise<void>
+}
+
+export async function runNodeVerb(node: VerbTarget, name: string, args: unknown): Promise<unknown> {
+  if (name === 'token') {
+    const { role = 'write' } = (args ?? {}) as { readonly role?: keyof Tokens }
+    const { tokens, epoch } = node.tokens()
+    return { role, epoch, token: tokens[role] }
+  }
+  if (name !== 'stop') {
+    throw Object.assign(new Error(`no such verb: ${name}`), {
+      code: 'bad-request',
+      retriable: false,
+      maybeApplied: false,
+    })
+  }
+  // After the answer has left.
+  setTimeout(() => void node.stop(), 50)
+  return { stopping: true }
+}

@@ -1,0 +1,218 @@
+/**
+ * The administrative verbs of Service.admin that change members and settings. Each becomes an ordinary request, which is forwarded to the
+ * leader. Part of the runtime.
+ */
+import { decodeJson } from '../../base/json.ts'
+import { UsageError } from '../../options/config.ts'
+import { readSettings } from '../../options/settings.ts'
+import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
+import {
+  type ChangeRequest,
+  encodeChangeRequest,
+  parseChangeRequest,
+} from '../members/change-request.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
+import { pick } from '../members/membership.ts'
+import type { ConfigurationRecord, Index } from '../raft/types.ts'
+import type { ServiceAnswer, ServiceRequest } from '../service.ts'
+import { hashOfInvitation } from './member-proof.ts'
+import { OwnRemoval, type OwnRemovalParts } from './own-removal.ts'
+
+const VERBS: Readonly<Record<string, ChangeRequest['verb']>> = {
+  'members.add': 'add',
+  'members.remove': 'remove',
+  'members.promote': 'promote',
+  'members.replace': 'replace',
+  'config.set': 'settings',
+}
+/** A change may have to wait for a leader and for both majorities. */
+const TIMEOUT_MS = 10_000
+/** How long clients may go on with the earlier secret, and newcomers come with an invitation. */
+const GRACE_MS = 10 * 60_000
+const INVITATION_MS = 24 * 3_600_000
+const RETRY_MS = 250
+const ATTEMPTS_MAX = 30
+/** A revoked secret is renewed one election timeout after the removal. */
+const RENEWAL_MS_MAX = 5000
+const POLL_MS = 20
+
+export interface MemberVerbsParts extends OwnRemovalParts {
+  readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
+  /** Durable when it returns: this node has asked for its own removal, or was refused it. */
+  readonly noteLeaving: (leaving: boolean) => void
+  /** 32 random hex digits. */
+  readonly randomId: () => string
+}
+
+export class MemberVerbs {
+  readonly #parts: MemberVerbsParts
+  readonly ownRemoval: OwnRemoval
+
+  constructor(parts: MemberVerbsParts) {
+    this.#parts = parts
+    this.ownRemoval = new OwnRemoval(parts)
+  }
+
+  /** Null when the verb is not one of these. Rejects with errors shaped as an ErrorBody. */
+  run(name: string, args: unknown): Promise<unknown> | null {
+    if (name === 'leave') return this.#leave()
+    if (name === 'config.get') return this.#config()
+    if (name === 'token.rotate') return this.#rotate(args)
+    if (name === 'invite') return this.#invite(args)
+    if (name === 'members.remove' && isRevoking(args)) return this.#removeAndRevoke(args)
+    if (name === 'leader.transfer') {
+      const { to, ...more } = (args ?? {}) as { readonly to?: unknown }
+      return this.#change(name, { ...more, verb: 'transfer', ...(to == null ? {} : { id: to }) })
+    }
+    const verb = VERBS[name]
+    if (verb === undefined) return null
+    const given: Record<string, unknown> = { ...(args as object | null) }
+    if (verb === 'settings') return this.#set(given)
+    return this.#change(name, { ...given, verb, revoke: undefined })
+  }
+
+  #change(name: string, args: object): Promise<unknown> {
+    const request = parseChangeRequest(args)
+    if (request === null) return rejected(`these are no arguments for ${name}`)
+    const body = encodeChangeRequest(request)
+    const asked = new Promise((resolve, reject) => {
+      this.#parts.request({ type: 'change', body, timeoutMs: TIMEOUT_MS }, (answer) => {
+        if (answer.ok) resolve(decodeJson(answer.body))
+        else reject(asError(answer.error))
+      })
+    })
+    return this.ownRemoval.follow(request, asked)
+  }
+
+  /** One entry removes the member and revokes the secret, and the leader renews it. So this node may be the one that goes. */
+  async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
+    const { revoke: _revoke, graceMs, ...removal } = args
+    const revoke = { graceMs: graceMs ?? 0 }
+    const request = parseChangeRequest({ ...removal, verb: 'remove', revoke })
+    if (request === null) return rejected('these are no arguments for members.remove')
+    const record = this.#parts.config()?.record
+    if (record !== undefined && featureLevelOf(record) < REVOKING_LEVEL) {
+      return this.#removeThenRevoke(request, record)
+    }
+    const report = (await this.#change('members.remove', request)) as ChangeResult
+    const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
+    // If it takes longer, the report is still true: the revocation is committed.
+    if (stays && !report.dryRun) await this.#isRenewed(report.configIndex)
+    return report
+  }
+
+  /** While a member runs 0.1.0 these are two changes, and this node must live to ask for the second. */
+  async #removeThenRevoke(
+    { revoke, ...removal }: ChangeRequest,
+    { configuration }: ConfigurationRecord,
+  ): Promise<unknown> {
+    const meant = pick(configuration.members, removal.id ?? '')
+    if (typeof meant !== 'string' && meant.memberId === this.#parts.memberId()) {
+      return rejected(
+        `until every member runs this version, ${meant.name} cannot revoke its own removal: ask another member; ${UNCHANGED}`,
+      )
+    }
+    const report = await this.#change('members.remove', removal)
+    if (removal.dryRun === true) return report
+    await this.#rotate({ revoke: true, ...revoke }).catch((error: Error & ErrorBody) => {
+      const message = `the member is removed, but the secret may not be renewed (${error.message}): run \`raft-p2p token rotate --revoke\``
+      throw asError({ ...errorBody(error.code, message, true), retriable: false })
+    })
+    return report
+  }
+
+  /** For what is derived from the secret: it would be outdated in a moment. Rejects with `timeout`. */
+  async untilRenewed(): Promise<void> {
+    if (await this.#isRenewed(0)) return
+    throw asError(errorBody('timeout', 'the secret is revoked, and no leader has renewed it yet'))
+  }
+
+  /** Waits until this node has applied `index`, and no revocation is under way. False: that takes too long. */
+  async #isRenewed(index: Index): Promise<boolean> {
+    for (let waitedMs = 0; waitedMs < RENEWAL_MS_MAX; waitedMs += POLL_MS) {
+      const at = this.#parts.config()
+      if ((at?.index ?? 0) >= index && at?.record.access?.revoking === undefined) return true
+      await new Promise<void>((resolve) => this.#parts.wakeIn(POLL_MS, resolve))
+    }
+    return false
+  }
+
+  /** Clients that connect with what they have now may do so for `graceMs` more. */
+  #rotate(args: unknown): Promise<unknown> {
+    const { revoke = false, graceMs } = (args ?? {}) as Record<string, unknown>
+    const secret = newSecret(this.#parts.randomId)
+    const grace = graceMs ?? (revoke === true ? 0 : GRACE_MS)
+    return this.#changeAccess({ type: 'rotate', secret, graceMs: grace, revoke })
+  }
+
+  async #invite(args: unknown): Promise<unknown> {
+    const { once = false, validMs = INVITATION_MS } = (args ?? {}) as Record<string, unknown>
+    await this.untilRenewed()
+    const { clusterId = null, access } = this.#parts.config()?.record ?? {}
+    if (access === undefined || access.epoch === 0) return { clusterId, key: null }
+    const key = this.#parts.randomId()
+    await this.#changeAccess({ type: 'invite', hash: hashOfInvitation(key), validMs, once })
+    return { clusterId, key }
+  }
+
+  /** Another change may be under way, such as the removal that made this one necessary: it is asked for again for a while. */
+  async #changeAccess(access: unknown): Promise<unknown> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#change('this', { verb: 'access', access })
+      } catch (error) {
+        if ((error as ErrorBody).code !== 'overloaded' || attempt === ATTEMPTS_MAX) throw error
+      }
+      await new Promise<void>((resolve) => this.#parts.wakeIn(RETRY_MS, resolve))
+    }
+  }
+
+  #config(): Promise<unknown> {
+    const at = this.#parts.config()
+    if (at !== null) return Promise.resolve({ configIndex: at.index, settings: at.record.settings })
+    return Promise.reject(asError(errorBody('not-founded', 'this node has no settings yet')))
+  }
+
+  /** Checked here by the rules of the flags, so that what the leader gets is in range and in one unit. */
+  #set(args: Readonly<Record<string, unknown>>): Promise<unknown> {
+    try {
+      const settings = readSettings(args.settings, this.#parts.config()?.record.settings ?? {})
+      return this.#change('config.set', { ...args, settings, verb: 'settings' })
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error
+      return rejected(error.message)
+    }
+  }
+
+  /** Asks to be removed. The process ends when that is committed, behind the answer (own-removal.ts). */
+  #leave(): Promise<unknown> {
+    const memberId = this.#parts.memberId()
+    if (memberId === null) return rejected('this node is no member')
+    const { noteLeaving } = this.#parts
+    try {
+      noteLeaving(true)
+    } catch (error) {
+      return Promise.reject(asError(errorBody('disk-full', (error as Error).message)))
+    }
+    const asked = this.#change('leave', { verb: 'remove', id: memberId, reason: 'leave' })
+    return asked.catch((error: unknown) => {
+      // In doubt it stays noted: the removal may yet be committed.
+      if ((error as Partial<ErrorBody>).maybeApplied === false) noteLeaving(false)
+      throw error
+    })
+  }
+}
+
+function isRevoking(args: unknown): args is Readonly<Record<string, unknown>> {
+  return typeof args === 'object' && args !== null && 'revoke' in args && args.revoke === true
+}
+
+function rejected(message: string): Promise<never> {
+  return Promise.reject(asError(errorBody('bad-request', message)))
+}
+
+function asError(body: ErrorBody): Error {
+  return Object.assign(new Error(body.message), body)
+}

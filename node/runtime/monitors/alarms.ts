@@ -1,0 +1,186 @@
+/** What an operator should look at, as `status` shows it and the log announces it once. */
+
+import type { Replica } from '../../replica/replica.ts'
+import type { Alarm } from '../../service.ts'
+import type { Identity } from '../../storage/identity.ts'
+import { limitAlarms } from './limit-alarms.ts'
+
+const DISK_SLOW =
+  'The disk has not confirmed a write for longer than an election timeout. Until it does this node stores nothing, votes for no leader ' +
+  'and cannot lead. Look at the disk, and at what else writes to it.'
+
+const START_PENDING =
+  'The disk has no room to record this start, and peers must not meet an unrecorded one. The node links to them as soon as there is room.'
+
+export class Alarms {
+  /** Alarms about refused peers. */
+  readonly refusals = new RefusalAlarms(this)
+  readonly #raised = new Map<string, Alarm>()
+  readonly #announce: (alarm: Alarm) => void
+  readonly #now: () => Date
+  /** The memberId that the alarm `restored-copy` names. */
+  #regressed: unknown = null
+
+  constructor(parts: { announce: (alarm: Alarm) => void; now: () => Date }) {
+    this.#announce = parts.announce
+    this.#now = parts.now
+  }
+
+  /** Raises and clears the alarms that follow from the present state. `replica` is null while this node is in no cluster. */
+  tick(
+    parts: {
+      readonly nowMs: () => number
+      readonly identity?: Pick<Identity, 'isStartPending'>
+      readonly certificateProblem?: () => string | null
+      readonly clientsShare?: () => number
+    },
+    replica: Replica | null,
+  ): void {
+    this.refusals.tick(parts.nowMs())
+    this.show('certificate', parts.certificateProblem?.() ?? null)
+    this.show('start-pending', parts.identity?.isStartPending === true ? START_PENDING : null)
+    this.show('disk-slow', replica?.raft.saveStuck === true ? DISK_SLOW : null)
+    const stands = (kind: string) => this.#raised.has(kind)
+    for (const [kind, detail] of limitAlarms(replica, parts.clientsShare?.() ?? 0, stands)) {
+      this.show(kind, detail)
+    }
+    if (!this.#raised.has('restored-copy')) return
+    const members = replica?.raft.tracker.configuration.members ?? []
+    if (!members.some(({ memberId }) => memberId === this.#regressed)) this.clear('restored-copy')
+  }
+
+  /** For the event `member.regressed`. The alarm stands until that member is removed. */
+  regressed(fields: Readonly<Record<string, unknown>>): void {
+    this.#regressed = fields.member
+    this.raise('restored-copy', restoredCopy(fields))
+  }
+
+  /** Why this node makes no links; null when it does. */
+  get whyUnlinked(): string | null {
+    return (this.#raised.get('refused-copy') ?? this.#raised.get('start-pending'))?.detail ?? null
+  }
+
+  get list(): readonly Alarm[] {
+    return [...this.#raised.values()]
+  }
+
+  /** Announces an alarm once: raising it again with the same detail changes nothing. */
+  raise(kind: string, detail: string, since: Date = this.#now()): void {
+    if (this.#raised.get(kind)?.detail === detail) return
+    const alarm = { kind, detail, since: since.toISOString() }
+    this.#raised.set(kind, alarm)
+    this.#announce(alarm)
+  }
+
+  /** Changes the detail of an alarm that is raised. Its time stays, and it is not announced again. */
+  restate(kind: string, detail: string): void {
+    const alarm = this.#raised.get(kind)
+    if (alarm !== undefined) this.#raised.set(kind, { ...alarm, detail })
+  }
+
+  /** Of the given kinds, exactly these alarms stay raised. */
+  replace(kinds: readonly string[], alarms: readonly Omit<Alarm, 'since'>[]): void {
+    for (const kind of kinds) {
+      if (!alarms.some((alarm) => alarm.kind === kind)) this.clear(kind)
+    }
+    for (const { kind, detail } of alarms) this.raise(kind, detail)
+  }
+
+  /** Raised with this detail, or cleared. */
+  show(kind: string, detail: string | null): void {
+    if (detail === null) this.clear(kind)
+    else this.raise(kind, detail)
+  }
+
+  clear(kind: string): void {
+    this.#raised.delete(kind)
+  }
+}
+
+/** The alarm text for the event `member.regressed`; takes the fields of that event. */
+function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): string {
+  return (
+    `Member ${member} (${name}) has lost entries that it had acknowledged: an older copy of its disk was put back, and it ` +
+    'may break promises it does not know of. Stop it and run `raft-p2p rejoin` there.'
+  )
+}
+
+/**
+ * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node, a version that does not fit.
+ * A refused peer tries again every few seconds. When it stops, the cause is gone and the alarm ends. Pure.
+ */
+export const KIND_OF: Readonly<Record<string, string>> = {
+  'wrong-cluster': 'second-cluster',
+  clone: 'clone',
+  version: 'version',
+  'not-invited': 'not-invited',
+  'invitation-ended': 'not-invited',
+}
+
+/** A refused peer that still runs is met about every 5 s. */
+const QUIET_MS = 60_000
+/** One refused peer is enough for an alarm; this only bounds the memory. */
+const PEERS_MAX = 64
+
+interface Refusal {
+  readonly kind: string
+  /** Empty when the peer was refused before it showed its key. */
+  readonly nodeKey: string
+  readonly detail: string
+  lastMs: number
+}
+
+export class RefusalAlarms {
+  readonly #alarms: Alarms
+  /**
+   * Oldest first. The alarm of a kind shows its first entry, so that the text does not change with each peer. Example: the three nodes
+   * of another cluster are refused in turn.
+   */
+  #refused: Refusal[] = []
+
+  constructor(alarms: Alarms) {
+    this.#alarms = alarms
+  }
+
+  refused(
+    info: { readonly reason: string; readonly nodeKey: string | null; readonly detail: string },
+    nowMs: number,
+  ): void {
+    const kind = KIND_OF[info.reason]
+    if (kind === undefined) return
+    const nodeKey = info.nodeKey ?? ''
+    const known = this.#refused.find((one) => one.kind === kind && one.nodeKey === nodeKey)
+    if (known !== undefined) known.lastMs = nowMs
+    else if (this.#refused.length < PEERS_MAX) {
+      this.#refused.push({ kind, nodeKey, detail: info.detail, lastMs: nowMs })
+      this.#show(kind)
+    }
+  }
+
+  /** The peer is accepted now. An alarm `clone` stays: of two processes with one key, one is always linked. */
+  linked(nodeKey: string): void {
+    this.#keep((one) => one.nodeKey !== nodeKey || one.kind === 'clone')
+  }
+
+  tick(nowMs: number): void {
+    this.#keep(({ lastMs }) => nowMs - lastMs < QUIET_MS)
+  }
+
+  #keep(stays: (one: Refusal) => boolean): void {
+    const gone = this.#refused.filter((one) => !stays(one))
+    if (gone.length === 0) return
+    this.#refused = this.#refused.filter(stays)
+    for (const { kind, detail } of gone) {
+      const shown = this.#alarms.list.find((alarm) => alarm.kind === kind)
+      // Founding raises `clone` too, with another text.
+      if (shown?.detail !== detail) continue
+      this.#alarms.clear(kind)
+      this.#show(kind)
+    }
+  }
+
+  #show(kind: string): void {
+    const first = this.#refused.find((one) => one.kind === kind)
+    if (first !== undefined) this.#alarms.raise(kind, first.detail)
+  }
+}

@@ -1,0 +1,115 @@
+/** Measures on the leader which linked members are behind, by how many bytes, and how fast they catch up. It is only shown. */
+import type { MemberBehind } from '../../../protocol/status.ts'
+import type { RaftLog } from '../../raft/log.ts'
+import type { Progress } from '../../raft/progress.ts'
+import type { Index, PeerId } from '../../raft/types.ts'
+import type { Replica } from '../../replica/replica.ts'
+import type { Link } from '../../transport/transport.ts'
+
+/** A member is behind when it lacks an entry that was committed this many samples ago. */
+const PATIENCE_SAMPLES = 2
+/** An entry of 1 MiB takes seconds on a slow line, so the speed is measured over many samples. */
+const SPEED_SAMPLES = 20
+
+/** Of the snapshot that a member gets, or will get. */
+export interface Transfer {
+  readonly index: Index
+  readonly sizeBytes: number
+  readonly sentBytes: number
+}
+
+export interface CatchUpParts {
+  readonly linkTo: (peer: PeerId) => Link | null
+  readonly transferTo: (peer: PeerId) => Transfer | null
+}
+
+interface Sample {
+  readonly atMs: number
+  /** The member needs the entries after this one. */
+  readonly index: Index
+  readonly snapshotBytes: number
+  /** Of entries and snapshots, since the first sample. */
+  readonly storedBytes: number
+  readonly link: Pick<Link, 'linkId' | 'sentBytes'>
+}
+
+export class CatchUp {
+  readonly #parts: CatchUpParts
+  #commitIndexes: Index[] = []
+  #samples: ReadonlyMap<PeerId, readonly Sample[]> = new Map()
+
+  constructor(parts: CatchUpParts) {
+    this.#parts = parts
+  }
+
+  /** Call it about once a second. The result is empty on a node that does not lead. */
+  sample(replica: Replica, nowMs: number): MemberBehind[] {
+    const { log, tracker } = replica.raft
+    const [dueIndex = 0] = this.#commitIndexes
+    this.#commitIndexes = [...this.#commitIndexes, log.commitIndex].slice(-PATIENCE_SAMPLES)
+    const all = new Map<PeerId, readonly Sample[]>()
+    const behind: MemberBehind[] = []
+    for (const [peer, progress] of tracker.progress) {
+      const [link, member] = [this.#parts.linkTo(peer), replica.memberOf(peer)]
+      if (link === null || member === null || progress.matchIndex >= dueIndex) continue
+      const earlier = this.#samples.get(peer)?.filter((one) => one.link.linkId === link.linkId)
+      const transfer = progress.state === 'snapshot' ? this.#parts.transferTo(peer) : null
+      const now = sampleOf({ log, progress, transfer, link, nowMs }, earlier?.at(-1))
+      all.set(peer, [...(earlier ?? []), now].slice(-SPEED_SAMPLES))
+      // A member that has just returned gets one sample's time.
+      if (earlier?.[0] === undefined) continue
+      const snapshotBytes = transfer === null ? 0 : transfer.sizeBytes - transfer.sentBytes
+      const isLineBusy = (link.queuedBytes ?? 0) > 0
+      behind.push({
+        memberId: member.memberId,
+        bytes: snapshotBytes + bytesBetween(log, now.index, log.lastIndex),
+        bytesPerSecond: speedOf(earlier[0], now, isLineBusy),
+        isLineBusy,
+      })
+    }
+    this.#samples = all
+    return behind
+  }
+}
+
+interface Seen {
+  readonly log: RaftLog
+  readonly progress: Progress
+  readonly transfer: Transfer | null
+  readonly link: Link
+  readonly nowMs: number
+}
+
+function sampleOf({ log, progress, transfer, link, nowMs }: Seen, last?: Sample): Sample {
+  const known = progress.state === 'replicate' ? progress.matchIndex : progress.nextIndex - 1
+  const index = transfer?.index ?? known
+  const snapshotBytes = transfer?.sentBytes ?? 0
+  const newBytes =
+    transfer === null
+      ? bytesBetween(log, last?.index ?? index, index)
+      : Math.max(0, snapshotBytes - (last?.snapshotBytes ?? snapshotBytes))
+  return {
+    atMs: nowMs,
+    index,
+    snapshotBytes,
+    storedBytes: (last?.storedBytes ?? 0) + newBytes,
+    link: { linkId: link.linkId, sentBytes: link.sentBytes ?? 0 },
+  }
+}
+
+/** While frames wait for the line, its speed is the limit, and it is known before a large entry is acknowledged. */
+function speedOf(first: Sample, last: Sample, isLineBusy: boolean): number {
+  const bytes = isLineBusy
+    ? (last.link.sentBytes ?? 0) - (first.link.sentBytes ?? 0)
+    : last.storedBytes - first.storedBytes
+  return Math.round((1000 * bytes) / Math.max(1, last.atMs - first.atMs))
+}
+
+/** Of the entries after `from`, up to and with `to`. */
+function bytesBetween(log: RaftLog, from: Index, to: Index): number {
+  let bytes = 0
+  for (let index = Math.max(from, log.base.index) + 1; index <= to; index++) {
+    bytes += log.bytesAt(index)
+  }
+  return bytes
+}

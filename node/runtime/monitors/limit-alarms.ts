@@ -1,0 +1,47 @@
+/** The alarms that come before a limit is reached. Their texts hold no counts, so that the log announces each one once. Pure. */
+import { MEMBERS_MAX } from '../../raft/configuration.ts'
+import type { Replica } from '../../replica/replica.ts'
+
+const RAISED_FROM = 0.8
+/** Lower, so that an alarm does not come and go with each write. */
+const CLEARED_BELOW = 0.75
+
+const DETAILS = {
+  'limit-state':
+    'The state nears max-state, and then writes that grow it are refused. Delete keys, or raise the limit: raft-p2p config set max-state=SIZE',
+  'limit-leases':
+    'The cluster nears its limit of 131,072 leases, and then locks, elections and once fail. Look at `raft-p2p lease list`: ' +
+    'a key with ttlMs needs no lease, and `once` of 0.1.0 takes one for each result.',
+  'limit-sessions':
+    'The cluster nears its limit of 16,384 client sessions, and then closes the least recently used ones. Share one client in each process, and close it.',
+  'limit-idempotency-keys':
+    'The cluster nears its limit of idempotency keys, and then refuses writes with a new one. Send fewer of them, or use the client library, which needs none.',
+  'limit-members':
+    'The cluster nears its limit of 64 members, and then admits no further node. Remove those that are gone: raft-p2p members remove NAME',
+  'limit-clients':
+    'This node nears its limit of clients, and then refuses further ones. Raise --max-clients and the limit of open files, or connect fewer.',
+} as const
+
+type LimitAlarm = keyof typeof DETAILS
+
+/** What each alarm says now; null: it does not stand. `clientsShare`: of this node's limit. */
+export function limitAlarms(
+  replica: Replica | null,
+  clientsShare: number,
+  stands: (kind: string) => boolean,
+): [kind: LimitAlarm, detail: string | null][] {
+  const { state = 0, leases = 0, sessions = 0, idempotencyKeys = 0 } = replica?.usedShares ?? {}
+  const shares: Record<LimitAlarm, number> = {
+    // The alarm `quota` says more.
+    'limit-state': stands('quota') ? 0 : state,
+    'limit-leases': leases,
+    'limit-sessions': sessions,
+    'limit-idempotency-keys': idempotencyKeys,
+    'limit-members': (replica?.raft.tracker.configuration.members.length ?? 0) / MEMBERS_MAX,
+    'limit-clients': clientsShare,
+  }
+  return (Object.keys(DETAILS) as LimitAlarm[]).map((kind) => {
+    const isNear = shares[kind] >= (stands(kind) ? CLEARED_BELOW : RAISED_FROM)
+    return [kind, isNear ? DETAILS[kind] : null]
+  })
+}

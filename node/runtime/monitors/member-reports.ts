@@ -1,0 +1,233 @@
+/**
+ * Each member tells the others how it is: its alarms, links, disk, load and time of day. So the
+ * status of any node shows the faults of all. Reports are only shown. They must never decide
+ * anything: a member may be wrong about itself.
+ */
+
+import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
+import {
+  type Checked,
+  flag,
+  integer,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+  orNull,
+  type Shape,
+  text,
+} from '../../../base/pure/shapes.ts'
+import type { Load } from '../../../protocol/status.ts'
+import type { PeerFrame } from '../../frames.ts'
+import { AUTOPILOT_ALARMS } from '../../members/autopilot.ts'
+import { MEMBERS_MAX } from '../../raft/configuration.ts'
+import { type Member, type MemberId, type PeerId, peerIdOf } from '../../raft/types.ts'
+import type { Replica } from '../../replica/replica.ts'
+import type { DialFailure, MemberReport } from '../../service.ts'
+import type { PeerBook } from '../peer-book.ts'
+import type { Alarms } from './alarms.ts'
+import { CatchUp, type CatchUpParts } from './catch-up.ts'
+
+/** A member reports once a second, and less often when it has more than ten peers. */
+const PAUSE_MS_MIN = 1000
+const PAUSE_MS_PER_PEER = 100
+/** A report is not shown when this many later ones are overdue. */
+const MISSED_MAX = 5
+/** A late report looks like a clock that is behind, so the smallest of these offsets counts. */
+const CLOCK_SAMPLES = 3
+const ALARMS_MAX = 8
+const TEXT_CHARS_MAX = 600
+const REPORT_BYTES_MAX = 64 * 1024
+
+const amount: Shape<number> = (value): value is number =>
+  typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER
+const isDurations = objectOf({ count: integer(1), meanMs: amount, p99Ms: amount })
+const isAlarm = objectOf({ kind: text(64), detail: text(TEXT_CHARS_MAX), since: text(32) })
+const isMissingLink = objectOf({
+  memberId: integer(1),
+  forMs: integer(0),
+  dial: orNull(oneOf<DialFailure>(['refused', 'silent', 'unreachable'])),
+})
+const isEntryId = objectOf({ term: integer(0), index: integer(0) })
+const isBehind = objectOf({
+  memberId: integer(1),
+  bytes: amount,
+  bytesPerSecond: amount,
+  isLineBusy: flag,
+})
+const isSentReport = objectOf({
+  /** The sender's time of day, since 1970. */
+  timeMs: integer(0),
+  leaderId: orNull(integer(1)),
+  appliedIndex: integer(0),
+  stalledMs: integer(0),
+  lastEntry: optional(isEntryId),
+  isLogFull: optional(flag),
+  behind: optional(listOf(isBehind, MEMBERS_MAX)),
+  missingLinks: listOf(isMissingLink, MEMBERS_MAX),
+  alarms: listOf(isAlarm, ALARMS_MAX),
+  directory: text(TEXT_CHARS_MAX),
+  freeBytes: orNull(amount),
+  clients: integer(0),
+  writesPerSecond: amount,
+  readsPerSecond: amount,
+  fsync: orNull(isDurations),
+  commit: orNull(isDurations),
+})
+export type SentReport = Checked<typeof isSentReport>
+
+/** Null when it is malformed. Drops unknown fields: the status passes the rest on to clients. */
+export function decodeReport(body: Uint8Array): SentReport | null {
+  const report = body.length > REPORT_BYTES_MAX ? null : decodeAsciiJson(body)
+  if (!isSentReport(report)) return null
+  return {
+    ...isSentReport.pick(report),
+    ...(report.lastEntry && { lastEntry: isEntryId.pick(report.lastEntry) }),
+    ...(report.behind && { behind: report.behind.map(isBehind.pick) }),
+    missingLinks: report.missingLinks.map(isMissingLink.pick),
+    alarms: report.alarms.map(isAlarm.pick),
+    fsync: report.fsync && isDurations.pick(report.fsync),
+    commit: report.commit && isDurations.pick(report.commit),
+  }
+}
+
+/** What only a node on a real machine knows. */
+export interface Gauges {
+  /** Called once for each report. */
+  readonly sample: () => Load & Pick<SentReport, 'directory' | 'freeBytes' | 'clients'>
+  readonly dialFailure: (url: string, withinMs: number) => DialFailure | null
+}
+
+export interface MemberReportsParts {
+  readonly gauges: Gauges
+  readonly peers: Pick<PeerBook, 'linkTo' | 'urlsOf'>
+  readonly alarms: Pick<Alarms, 'list'>
+  readonly nowMs: () => number
+  readonly wallClock: () => Date
+  /** Grows while a snapshot arrives: that is progress, although no entry is applied. */
+  readonly snapshotBytes: () => number
+  readonly transferTo: CatchUpParts['transferTo']
+  readonly isLogFull: () => boolean
+  readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
+}
+
+interface Heard {
+  readonly report: SentReport
+  readonly atMs: number
+  readonly offsetsMs: readonly number[]
+}
+
+export class MemberReports {
+  readonly #parts: MemberReportsParts
+  readonly #catchUp: CatchUp
+  /** The newest report of each member, this node included. */
+  readonly #heard = new Map<MemberId, Heard>()
+  #unlinkedSinceMs: ReadonlyMap<MemberId, number> = new Map()
+  /** How far this node had come when it last made progress or had nothing to do. */
+  #progress = { appliedIndex: -1, snapshotBytes: 0, parts: 0, atMs: 0 }
+  #pauseMs = PAUSE_MS_MIN
+  #dueMs = 0
+
+  constructor(parts: MemberReportsParts) {
+    this.#parts = parts
+    const { peers, transferTo } = parts
+    this.#catchUp = new CatchUp({ linkTo: (peer) => peers.linkTo(peer), transferTo })
+  }
+
+  get list(): readonly MemberReport[] {
+    const reports = [...this.#heard].map(([memberId, { report, offsetsMs }]) => {
+      const { timeMs: _, ...shown } = report
+      const [smallest = 0] = [...offsetsMs].sort((a, b) => Math.abs(a) - Math.abs(b))
+      const clockOffsetMs = offsetsMs.length < CLOCK_SAMPLES ? null : smallest
+      return { memberId, clockOffsetMs, ...shown }
+    })
+    return reports.sort((a, b) => a.memberId - b.memberId)
+  }
+
+  /** Sends this node's report when it is due. */
+  tick(replica: Replica): void {
+    const nowMs = this.#parts.nowMs()
+    if (nowMs < this.#dueMs) return
+    const members = replica.committed?.configuration.members ?? []
+    const self = members.find((member) => peerIdOf(member) === replica.raft.self)
+    if (self === undefined) return
+    const others = members.filter((member) => member !== self)
+    this.#pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_MS_PER_PEER * others.length)
+    this.#dueMs = nowMs + this.#pauseMs
+    this.#noteLinks(others, nowMs)
+    const report = this.#ownReport(replica, others, nowMs)
+    const offsetsMs = new Array<number>(CLOCK_SAMPLES).fill(0)
+    this.#heard.set(self.memberId, { report, atMs: nowMs, offsetsMs })
+    const body = encodeAsciiJson(report)
+    for (const member of others) this.#parts.send(peerIdOf(member), [{ type: 'report', body }])
+  }
+
+  /** The link names the sender, so no member can report for another one. */
+  hear(from: Member | null, body: Uint8Array): void {
+    const report = from && decodeReport(body)
+    if (from === null || report === null) return
+    const { peers, nowMs, wallClock } = this.#parts
+    const travelMs = (peers.linkTo(peerIdOf(from))?.rttMs ?? 0) / 2
+    const offsetMs = report.timeMs + Math.round(travelMs) - wallClock().getTime()
+    const earlier = this.#heard.get(from.memberId)?.offsetsMs ?? []
+    const offsetsMs = [...earlier, offsetMs].slice(-CLOCK_SAMPLES)
+    this.#heard.set(from.memberId, { report, atMs: nowMs(), offsetsMs })
+  }
+
+  /** Forgets the reports of members that are out of reach, silent or removed. */
+  #noteLinks(others: readonly Member[], nowMs: number): void {
+    const unlinked = others.filter((one) => this.#parts.peers.linkTo(peerIdOf(one)) === null)
+    this.#unlinkedSinceMs = new Map(
+      unlinked.map(({ memberId }) => [memberId, this.#unlinkedSinceMs.get(memberId) ?? nowMs]),
+    )
+    for (const [memberId, { atMs }] of this.#heard) {
+      const isOld = nowMs - atMs > MISSED_MAX * this.#pauseMs
+      if (isOld || this.#unlinkedSinceMs.has(memberId)) this.#heard.delete(memberId)
+    }
+  }
+
+  #ownReport(replica: Replica, others: readonly Member[], nowMs: number): SentReport {
+    const { gauges, peers, alarms, wallClock } = this.#parts
+    const { leader, log } = replica.raft
+    const sample = gauges.sample()
+    return {
+      ...sample,
+      directory: sample.directory.slice(0, TEXT_CHARS_MAX),
+      timeMs: wallClock().getTime(),
+      leaderId: leader === null ? null : (replica.memberOf(leader)?.memberId ?? null),
+      appliedIndex: log.appliedIndex,
+      stalledMs: this.#stalledMs(replica, nowMs),
+      lastEntry: { term: log.lastTerm, index: log.lastIndex },
+      isLogFull: this.#parts.isLogFull(),
+      behind: this.#catchUp.sample(replica, nowMs),
+      missingLinks: others.flatMap((member) => {
+        const sinceMs = this.#unlinkedSinceMs.get(member.memberId)
+        if (sinceMs === undefined) return []
+        const forMs = Math.round(nowMs - sinceMs)
+        const dial = gauges.dialFailure(peers.urlsOf(member)[0] ?? '', forMs)
+        return [{ memberId: member.memberId, forMs, dial }]
+      }),
+      // The leader's view carries the autopilot's alarms.
+      alarms: alarms.list
+        .filter(({ kind }) => !AUTOPILOT_ALARMS.some((one) => one === kind))
+        .slice(0, ALARMS_MAX)
+        .map((alarm) => ({ ...alarm, detail: alarm.detail.slice(0, TEXT_CHARS_MAX) })),
+    }
+  }
+
+  #stalledMs({ raft, view }: Replica, nowMs: number): number {
+    const { appliedIndex } = raft.log
+    const snapshotBytes = this.#parts.snapshotBytes()
+    // On a slow line a single large entry takes many seconds.
+    const parts = this.#parts.peers.linkTo(raft.leader ?? '')?.receivedParts ?? 0
+    const before = this.#progress
+    const hasMoved =
+      appliedIndex !== before.appliedIndex ||
+      snapshotBytes !== before.snapshotBytes ||
+      parts > before.parts
+    if (hasMoved || appliedIndex >= (view?.commitIndex ?? 0)) {
+      this.#progress = { appliedIndex, snapshotBytes, parts, atMs: nowMs }
+    } else this.#progress.parts = parts
+    return Math.round(nowMs - this.#progress.atMs)
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * Watches whether this node has links to a majority of the voters. While it has not, the alarm `no-quorum` names the missing voters
+ * and what to do, requests that need a majority are refused at once, and elections, which no candidate can win, are logged at level
+ * debug only. Part of the runtime; it decides nothing about consensus.
+ */
+
+import { mark } from '../../../base/pure/marks.ts'
+import { lostQuorumText } from '../../../diagnosis/lost-disks.ts'
+import { tickMsFor } from '../../../options/config.ts'
+import type { LostQuorum } from '../../../protocol/status.ts'
+import { majority, voteResult } from '../../raft/quorum.ts'
+import type { PeerId } from '../../raft/types.ts'
+import type { Replica } from '../../replica/replica.ts'
+import type { RuntimeParts } from '../parts.ts'
+import type { PeerBook } from '../peer-book.ts'
+import type { Alarms } from './alarms.ts'
+
+export type QuorumWatchOptions = Pick<
+  RuntimeParts,
+  'electionMs' | 'heartbeatMs' | 'wallClock' | 'log'
+>
+
+/** In election timeouts, which are drawn from one to two: a broken link has had time to come back, and another voter to win. */
+const PATIENCE = 2
+/** ... and after a start, when the other machines may be starting too. */
+const PATIENCE_AT_START = 5
+/** With enough voters and no leader, several elections in a row have failed by then. */
+const PATIENCE_WITHOUT_LEADER = 20
+
+const WHAT_TO_DO =
+  'Start them, and check the network between the machines. Only if they are lost for good: stop what still runs and use ' +
+  '`raft-p2p recover` on one survivor. It makes a new cluster from the data of that one, and writes that only the others had are lost.'
+
+const IF_STOPPED = 'If a missing node has stopped, restart it.'
+
+const AGAIN = 'Enough voters can be reached again, and an election is under way.'
+
+/** The log events of an election; without a quorum one fails every second. */
+const ELECTION_EVENTS: ReadonlySet<string> = new Set([
+  'election.started',
+  'vote.granted',
+  'vote.refused',
+  'role.changed',
+])
+
+export interface QuorumWatchParts {
+  readonly alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
+  readonly peers: Pick<PeerBook, 'linkTo'>
+  readonly describe: (replica: Replica) => LostQuorum
+}
+
+export class QuorumWatch {
+  /** Null while this node reaches a majority, or may soon. */
+  lost: LostQuorum | null = null
+  readonly #options: QuorumWatchOptions
+  readonly #alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
+  readonly #peers: Pick<PeerBook, 'linkTo'>
+  readonly #describeLost: QuorumWatchParts['describe']
+  readonly #startedAt: Date
+  /** When the last link to a peer ended. */
+  readonly #lastSeen = new Map<PeerId, Date>()
+  /** This process has reached a majority at least once. */
+  #wasReached = false
+  /** How many ticks this node has reached too few voters, ... */
+  #ticksWithoutQuorum = 0
+  /** ... and when that began. */
+  #withoutQuorumSince: Date
+  /** How many ticks this node has reached enough voters without a leader. */
+  #ticksLeaderless = 0
+  #raised: { readonly kind: 'no-quorum' | 'no-leader'; readonly since: Date } | null = null
+
+  constructor(options: QuorumWatchOptions, shown: QuorumWatchParts) {
+    this.#options = options
+    this.#alarms = shown.alarms
+    this.#peers = shown.peers
+    this.#describeLost = shown.describe
+    this.#startedAt = options.wallClock()
+    this.#withoutQuorumSince = this.#startedAt
+  }
+
+  linkEnded(peer: PeerId): void {
+    this.#lastSeen.set(peer, this.#options.wallClock())
+  }
+
+  /** Once a tick. Null: this node takes part in no cluster yet. `reach` may know what keeps the missing voters away. */
+  tick(replica: Replica | null, reach: { readonly cause: string | null } | null = null): void {
+    if (replica === null || replica.raft.tracker.voters.length === 0) return
+    const { leader, tracker, self } = replica.raft
+    const reaches = (peer: PeerId): boolean => peer === self || this.#peers.linkTo(peer) !== null
+    const isReached = voteResult(tracker.quorum, reaches) === 'won'
+    this.#count(isReached, leader !== null)
+    if (leader !== null) {
+      replica.quorumLost = this.lost = null
+      return this.#clearAlarm()
+    }
+    const patience = this.#wasReached ? PATIENCE : PATIENCE_AT_START
+    const isLost = !isReached && this.#ticksWithoutQuorum >= this.#ticksOf(patience)
+    this.lost = isLost ? this.#describeLost(replica) : null
+    const disks = this.lost?.lostDisks.length ? lostQuorumText(this.lost) : null
+    const cause = isLost ? (disks ?? reach?.cause ?? null) : null
+    // The fate of the request follows it, after a semicolon.
+    const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
+    replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : null
+    if (isLost)
+      this.#raise(
+        'no-quorum',
+        disks ??
+          `${this.#describe(replica, reaches)} ${cause === null ? WHAT_TO_DO : `${cause} ${IF_STOPPED}`}`,
+        this.#withoutQuorumSince,
+      )
+    else if (isReached && this.#ticksLeaderless >= this.#ticksOf(PATIENCE_WITHOUT_LEADER)) {
+      this.#raise('no-leader', noLeader(this.#options.electionMs), this.#options.wallClock())
+    } else if (isReached) this.#alarms.restate('no-quorum', AGAIN)
+  }
+
+  /** The level at which an event of the core is logged: an operator needs the alarm once, not every failed election. */
+  levelOf<Level>(
+    event: string,
+    fields: Readonly<Record<string, unknown>>,
+    level: Level,
+  ): Level | 'debug' {
+    if (this.#raised === null || !ELECTION_EVENTS.has(event) || fields.to === 'leader') return level
+    return 'debug'
+  }
+
+  #ticksOf(elections: number): number {
+    const { electionMs, heartbeatMs } = this.#options
+    return Math.ceil((elections * electionMs) / tickMsFor(heartbeatMs))
+  }
+
+  #count(isReached: boolean, isLed: boolean): void {
+    this.#ticksLeaderless = isReached && !isLed ? this.#ticksLeaderless + 1 : 0
+    if (isReached) {
+      this.#wasReached = true
+      this.#ticksWithoutQuorum = 0
+    } else if (this.#ticksWithoutQuorum++ === 0 && this.#wasReached)
+      this.#withoutQuorumSince = this.#options.wallClock()
+  }
+
+  #raise(kind: 'no-quorum' | 'no-leader', detail: string, since: Date): void {
+    if (this.#raised?.kind === kind) return this.#alarms.restate(kind, detail)
+    if (kind === 'no-quorum') mark('quorum: too few voters are linked')
+    else mark('quorum: enough voters are linked, and none leads')
+    if (this.#raised !== null) this.#alarms.clear(this.#raised.kind)
+    this.#raised = { kind, since }
+    this.#alarms.raise(kind, detail, since)
+  }
+
+  /** Called when there is a leader, not when the links are back: only then can the cluster write again. */
+  #clearAlarm(): void {
+    if (this.#raised === null) return
+    const { kind, since } = this.#raised
+    this.#raised = null
+    this.#alarms.clear(kind)
+    this.#options.log('info', 'alarm.cleared', { kind, since: since.toISOString() })
+  }
+
+  /** In a joint configuration, names each half that lacks its majority. */
+  #shortage({ raft }: Replica, reaches: (peer: PeerId) => boolean): string {
+    const { incoming, outgoing } = raft.tracker.quorum
+    return [incoming, outgoing]
+      .map((half, at) => ({ half, at, reached: half.filter(reaches).length }))
+      .filter(({ half, reached }) => half.length > 0 && reached < majority(half.length))
+      .map(({ half, at, reached }) => {
+        const which =
+          outgoing.length === 0 ? '' : at === 0 ? ' of the change under way' : ' of before'
+        return `this node reaches ${reached} of ${half.length} voters${which}, and ${majority(half.length)} are needed`
+      })
+      .join(', and ')
+  }
+
+  #describe(replica: Replica, reaches: (peer: PeerId) => boolean): string {
+    const missing = replica.raft.tracker.voters
+      .filter((peer) => !reaches(peer))
+      .map((peer) => `${replica.memberOf(peer)?.name ?? peer.slice(0, 8)} (${this.#seen(peer)})`)
+    const shortage = this.#shortage(replica, reaches)
+    const sentence = `${shortage.charAt(0).toUpperCase()}${shortage.slice(1)}: nothing can be written.`
+    return `${sentence} Missing: ${missing.join(', ')}.`
+  }
+
+  #seen(peer: PeerId): string {
+    const at = this.#lastSeen.get(peer)
+    return at === undefined
+      ? `not seen since this node started at ${shown(this.#startedAt)}`
+      : `last seen ${shown(at)}`
+  }
+}
+
+function noLeader(electionMs: number): string {
+  return (
+    `Enough voters can be reached, but for ${Math.round((PATIENCE_WITHOUT_LEADER * electionMs) / 1000)} s none has become leader: ` +
+    'nothing can be written. Look at the alarms and the log of each voter: a full or slow disk keeps it from leading.'
+  )
+}
+
+function shown(at: Date): string {
+  return at.toISOString().replace(/\.\d+Z$/, 'Z')
+}

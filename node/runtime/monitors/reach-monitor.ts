@@ -1,0 +1,141 @@
+/**
+ * Tells which nodes of the topic no carrier reaches, and raises the alarm `unreachable` with the remedy. The DHT names the nodes, and
+ * keeps the record of a killed one for 20 minutes. So a node counts as running only while it answers through the DHT. Part of the
+ * runtime; it decides nothing.
+ */
+import { overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
+import type { NetworkStatus, UnreachedStatus } from '../../../protocol/status.ts'
+import type { Member } from '../../raft/types.ts'
+import type { PeerBook } from '../peer-book.ts'
+import { type Alarms, KIND_OF } from './alarms.ts'
+
+/** A punch takes a few seconds. */
+const PATIENCE_MS = 8000
+/** A node that cannot be punched is asked again within 45 s. */
+const ANSWER_MS_MAX = 60_000
+/** A refusal is reported every 30 s while it lasts. */
+const REFUSED_MS = 60_000
+const LOOK_MS = 1000
+
+interface Nat {
+  readonly kind: NetworkStatus['nat']
+  readonly address: string | null
+}
+
+export interface Surroundings {
+  /** What the DHT shows (discovery/nat.ts). */
+  view(): {
+    readonly nat: Nat
+    readonly seen: readonly {
+      readonly nodeKey: string
+      readonly nat: Nat
+      readonly answeredMsAgo: number | null
+    }[]
+  }
+  listener(): Pick<NetworkStatus, 'port' | 'localAddress'>
+}
+
+export interface ReachWatchParts {
+  readonly name: string
+  readonly surroundings: Surroundings
+  readonly peers: Pick<PeerBook, 'identityOfKey'>
+  readonly alarms: Pick<Alarms, 'show' | 'restate'>
+  readonly nowMs: () => number
+}
+
+interface Unlinked {
+  readonly sinceMs: number
+  /** Since when it answers through the DHT; null: it does not. */
+  answersSinceMs: number | null
+}
+
+export class ReachWatch {
+  readonly #parts: ReachWatchParts
+  #unlinked = new Map<string, Unlinked>()
+  /** When each node was last refused, or refused this one. */
+  readonly #refusedMs = new Map<string, number>()
+  #unreached: readonly UnreachedStatus[] = []
+  #dueMs = 0
+
+  constructor(parts: ReachWatchParts) {
+    this.#parts = parts
+  }
+
+  get status(): NetworkStatus {
+    const { surroundings } = this.#parts
+    const { nat } = surroundings.view()
+    const unreached = this.#unreached.filter(({ nodeId }) => !this.#isLinked(nodeId))
+    return { nat: nat.kind, outsideAddress: nat.address, ...surroundings.listener(), unreached }
+  }
+
+  /** Why nodes that this one waits for do not come, and what helps. Null: routers are not known to be the reason. */
+  get cause(): string | null {
+    if (this.#unreached.length === 0) return null
+    const speaker = this.#speaker
+    const overdue = overdueOf(speaker)
+    const others = overdue.length > 0 ? overdue : speaker.network.unreached
+    return others.length === 0 ? null : unreachedText(speaker, others)
+  }
+
+  /** That node was reached: the network is not at fault. */
+  refused({ reason, nodeKey }: { readonly reason: string; readonly nodeKey: string | null }): void {
+    if (nodeKey !== null && reason in KIND_OF) this.#refusedMs.set(nodeKey, this.#parts.nowMs())
+  }
+
+  /** `members`: none while this node is in no cluster, or not admitted. */
+  tick(members: readonly Member[]): void {
+    const nowMs = this.#parts.nowMs()
+    if (nowMs < this.#dueMs) return
+    this.#dueMs = nowMs + LOOK_MS
+    for (const [nodeKey, refusedMs] of this.#refusedMs) {
+      if (nowMs - refusedMs > REFUSED_MS) this.#refusedMs.delete(nodeKey)
+    }
+    const before = this.#overdueKeys
+    // Discovery lists the nodes in a new order after each lookup.
+    this.#unreached = this.#look(members, nowMs).sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+    const overdue = this.#overdueKeys
+    const detail = overdue.length > 0 ? this.cause : null
+    const { alarms } = this.#parts
+    // It is announced again only when it names a further node.
+    if (detail !== null && overdue.every((key) => before.includes(key)))
+      alarms.restate('unreachable', detail)
+    else alarms.show('unreachable', detail)
+  }
+
+  get #overdueKeys(): string[] {
+    return this.#unreached.filter(({ isOverdue }) => isOverdue).map(({ nodeId }) => nodeId)
+  }
+
+  #look(members: readonly Member[], nowMs: number): UnreachedStatus[] {
+    const { nat: own, seen } = this.#parts.surroundings.view()
+    const before = this.#unlinked
+    this.#unlinked = new Map()
+    return seen.flatMap(({ nodeKey, nat, answeredMsAgo }) => {
+      if (this.#isLinked(nodeKey) || this.#refusedMs.has(nodeKey)) return []
+      const known = before.get(nodeKey) ?? { sinceMs: nowMs, answersSinceMs: null }
+      this.#unlinked.set(nodeKey, known)
+      const forMs = nowMs - known.sinceMs
+      // An answer from before the link was lost proves nothing.
+      const answers = answeredMsAgo !== null && answeredMsAgo < Math.min(forMs, ANSWER_MS_MAX)
+      known.answersSinceMs = answers ? (known.answersSinceMs ?? nowMs) : null
+      // A node that has just come back answers a moment before its link is up.
+      const isRunning = nowMs - (known.answersSinceMs ?? nowMs) >= PATIENCE_MS
+      const name = members.find((member) => member.nodeKey === nodeKey)?.name ?? null
+      const isElsewhere = nat.address !== null && nat.address !== own.address
+      const isAwaited = name !== null || members.length === 0
+      if (!isRunning && !(isAwaited && (isElsewhere || answers))) return []
+      // Bun and Deno neither ask nor answer. In a cluster, the findings about a missing member name both possibilities.
+      const isOverdue = isRunning || (members.length === 0 && !answers && forMs >= PATIENCE_MS)
+      const where = { nat: nat.kind, outsideAddress: nat.address }
+      return [{ nodeId: nodeKey, name, ...where, forMs: Math.round(forMs), isRunning, isOverdue }]
+    })
+  }
+
+  get #speaker(): Speaker {
+    return { name: this.#parts.name, network: this.status }
+  }
+
+  #isLinked(nodeKey: string): boolean {
+    return this.#parts.peers.identityOfKey(nodeKey) !== null
+  }
+}

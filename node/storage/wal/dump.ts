@@ -1,0 +1,169 @@
+/**
+ * Prints a log directory for people: every header, record and entry with its place, however damaged. Reads only: it
+ * must never repair anything, and needs no identity (the storageId is taken from each segment's own header).
+ */
+
+import type { Disk } from '../../../directory/disk.ts'
+import { ENTRY_HEADER_BYTES } from '../../raft/entry-codec.ts'
+import type { EntryId } from '../../raft/types.ts'
+import {
+  decodeRecord,
+  decodeSegmentHeader,
+  endOfContent,
+  type LogRecord,
+  RECORD_HEADER_BYTES,
+  recordSeed,
+  SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
+  segmentNumber,
+} from './segment.ts'
+
+const PAYLOAD_SHOWN_BYTES = 64
+const RECORD_MAGIC_BYTES = Uint8Array.of(0x52, 0x50, 0x32, 0x42)
+
+export type DumpLine = ReturnType<typeof dumpLog> extends Iterable<infer Line> ? Line : never
+
+/** What differs between the segments of the releases and those of the preview. */
+export interface SegmentFormat {
+  readonly decodeHeader: (bytes: Uint8Array) => SegmentHeader | string
+  readonly seedOf: (storageId: string, segmentNumber: number) => number
+}
+const RELEASED: SegmentFormat = { decodeHeader: decodeSegmentHeader, seedOf: recordSeed }
+
+/** `directory`: a node's data directory, or the `wal` folder in it. */
+export function logFolderOf(disk: Disk, directory: string): string {
+  const inner = `${directory}/wal`
+  return disk.stat(inner)?.kind === 'directory' ? inner : directory
+}
+
+/** `directory`: as for `logFolderOf`. */
+export function* dumpLog(disk: Disk, directory: string, format = RELEASED) {
+  const place = logFolderOf(disk, directory)
+  const chain: Chain = { sequence: null, checksum: null }
+  for (const name of disk.list(place)) {
+    if (segmentNumber(name) !== null) yield* dumpSegment(disk, `${place}/${name}`, chain, format)
+  }
+}
+
+interface Chain {
+  sequence: number | null
+  checksum: number | null
+}
+
+function* dumpSegment(disk: Disk, file: string, chain: Chain, format: SegmentFormat) {
+  const bytes = disk.read(file)
+  if (bytes === null) return
+  const header = format.decodeHeader(bytes)
+  if (typeof header === 'string') {
+    yield damage(file, 0, header)
+    return
+  }
+  const { number, version, storageId, sizeBytes } = header
+  const fileBytes = bytes.length
+  const head = { number, version, storageId, preallocatedBytes: sizeBytes, fileBytes }
+  yield { type: 'segment', file, offset: 0, ...head } as const
+  if (fileBytes < sizeBytes) {
+    const fault = `the file has lost its end, ${sizeBytes} bytes are expected`
+    yield damage(file, fileBytes, fault)
+  }
+  yield* dumpRecords(file, bytes, { ...header, seed: format.seedOf(storageId, number) }, chain)
+}
+
+function* dumpRecords(
+  file: string,
+  bytes: Uint8Array,
+  { seed, isReused }: SegmentHeader & { readonly seed: number },
+  chain: Chain,
+) {
+  const contentEnd = endOfContent(bytes, SEGMENT_HEADER_BYTES)
+  let at = SEGMENT_HEADER_BYTES
+  while (at < contentEnd) {
+    const decoded = decodeRecord(bytes, at, seed)
+    if (decoded.ok) {
+      yield* dumpRecord(file, bytes.byteOffset, decoded.record, chain)
+      at = decoded.record.end
+      continue
+    }
+    const sequence = decoded.header?.sequence ?? null
+    const next = nextWholeRecord(bytes, at + 1, seed)
+    // Behind the last record of a segment that was used before lie records of that time.
+    if (next === null && isReused && sequence === null) return
+    if (next !== null || !isErased(bytes, at)) {
+      yield damage(file, at, decoded.fault, sequence)
+    }
+    // Bytes that belong to no record: what a torn batch has left.
+    yield { type: 'rest', file, offset: at, bytes: (next ?? contentEnd) - at } as const
+    at = next ?? contentEnd
+  }
+}
+
+/** `sequence`: what the record's header says, when the header itself is whole. */
+function damage(file: string, offset: number, fault: string, sequence: number | null = null) {
+  return { type: 'damage', file, offset, fault, sequence } as const
+}
+
+function* dumpRecord(
+  file: string,
+  /** Where the file's bytes start in their buffer: payloads are views of it. */
+  base: number,
+  record: LogRecord,
+  chain: Chain,
+) {
+  const { sequence, hardState, entries, at, end } = record
+  const expected = chain.sequence === null ? sequence : chain.sequence + 1
+  const linked = chain.checksum === null || chain.checksum === record.previous
+  if (sequence !== expected || !linked) {
+    const fault = `does not continue batch ${chain.sequence}`
+    yield damage(file, at, fault, sequence)
+  }
+  chain.sequence = sequence
+  chain.checksum = record.checksum
+  yield {
+    type: 'record',
+    file,
+    offset: at,
+    bytes: end - at,
+    sequence,
+    checksum: record.checksum.toString(16).padStart(8, '0'),
+    term: hardState?.term ?? null,
+    vote: hardState?.vote ?? null,
+    commit: hardState?.commit ?? null,
+    /** Of the first batch of a segment: the last entry before it, `index.term`. */
+    start: shownId(record.start),
+    /** Of a batch that forgets all entries before: the entry behind which the log begins, `index.term`. */
+    base: shownId(record.base),
+    entries: entries.length,
+  } as const
+  for (const entry of entries) {
+    const { term, index, kind, payload } = entry
+    const shown = payload.subarray(0, PAYLOAD_SHOWN_BYTES)
+    yield {
+      type: 'entry',
+      file,
+      offset: payload.byteOffset - base - ENTRY_HEADER_BYTES,
+      term,
+      index,
+      kind,
+      payloadBytes: payload.length,
+      payloadStart: Buffer.from(shown).toString('base64'),
+    } as const
+  }
+}
+
+/** A batch that found no room is given up by erasing its header (wal.ts): what lies behind it is no damage. */
+function isErased(bytes: Uint8Array, at: number): boolean {
+  return bytes.subarray(at, at + RECORD_HEADER_BYTES).every((byte) => byte === 0)
+}
+
+/** The offset of the first whole record at or after `from`; null when there is none. */
+export function nextWholeRecord(bytes: Uint8Array, from: number, seed: number): number | null {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  let at = text.indexOf(RECORD_MAGIC_BYTES, from)
+  while (at !== -1 && !decodeRecord(bytes, at, seed).ok)
+    at = text.indexOf(RECORD_MAGIC_BYTES, at + 1)
+  return at === -1 ? null : at
+}
+
+function shownId(id: EntryId | null): string | null {
+  return id === null ? null : `${id.index}.${id.term}`
+}

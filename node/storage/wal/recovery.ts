@@ -1,0 +1,228 @@
+/**
+ * Reads a log directory back: replays the batches in order, cuts a torn last batch, and refuses everything else that is
+ * wrong. It must never cut a batch that another batch follows, and it changes nothing on disk before it has decided.
+ */
+
+import { mark } from '../../../base/pure/marks.ts'
+import type { Disk } from '../../../directory/disk.ts'
+import type { Entry, Index } from '../../raft/types.ts'
+import { type Recovered, StorageError } from '../storage.ts'
+import type { BatchPlaces } from './batch-locations.ts'
+import { corrupt, Replay } from './replay.ts'
+import {
+  decodeRecordHeader,
+  decodeSegmentHeader,
+  endOfContent,
+  findLaterRecord,
+  type LogRecord,
+  RECORD_HEADER_BYTES,
+  recordSeed,
+  type SegmentHeader,
+  segmentName,
+  segmentNumber,
+} from './segment.ts'
+
+export interface SegmentPlace {
+  readonly path: string
+  readonly number: number
+  /** The file's size; more than what was preallocated when one batch was larger than a segment. */
+  readonly sizeBytes: number
+  /** The highest index of any entry in it that is still needed; 0 for none. */
+  readonly lastIndex: Index
+}
+
+export interface RecoveredLog extends Recovered {
+  readonly entries: Entry[]
+  readonly batches: BatchPlaces
+  /** The number of the last batch. */
+  readonly sequence: number
+  /** The checksum of the last one. */
+  readonly previous: number
+  /** Full segments, the oldest first: they go when all their entries are compacted. */
+  readonly old: readonly SegmentPlace[]
+  /** The segment the next batch goes to, and where in it; null when there is no batch yet. */
+  readonly active: (SegmentPlace & { readonly position: number }) | null
+  /** Preallocated segments behind it, holding no batch. */
+  readonly spares: readonly SegmentPlace[]
+}
+
+interface Tail {
+  readonly segment: number
+  readonly at: number
+  readonly last: LogRecord | null
+}
+
+/** Bytes to put over [at, at + bytes.length) of a segment before the log may be used. */
+interface Repair {
+  readonly path: string
+  readonly at: number
+  readonly bytes: Uint8Array
+  /** False when it only writes the last batch again. */
+  readonly cuts: boolean
+}
+
+/** `mayBeEmpty`: the identity is blank, so that a log without a batch is no loss. */
+export function recoverLog(
+  disk: Disk,
+  directory: string,
+  expected: { readonly storageId: string; readonly mayBeEmpty: boolean },
+): RecoveredLog {
+  const { storageId, mayBeEmpty } = expected
+  const replay = new Replay(storageId)
+  const read = readSegments(disk, directory, storageId, replay)
+  const { places, tail, repairs } = read
+  const lastPath = places.at(-1)?.path ?? directory
+  const { base, entries } = replay.result(lastPath)
+  if (replay.sequence === 0 && !mayBeEmpty) throw lost(directory)
+  if (repairs.some((repair) => repair.cuts)) mark('recovery: a torn batch is cut')
+  for (const repair of repairs) disk.overwrite(repair.path, repair.at, repair.bytes)
+  removeUnfinished(disk, directory)
+  // The newest segment may have been renamed to its name, and the process killed before that was durable.
+  if (places.length > 0) disk.syncDirectory(directory)
+  const used = tail === null || replay.sequence === 0 ? -1 : tail.segment
+  const active = places[used]
+  return {
+    hardState: replay.hardState,
+    base,
+    firstIndex: base.index + 1,
+    entries,
+    batches: replay.places,
+    tornTailCut: repairs.some((repair) => repair.cuts),
+    sequence: replay.sequence,
+    previous: replay.previous,
+    old: needed(places.slice(0, Math.max(0, used)), replay),
+    active: active === undefined || tail === null ? null : { position: tail.at, ...active },
+    spares: places.slice(used + 1),
+  }
+}
+
+function readSegments(
+  disk: Disk,
+  directory: string,
+  storageId: string,
+  replay: Replay,
+): { places: SegmentPlace[]; tail: Tail | null; repairs: Repair[] } {
+  const places: SegmentPlace[] = []
+  let tail: Tail | null = null
+  let repairs: Repair[] = []
+  for (const [position, { path, number }] of listSegments(disk, directory).entries()) {
+    const { bytes, header } = loadSegment(disk, path, number, storageId)
+    const place = { path, number, sizeBytes: bytes.length }
+    const read = replay.segment(path, bytes, header)
+    const seed = recordSeed(storageId, number)
+    places.push({ ...place, lastIndex: read.lastIndex })
+    if (read.last !== null || tail === null) {
+      tail = { segment: position, at: read.at, last: read.last }
+      repairs = []
+    }
+    if (findLaterRecord(bytes, read.at, seed, replay.sequence + 1) !== null) {
+      throw corrupt(
+        places[tail.segment]?.path ?? path,
+        tail.at,
+        `batch ${replay.sequence + 1} is damaged and later batches follow it`,
+      )
+    }
+    // In a segment that was used before, only the header of a torn batch can do harm: what else lies there fits no record.
+    const end = header.isReused ? endOfHeader(bytes, read.at, seed) : endOfContent(bytes, read.at)
+    const repair = repairOf(path, bytes, {
+      last: tail.segment === position ? tail.last : null,
+      at: read.at,
+      end,
+    })
+    if (repair !== null) repairs.push(repair)
+  }
+  return { places, tail, repairs }
+}
+
+/** Of the full segments, how much of each is still needed: nothing of those before a base. */
+function needed(old: readonly SegmentPlace[], replay: Replay): SegmentPlace[] {
+  const base = old.findIndex(({ path }) => path === replay.baseIn)
+  const forgotten = base === -1 && replay.baseIn !== null ? old.length : base
+  return old.map((place, position) => (position < forgotten ? { ...place, lastIndex: 0 } : place))
+}
+
+interface Named {
+  readonly path: string
+  readonly number: number
+}
+
+/** In order. The numbers must follow each other: segments are made at the end and removed at the beginning, one by one. */
+export function listSegments(disk: Disk, directory: string): Named[] {
+  const found: Named[] = []
+  for (const name of disk.list(directory)) {
+    const number = segmentNumber(name)
+    if (number === null) continue
+    const wanted = (found.at(-1)?.number ?? number - 1) + 1
+    if (number !== wanted || number === 0) {
+      throw corrupt(`${directory}/${segmentName(wanted)}`, 0, 'the segment is missing')
+    }
+    found.push({ path: `${directory}/${name}`, number })
+  }
+  return found
+}
+
+function loadSegment(
+  disk: Disk,
+  path: string,
+  number: number,
+  storageId: string,
+): { bytes: Uint8Array; header: SegmentHeader } {
+  const file = disk.read(path)
+  if (file === null) throw corrupt(path, 0, 'the segment has vanished')
+  // Not a Buffer, whose `slice` is no copy: a key that the state keeps would keep the whole segment.
+  const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
+  const header = decodeSegmentHeader(bytes)
+  // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.
+  if (typeof header === 'string') throw corrupt(path, 0, header)
+  if (header.storageId !== storageId) {
+    throw new StorageError(
+      'storage-lost',
+      `${path} belongs to storage ${header.storageId}, this node's identity to ${storageId}. The log of this node is lost.`,
+      { path, offset: 16 },
+    )
+  }
+  if (header.number !== number) throw corrupt(path, 32, `its header says segment ${header.number}`)
+  if (bytes.length < header.sizeBytes) {
+    throw corrupt(path, bytes.length, `it has lost its end, ${header.sizeBytes} bytes are expected`)
+  }
+  return { bytes, header }
+}
+
+function endOfHeader(bytes: Uint8Array, at: number, seed: number): number {
+  const header = decodeRecordHeader(bytes, at, seed)
+  return typeof header === 'string' ? at : at + RECORD_HEADER_BYTES
+}
+
+/**
+ * The last batch may be in the page cache only, and the page may even be marked clean after a failed fsync: it is written
+ * again, and synced, before anything is built on it. What lies behind it, up to `end`, becomes zeros.
+ */
+function repairOf(
+  path: string,
+  bytes: Uint8Array,
+  { last, at, end }: { last: LogRecord | null; at: number; end: number },
+): Repair | null {
+  const start = last?.at ?? at
+  if (end === start) return null
+  const repaired = Uint8Array.from(bytes.subarray(start, end))
+  repaired.fill(0, at - start)
+  return { path, at: start, bytes: repaired, cuts: end > at }
+}
+
+/** A segment that was being preallocated when the process ended. */
+function removeUnfinished(disk: Disk, directory: string): void {
+  for (const name of disk.list(directory)) {
+    if (!name.endsWith('.wal.tmp')) continue
+    mark('recovery: an unfinished segment is removed')
+    disk.remove(`${directory}/${name}`)
+  }
+}
+
+function lost(directory: string): StorageError {
+  mark('recovery: a lost log is refused')
+  return new StorageError(
+    'storage-lost',
+    `The log in ${directory} is missing or empty, but this node belongs to a cluster. It must not vote again. Bring the disk back if you can.`,
+    { path: directory },
+  )
+}

@@ -1,0 +1,497 @@
+/**
+ * The write-ahead log: LogStorage over preallocated segments, one write and one fdatasync a batch. Driven by callbacks
+ * alone, so that the simulator can stand in for disk and time. It must never report a batch durable before its fsync,
+ * never retry a failed one, and never let a batch that failed for lack of room replace a later one at recovery.
+ */
+
+import { mark } from '../../../base/pure/marks.ts'
+import type { Disk, DiskFile } from '../../../directory/disk.ts'
+import type { Entry, EntryId, HardState, Index } from '../../raft/types.ts'
+import {
+  checkSave,
+  type EntriesRead,
+  type LogRange,
+  type LogStorage,
+  type Recovered,
+  type Save,
+  type StorageError,
+} from '../storage.ts'
+import type { BatchPlaces } from './batch-locations.ts'
+import { type RecoveredLog, recoverLog, type SegmentPlace } from './recovery.ts'
+import {
+  encodeRecord,
+  encodeSegmentHeader,
+  FORMAT_VERSION,
+  RECORD_BODY_BYTES_MAX,
+  RECORD_HEADER_BYTES,
+  recordBytes,
+  recordSeed,
+  SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
+  segmentName,
+} from './segment.ts'
+
+export const SEGMENT_BYTES_DEFAULT = 16 << 20
+const SEGMENT_BYTES_MIN = 2 * SEGMENT_HEADER_BYTES
+/** The next segment is made when this part of the present one is used: early enough to be ready, and idle nodes make none. */
+const PREALLOCATE_AT = 1 / 4
+/** So many compacted segments are kept to be written again, which costs a disk less than new ones. The others are removed. */
+const REUSED_MAX = 16
+/** Batches up to this size share one buffer; a larger one gets its own, which is not kept. */
+const KEPT_BUFFER_BYTES = 1 << 20
+
+export interface WalOptions {
+  readonly disk: Disk
+  /** Holds the segments and nothing else. */
+  readonly directory: string
+  /** 32 lower-case hex digits, as in the identity. */
+  readonly storageId: string
+  /** Size of a segment, at least 8 KiB; default 16 MiB. Only new segments are concerned. */
+  readonly segmentBytes?: number
+}
+
+/**
+ * Opens a log and recovers it; throws StorageError `corrupt-log`, `storage-lost`, `disk-full` or `io`. A log without a
+ * single batch is `storage-lost` unless `create` says that the identity is blank and nothing can have been saved.
+ */
+export function openWal(options: WalOptions & { readonly create?: boolean }): LogStorage {
+  const { disk, directory, storageId } = options
+  const mayBeEmpty = options.create === true
+  const recovered = recoverLog(disk, directory, { storageId, mayBeEmpty })
+  if (mayBeEmpty) disk.makeDirectory(directory)
+  return new Wal(options, recovered)
+}
+
+/**
+ * Starts an empty log and removes the files of an earlier attempt (F6). The caller's identity must not be bound yet: the
+ * caller saves the founding batch, waits for `done`, and only then binds the identity.
+ */
+export function createWal(options: WalOptions): LogStorage {
+  options.disk.remove(options.directory)
+  return openWal({ ...options, create: true })
+}
+
+interface Segment extends SegmentPlace {
+  readonly file: DiskFile
+  /** Where the next batch goes. */
+  position: number
+  lastIndex: Index
+}
+
+interface PendingSave {
+  readonly batch: Save
+  readonly bytes: Uint8Array
+  readonly checksum: number
+  readonly seed: number
+  /** It does not go behind the last batch, but is the first one of the next segment. */
+  readonly startsSegment: boolean
+  readonly done: (error: StorageError | null) => void
+  readonly progress: () => void
+}
+
+class Wal implements LogStorage {
+  readonly recovered: Recovered & { readonly entries: Entry[] }
+  readonly #batches: BatchPlaces
+  readonly #disk: Disk
+  readonly #directory: string
+  readonly #storageId: string
+  readonly #segmentBytes: number
+  #kept = new Uint8Array(1 << 12)
+  /** Of the segment that took the last batch. */
+  #seed = { number: 0, seed: 0 }
+
+  /** Full segments, the oldest first. */
+  readonly #old: SegmentPlace[]
+  #active: Segment | null
+  /** They hold no batch yet, the next one first. */
+  readonly #spares: Segment[]
+  /** One segment at a time is made, removed or made ready to be used again, so that their numbers have no holes. */
+  #isTending = false
+  /** There was no room for the next segment: it is tried again only when a batch needs it, not at every save. */
+  #noRoomAhead = false
+  /** There was no room to remove or rename a segment: it is tried again at the next compaction. */
+  #noRoomBehind = false
+  /** The number of the newest segment. */
+  #newest: number
+
+  /** Sequence and checksum of the last durable batch. */
+  #sequence: number
+  #previous: number
+  /** The last durable entry; the base when there is none behind it. Invariant: `#floor` <= `#last.index`. */
+  #last: EntryId
+  /** Entries up to here may be removed. */
+  #floor: Index
+  /** The first batch of each segment repeats it, so that the segments before can be removed. */
+  #hardState: HardState | null
+
+  #pending: PendingSave | null = null
+  /** True while the pending save is at the disk, false while it waits for a segment. */
+  #writing = false
+  /** Where a batch that failed for lack of room may have left bytes. */
+  #leftover: { readonly segment: Segment; readonly position: number } | null = null
+  #fatal: StorageError | null = null
+  #closing = false
+  #closed = false
+  readonly #closeWaiters: (() => void)[] = []
+
+  constructor(options: WalOptions, recovered: RecoveredLog) {
+    this.#disk = options.disk
+    this.#directory = options.directory
+    this.#storageId = options.storageId
+    this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES_DEFAULT
+    if (!Number.isSafeInteger(this.#segmentBytes) || this.#segmentBytes < SEGMENT_BYTES_MIN) {
+      throw new RangeError(`segmentBytes must be an integer of at least ${SEGMENT_BYTES_MIN}`)
+    }
+    const { hardState, base, firstIndex, entries, tornTailCut, active, spares } = recovered
+    this.recovered = { hardState, base, firstIndex, entries, tornTailCut }
+    this.#batches = recovered.batches
+    this.#old = [...recovered.old]
+    this.#active = active === null ? null : this.#opened(active, active.position)
+    this.#spares = spares.map((spare) => this.#opened(spare, SEGMENT_HEADER_BYTES))
+    this.#newest = (spares.at(-1) ?? active)?.number ?? 0
+    this.#sequence = recovered.sequence
+    this.#previous = recovered.previous
+    const last = entries.at(-1) ?? base
+    this.#last = { term: last.term, index: last.index }
+    this.#floor = base.index
+    this.#hardState = hardState
+  }
+
+  releaseRecovered(): void {
+    this.recovered.entries.length = 0
+  }
+
+  read(range: LogRange, done: EntriesRead): void {
+    this.#batches.read(this.#disk, range, done)
+  }
+
+  save(batch: Save, done: (error: StorageError | null) => void, progress = () => {}): void {
+    if (this.#closing) throw new Error('bug: save after close')
+    if (this.#pending !== null) throw new Error('bug: a save is in flight already')
+    checkSave(batch, { floor: this.#floor, lastIndex: this.#last.index })
+    const active = this.#active
+    const startsSegment = active === null || !this.#fits(batch, active)
+    const seed = this.#seedOf((active?.number ?? 0) + Number(startsSegment))
+    const { bytes, checksum } = this.#encoded(batch, startsSegment, seed)
+    this.#pending = { batch, startsSegment, done, progress, bytes, checksum, seed }
+    if (this.#fatal !== null) this.#finishSoon(this.#fatal)
+    else if (isEmpty(batch)) this.#finishSoon(null)
+    else this.#place(this.#pending)
+  }
+
+  compact(to: Index): void {
+    if (to > this.#last.index) throw new Error(`bug: compact to ${to} of ${this.#last.index}`)
+    this.#floor = Math.max(this.#floor, to)
+    this.#batches.forgetUpTo(to)
+    this.#noRoomBehind = false
+    this.#tend()
+  }
+
+  close(done: () => void): void {
+    if (this.#closed && this.#closeWaiters.length === 0) return this.#disk.soon(done)
+    this.#closeWaiters.push(done)
+    this.#closing = true
+    this.#closeWhenIdle()
+  }
+
+  #fits(batch: Save, active: Segment): boolean {
+    return active.position + recordBytes(batch, null) <= active.sizeBytes
+  }
+
+  #seedOf(number: number): number {
+    if (this.#seed.number !== number) {
+      this.#seed = { number, seed: recordSeed(this.#storageId, number) }
+    }
+    return this.#seed.seed
+  }
+
+  #encoded(batch: Save, startsSegment: boolean, seed: number) {
+    const start = startsSegment ? this.#last : null
+    const hardState = batch.hardState ?? (startsSegment ? this.#hardState : null)
+    const { entries, base } = batch
+    const full = base === undefined ? { hardState, entries } : { hardState, entries, base }
+    const bytes = this.#buffer(recordBytes(full, start))
+    const checksum = encodeRecord(bytes, full, {
+      seed,
+      sequence: this.#sequence + 1,
+      previous: this.#previous,
+      start,
+    })
+    return { bytes, checksum }
+  }
+
+  #buffer(sizeBytes: number): Uint8Array {
+    if (sizeBytes > RECORD_BODY_BYTES_MAX) throw new Error(`bug: a batch of ${sizeBytes} bytes`)
+    if (sizeBytes > KEPT_BUFFER_BYTES) return new Uint8Array(sizeBytes)
+    if (sizeBytes > this.#kept.length) this.#kept = new Uint8Array(2 * sizeBytes)
+    return this.#kept.subarray(0, sizeBytes)
+  }
+
+  /** Finds the segment for the batch: the present one when it fits, else the next, which may have to be made first. */
+  #place(pending: PendingSave): void {
+    const active = this.#active
+    if (active !== null && !pending.startsSegment) return this.#write(pending, active)
+    const [spare] = this.#spares
+    // A batch that is larger than a segment makes the file of the next one grow.
+    if (spare !== undefined) return this.#write(pending, spare)
+    // The segment calls `#tended` when it is there.
+    mark('wal: a batch waits for its segment')
+    this.#tend()
+  }
+
+  /**
+   * Makes the next segment when it is time, and removes the oldest when its entries are compacted, or makes it ready to be used
+   * again. One at a time, beside the saves.
+   */
+  #tend(): void {
+    const isWaiting = this.#pending !== null && !this.#writing
+    if (this.#isTending || this.#fatal !== null || (this.#closing && !isWaiting)) return
+    const [oldest] = this.#old
+    const isFree = oldest !== undefined && oldest.lastIndex <= this.#floor && !this.#noRoomBehind
+    if (isFree && this.#spares.length < REUSED_MAX && this.#reuse(oldest)) return
+    if (this.#spares.length === 0 && (isWaiting || this.#isLate())) this.#make()
+    else if (isFree) this.#remove(oldest)
+  }
+
+  #isLate(): boolean {
+    if (this.#active === null || this.#noRoomAhead) return false
+    const { position, sizeBytes } = this.#active
+    const roomBytes = sizeBytes - SEGMENT_HEADER_BYTES
+    return position - SEGMENT_HEADER_BYTES >= roomBytes * PREALLOCATE_AT
+  }
+
+  #make(): void {
+    const number = this.#newest + 1
+    const sizeBytes = this.#segmentBytes
+    const path = this.#pathOf(number)
+    const head = this.#headOf({ number, sizeBytes, isReused: false })
+    const done = (error: StorageError | null, file: DiskFile | null): void => {
+      if (file !== null) {
+        this.#noRoomAhead = false
+        this.#addSpare({ path, number, sizeBytes, lastIndex: 0 }, file)
+      } else if (error?.code === 'disk-full') {
+        mark('wal: the disk has no room for the next segment')
+        this.#noRoomAhead = true
+      }
+      this.#tended(error)
+    }
+    this.#isTending = true
+    this.#disk.allocate(path, head, sizeBytes, done, () => this.#mayFill())
+  }
+
+  /** A batch that waits for its segment does not wait for all the zeros. */
+  #mayFill(): boolean {
+    const pending = this.#writing ? null : this.#pending
+    pending?.progress()
+    return pending === null
+  }
+
+  /**
+   * The oldest segment becomes the next one. It leaves its old name for good before its new header is written, and has its new name
+   * only with that header. Its old records stay, but their checksums do not fit its new number. False: it is of no use.
+   */
+  #reuse(oldest: SegmentPlace): boolean {
+    const { sizeBytes } = oldest
+    if (sizeBytes < this.#segmentBytes || sizeBytes >= 2 * this.#segmentBytes) return false
+    let file: DiskFile
+    try {
+      file = this.#disk.open(oldest.path)
+    } catch {
+      // The process has no file descriptor left.
+      return false
+    }
+    const number = this.#newest + 1
+    const path = this.#pathOf(number)
+    const unfinished = `${path}.tmp`
+    /** A step that finds no room leaves a file that is of no use. */
+    const next = (step: () => void) => (error: StorageError | null) => {
+      if (error === null) return step()
+      file.close(() => {})
+      if (error.code !== 'disk-full') return this.#tended(error)
+      this.#noRoomBehind = true
+      this.#disk.discard(unfinished, (failure) =>
+        this.#tended(failure?.code === 'disk-full' ? null : failure),
+      )
+    }
+    const named = next(() => {
+      this.#addSpare({ path, number, sizeBytes, lastIndex: 0 }, file)
+      this.#tended(null)
+    })
+    const headed = next(() => this.#disk.move(unfinished, path, named))
+    const unnamed = next(() => {
+      this.#old.shift()
+      file.write([this.#headOf({ number, sizeBytes, isReused: true })], 0, headed)
+    })
+    mark('wal: a segment is used again')
+    this.#isTending = true
+    this.#disk.move(oldest.path, unfinished, unnamed)
+    return true
+  }
+
+  /** The oldest first, each of them for good before the next, so that a crash leaves no hole. */
+  #remove(oldest: SegmentPlace): void {
+    mark('wal: a segment is removed')
+    this.#isTending = true
+    this.#disk.discard(oldest.path, (error) => {
+      if (error === null) this.#old.shift()
+      else this.#noRoomBehind = true
+      this.#tended(error?.code === 'disk-full' ? null : error)
+    })
+  }
+
+  #pathOf(number: number): string {
+    return `${this.#directory}/${segmentName(number)}`
+  }
+
+  #headOf(segment: Pick<SegmentHeader, 'number' | 'sizeBytes' | 'isReused'>): Uint8Array {
+    return encodeSegmentHeader({
+      version: FORMAT_VERSION,
+      storageId: this.#storageId,
+      ...segment,
+    })
+  }
+
+  #addSpare(place: SegmentPlace, file: DiskFile): void {
+    this.#newest = place.number
+    this.#spares.push({ ...place, file, position: SEGMENT_HEADER_BYTES })
+  }
+
+  /** Continues the save that waited for its segment, or fails it when there was no room. */
+  #tended(error: StorageError | null): void {
+    this.#isTending = false
+    if (error !== null && error.code !== 'disk-full') this.#fatal ??= error
+    const pending = this.#writing ? null : this.#pending
+    const failure = this.#fatal ?? error
+    if (pending !== null && failure !== null) this.#finish(failure)
+    else if (pending !== null) this.#place(pending)
+    this.#tend()
+    if (this.#closing) this.#closeWhenIdle()
+  }
+
+  #write(pending: PendingSave, segment: Segment): void {
+    this.#writing = true
+    const leftover = this.#leftover
+    if (
+      leftover !== null &&
+      (leftover.segment !== segment || leftover.position !== segment.position)
+    ) {
+      return this.#erase(leftover, pending, segment)
+    }
+    segment.file.write([pending.bytes], segment.position, (error) => {
+      this.#writing = false
+      if (error === null) {
+        this.#leftover = null
+        this.#advance(pending, segment)
+      } else if (error.code === 'disk-full') {
+        mark('wal: the disk has no room for a batch')
+        this.#leftover = { segment, position: segment.position }
+      } else {
+        this.#fatal ??= error
+      }
+      this.#finish(error)
+    })
+  }
+
+  /**
+   * A batch that failed for lack of room may still be complete on the disk. The next batch has the same sequence. If it goes to
+   * another place, recovery could take the old batch for it. So the header of the old one is erased first.
+   */
+  #erase(
+    leftover: { readonly segment: Segment; readonly position: number },
+    pending: PendingSave,
+    segment: Segment,
+  ): void {
+    mark('wal: the rest of a failed batch is erased')
+    const zeros = new Uint8Array(RECORD_HEADER_BYTES)
+    leftover.segment.file.write([zeros], leftover.position, (error) => {
+      if (error === null) {
+        this.#leftover = null
+        return this.#write(pending, segment)
+      }
+      this.#writing = false
+      if (error.code !== 'disk-full') this.#fatal ??= error
+      this.#finish(error)
+    })
+  }
+
+  #advance(pending: PendingSave, segment: Segment): void {
+    const { batch, bytes, checksum, seed } = pending
+    const { path, position: at } = segment
+    segment.position += bytes.length
+    this.#sequence++
+    this.#previous = checksum
+    this.#hardState = batch.hardState ?? this.#hardState
+    if (segment !== this.#active) this.#take(segment)
+    if (batch.base !== undefined) this.#forget(batch.base, segment)
+    const last = batch.entries.at(-1)
+    if (last !== undefined) {
+      this.#last = { term: last.term, index: last.index }
+      segment.lastIndex = Math.max(segment.lastIndex, last.index)
+      const firstIndex = last.index - batch.entries.length + 1
+      const end = segment.position
+      this.#batches.add({ path, seed, at, end, firstIndex, lastIndex: last.index })
+    }
+  }
+
+  #take(segment: Segment): void {
+    const full = this.#active
+    this.#active = segment
+    this.#spares.shift()
+    if (full === null) return
+    mark('wal: writing goes on in the next segment')
+    full.file.close(() => {})
+    const { path, number, lastIndex, position } = full
+    this.#old.push({ path, number, lastIndex, sizeBytes: Math.max(full.sizeBytes, position) })
+  }
+
+  /** The base is durable now, so nothing before it is needed. */
+  #forget(base: EntryId, segment: Segment): void {
+    mark('wal: a base replaces the log')
+    this.#last = { ...base }
+    this.#floor = base.index
+    this.#batches.clear()
+    segment.lastIndex = 0
+    for (const [i, old] of this.#old.entries()) this.#old[i] = { ...old, lastIndex: 0 }
+  }
+
+  /** Ends a save that writes nothing. */
+  #finishSoon(error: StorageError | null): void {
+    this.#writing = true
+    this.#disk.soon(() => {
+      this.#writing = false
+      this.#finish(error)
+    })
+  }
+
+  #finish(error: StorageError | null): void {
+    const pending = this.#pending
+    if (pending === null) throw new Error('bug: a save ended twice')
+    this.#pending = null
+    pending.done(error)
+    this.#tend()
+    if (this.#closing) this.#closeWhenIdle()
+  }
+
+  #closeWhenIdle(): void {
+    if (this.#pending !== null || this.#isTending || this.#closed) return
+    this.#closed = true
+    const files = [...this.#spares, ...(this.#active === null ? [] : [this.#active])]
+    let open = files.length
+    const closedOne = () => {
+      if (--open > 0) return
+      for (const waiter of this.#closeWaiters.splice(0)) waiter()
+    }
+    if (open === 0) return this.#disk.soon(closedOne)
+    for (const segment of files) segment.file.close(closedOne)
+  }
+
+  #opened(place: SegmentPlace, position: number): Segment {
+    const { path, number, sizeBytes, lastIndex } = place
+    const file = this.#disk.open(path)
+    return { path, number, sizeBytes, file, position, lastIndex }
+  }
+}
+
+function isEmpty({ hardState, entries, base }: Save): boolean {
+  return hardState === null && entries.length === 0 && base === undefined
+}

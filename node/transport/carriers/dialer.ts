@@ -1,0 +1,333 @@
+/**
+ * Decides which addresses are dialled, and when. Hints come from discovery and are given up after some failures. The addresses of members
+ * are dialled again for as long as they are members, and those that the operator gave for ever. It must never believe a hint: the handshake shows which node answers.
+ *
+ * A target is an address *and* the node expected there. Example: one source says that n1 has an address, a newer one says n2. Both are
+ * tried.
+ */
+import { parsePeerUrl } from '../../../options/config.ts'
+import type { Clock } from '../clock.ts'
+import type { TransportLimits } from '../limits.ts'
+import type { DialResult } from '../links/peer-link.ts'
+import type { DialHint } from '../transport.ts'
+
+export interface DialerOptions
+  extends Pick<
+    TransportLimits,
+    | 'redialMsMin'
+    | 'redialMsMax'
+    | 'upgradeMsMax'
+    | 'refusedMs'
+    | 'hintsMax'
+    | 'dialsMax'
+    | 'hintFailuresMax'
+  > {
+  /** In [0, 1). */
+  readonly random: () => number
+  readonly clock: Clock
+  /** Must lead to `ended` once for each call, later than the call. */
+  readonly dial: (target: DialTarget) => void
+  /** A link to this node is up, or the key is this node's own. */
+  readonly isLinked: (nodeKey: string) => boolean
+  /** The same, over a direct link. */
+  readonly isLinkedDirectly: (nodeKey: string) => boolean
+}
+
+export interface DialTarget {
+  readonly url: string
+  /** The node that is expected there; null: any node. */
+  readonly expectedKey: string | null
+  /** The operator or this machine has named the address: a name in it may lead anywhere. */
+  readonly isTrusted: boolean
+}
+
+interface Target extends DialTarget {
+  isTrusted: boolean
+  /** The node that answered there the last time. */
+  foundKey: string | null
+  isMember: boolean
+  /** The operator gave it with `--peer`. */
+  isConfigured: boolean
+  failures: number
+  nextMs: number
+  dialling: boolean
+  /** Never yet dialled to an end. */
+  isNew: boolean
+}
+
+/** Members are dialled beyond the limit of hints, up to this many times as much: a flood of hints must not keep them apart. */
+const MEMBER_DIALS_FACTOR = 4
+/** A link that lived this long was a good one: its loss is no reason for patience. */
+export const STEADY_MS = 5000
+/**
+ * Limits of what strangers can make a node dial: attempts at once, and then attempts a second. Addresses of members and of the operator
+ * do not count.
+ */
+const STRANGER_DIALS_MAX = 256
+const STRANGER_DIALS_PER_SECOND = 20
+const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'dns', 'local'])
+/** An address at which this node answered may pass to another node, as among containers. It is tried again after this time. */
+const OWN_URL_MS = 30_000
+
+export class Dialer {
+  readonly #options: DialerOptions
+  readonly #targets = new Map<string, Target>()
+  /** Addresses under which this node itself answers, each with the time at which it last did. */
+  readonly #ownUrls = new Map<string, number>()
+  readonly #busyUrls = new Set<string>()
+  #cancelTimer: (() => void) | null = null
+  #timerMs = 0
+  #running = false
+  #strangerDials = STRANGER_DIALS_MAX
+  #countedMs: number
+
+  constructor(options: DialerOptions) {
+    this.#options = options
+    this.#countedMs = options.clock.nowMs()
+  }
+
+  /** Hints that were never yet dialled to an end. */
+  get pending(): number {
+    let count = 0
+    for (const target of this.#targets.values()) {
+      if (!target.isNew) continue
+      // A dial of a linked node can bring no further node. Behind a router it may take seconds to fail.
+      const { expectedKey } = target
+      if (expectedKey !== null && this.#options.isLinked(expectedKey)) target.isNew = false
+      else if (target.dialling || this.#wants(target)) count++
+      else target.isNew = false
+    }
+    return count
+  }
+
+  start(): void {
+    this.#running = true
+    this.#schedule()
+  }
+
+  stop(): void {
+    this.#running = false
+    this.#cancelTimer?.()
+    this.#cancelTimer = null
+  }
+
+  hint({ url: text, nodeKey, source }: DialHint): void {
+    const url = parsePeerUrl(text)
+    if (url === null) return
+    const isTrusted = TRUSTED_SOURCES.has(source)
+    const isConfigured = source === 'seeds'
+    const known = this.#targets.get(targetId(url, nodeKey))
+    const isFull = known === undefined && !isConfigured && this.#hints >= this.#options.hintsMax
+    if (isFull && !this.#evictHint()) return
+    const target = known ?? this.#add(url, nodeKey)
+    target.isTrusted ||= isTrusted
+    target.isConfigured ||= isConfigured
+    const ownMs = this.#options.clock.nowMs() - (this.#ownUrls.get(url) ?? Number.NaN)
+    if (!isConfigured && ownMs >= OWN_URL_MS) {
+      this.#ownUrls.delete(url)
+      target.foundKey = null
+    } else if (known !== undefined && !isConfigured) return
+    this.#schedule()
+  }
+
+  /** The members' addresses, in place of the earlier list. */
+  keep(peers: readonly { readonly nodeKey: string; readonly urls: readonly string[] }[]): void {
+    for (const target of this.#targets.values()) target.isMember = false
+    for (const { nodeKey, urls } of peers) {
+      for (const text of urls) {
+        const url = parsePeerUrl(text)
+        if (url === null) continue
+        const target = this.#targets.get(targetId(url, nodeKey)) ?? this.#add(url, nodeKey)
+        target.isMember = true
+      }
+    }
+    this.#schedule()
+  }
+
+  /** A dial came to its end. `nodeKey`: the node that answered, if Noise got that far. */
+  ended({ url, expectedKey }: DialTarget, result: DialResult, nodeKey: string | null): void {
+    const target = this.#targets.get(targetId(url, expectedKey))
+    this.#busyUrls.delete(url)
+    const { clock, hintsMax } = this.#options
+    if (result === 'self' && this.#ownUrls.size < hintsMax) this.#ownUrls.set(url, clock.nowMs())
+    if (target !== undefined) this.#note(target, result, nodeKey)
+    this.#schedule()
+  }
+
+  /** A link to this node was lost: its addresses are tried again at once, with a little jitter, unless it keeps breaking. */
+  lost(nodeKey: string, livedMs: number): void {
+    for (const target of this.#targetsOf(nodeKey)) {
+      target.failures = livedMs >= STEADY_MS ? 0 : target.failures + 1
+      this.#postpone(target, this.#pause(target.failures))
+    }
+    this.#schedule()
+  }
+
+  /** This node and that one cannot be linked as they are. */
+  refused(nodeKey: string): void {
+    for (const target of this.#targetsOf(nodeKey)) {
+      this.#postpone(target, this.#jittered(this.#options.refusedMs))
+    }
+    this.#schedule()
+  }
+
+  #note(target: Target, result: DialResult, nodeKey: string | null): void {
+    target.dialling = false
+    target.isNew = false
+    if (nodeKey !== null) target.foundKey = nodeKey
+    // Whether it was a good link shows when it is lost.
+    if (result === 'linked') return
+    if (result === 'self') {
+      if (!isKept(target)) return
+      target.foundKey = null
+      this.#postpone(target, this.#jittered(OWN_URL_MS))
+      return
+    }
+    target.failures++
+    if (!isKept(target) && target.failures >= this.#options.hintFailuresMax) {
+      this.#targets.delete(targetId(target.url, target.expectedKey))
+    } else if (result === 'refused') {
+      this.#postpone(target, this.#jittered(this.#options.refusedMs))
+    } else {
+      const key = keyOf(target)
+      const isUpgrade = key !== null && this.#options.isLinked(key)
+      this.#postpone(target, this.#pause(target.failures, isUpgrade))
+    }
+  }
+
+  *#targetsOf(nodeKey: string): Iterable<Target> {
+    for (const target of this.#targets.values()) {
+      if (keyOf(target) === nodeKey) yield target
+    }
+  }
+
+  #add(url: string, expectedKey: string | null): Target {
+    const target: Target = {
+      url,
+      expectedKey,
+      isTrusted: false,
+      foundKey: null,
+      isMember: false,
+      isConfigured: false,
+      failures: 0,
+      nextMs: 0,
+      dialling: false,
+      isNew: true,
+    }
+    this.#targets.set(targetId(url, expectedKey), target)
+    return target
+  }
+
+  /** Addresses that are kept do not count: when all of them are old, hints are all there is. */
+  get #hints(): number {
+    let count = 0
+    for (const target of this.#targets.values()) if (!isKept(target)) count++
+    return count
+  }
+
+  /** Room for a new hint: the one with most failures goes, of equals the oldest. */
+  #evictHint(): boolean {
+    let worst: Target | null = null
+    for (const target of this.#targets.values()) {
+      if (isKept(target) || target.dialling) continue
+      if (worst === null || target.failures > worst.failures) worst = target
+    }
+    if (worst === null) return false
+    return this.#targets.delete(targetId(worst.url, worst.expectedKey))
+  }
+
+  #pause(failures: number, isUpgrade = false): number {
+    return this.#jittered(redialPauseMs(this.#options, failures, isUpgrade))
+  }
+
+  #jittered(pauseMs: number): number {
+    return pauseMs * (0.5 + this.#options.random())
+  }
+
+  #postpone(target: Target, pauseMs: number): void {
+    target.nextMs = this.#options.clock.nowMs() + pauseMs
+  }
+
+  #wants(target: Target): boolean {
+    if (target.dialling || (this.#ownUrls.has(target.url) && !isKept(target))) return false
+    const key = keyOf(target)
+    return key === null || !this.#options.isLinkedDirectly(key)
+  }
+
+  /** No timer runs while every target is linked: `lost` schedules the next dial. */
+  #schedule(): void {
+    if (!this.#running) return
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const target of this.#targets.values()) {
+      if (this.#wants(target) && !this.#busyUrls.has(target.url)) {
+        nextMs = Math.min(nextMs, target.nextMs)
+      }
+    }
+    if (this.#cancelTimer !== null) {
+      if (this.#timerMs <= nextMs) return
+      this.#cancelTimer()
+      this.#cancelTimer = null
+    }
+    if (nextMs === Number.POSITIVE_INFINITY) return
+    this.#timerMs = nextMs
+    const delayMs = Math.max(0, nextMs - this.#options.clock.nowMs())
+    this.#cancelTimer = this.#options.clock.later(delayMs, () => {
+      this.#cancelTimer = null
+      this.#dialDue()
+    })
+  }
+
+  #mayDialStranger(nowMs: number): boolean {
+    const earned = ((nowMs - this.#countedMs) / 1000) * STRANGER_DIALS_PER_SECOND
+    this.#strangerDials = Math.min(STRANGER_DIALS_MAX, this.#strangerDials + earned)
+    this.#countedMs = nowMs
+    if (this.#strangerDials < 1) return false
+    this.#strangerDials--
+    return true
+  }
+
+  #dialDue(): void {
+    const { clock, dial, dialsMax } = this.#options
+    const nowMs = clock.nowMs()
+    let full = false
+    for (const target of [...this.#targets.values()]) {
+      if (target.nextMs > nowMs || this.#busyUrls.has(target.url) || !this.#wants(target)) continue
+      if (this.#busyUrls.size >= (isKept(target) ? MEMBER_DIALS_FACTOR : 1) * dialsMax) {
+        full = true
+        continue
+      }
+      if (!target.isMember && !target.isTrusted && !this.#mayDialStranger(nowMs)) {
+        this.#postpone(target, this.#jittered(1000))
+        continue
+      }
+      target.dialling = true
+      this.#busyUrls.add(target.url)
+      dial(target)
+    }
+    // The end of a dial makes room and schedules again.
+    if (!full) this.#schedule()
+  }
+}
+
+/** `isUpgrade`: the node is linked over a worse carrier, so there is no hurry. */
+export function redialPauseMs(
+  limits: Pick<TransportLimits, 'redialMsMin' | 'redialMsMax' | 'upgradeMsMax'>,
+  failures: number,
+  isUpgrade = false,
+): number {
+  const msMax = isUpgrade ? limits.upgradeMsMax : limits.redialMsMax
+  return Math.min(msMax, limits.redialMsMin * 2 ** Math.max(0, failures - 1))
+}
+
+/** Such a target is neither given up nor evicted. */
+function isKept({ isMember, isConfigured }: Target): boolean {
+  return isMember || isConfigured
+}
+
+function keyOf(target: Target): string | null {
+  return target.expectedKey ?? target.foundKey
+}
+
+function targetId(url: string, expectedKey: string | null): string {
+  return `${url} ${expectedKey ?? '*'}`
+}

@@ -1,0 +1,120 @@
+/**
+ * Dials nodes by key over one carrier: every node that the carrier offers, for as long as there is no link to it over that carrier or a
+ * better one. It must never believe an offer: the handshake shows which node answers.
+ */
+import type { Clock } from '../clock.ts'
+import type { TransportLimits } from '../limits.ts'
+import type { DialResult } from '../links/peer-link.ts'
+import { redialPauseMs, STEADY_MS } from './dialer.ts'
+
+export interface KeyDialerOptions
+  extends Pick<
+    TransportLimits,
+    'redialMsMin' | 'redialMsMax' | 'upgradeMsMax' | 'refusedMs' | 'hintsMax'
+  > {
+  /** In [0, 1). */
+  readonly random: () => number
+  readonly clock: Clock
+  /** Must call `ended` once, later than the call. */
+  readonly dial: (nodeKey: string, ended: (result: DialResult) => void) => void
+  /** No link to this node is as good as one over this carrier. */
+  readonly isWanted: (nodeKey: string) => boolean
+  /** Members are dialled beyond the limit of hints. */
+  readonly isMember: (nodeKey: string) => boolean
+}
+
+interface Offer {
+  failures: number
+  /** Never yet dialled to an end. */
+  isNew: boolean
+  /** Null while no dial is scheduled. */
+  cancel: (() => void) | null
+  dueMs: number
+}
+
+export class KeyDialer {
+  readonly #options: KeyDialerOptions
+  readonly #offers = new Map<string, Offer>()
+  readonly #dialling = new Set<string>()
+  #running = false
+
+  constructor(options: KeyDialerOptions) {
+    this.#options = options
+  }
+
+  /** Offered nodes that were never yet dialled to an end. */
+  get untried(): string[] {
+    return [...this.#offers].flatMap(([nodeKey, { isNew }]) => (isNew ? [nodeKey] : []))
+  }
+
+  start(): void {
+    this.#running = true
+    for (const nodeKey of this.#offers.keys()) this.#schedule(nodeKey, 0)
+  }
+
+  stop(): void {
+    this.#running = false
+    for (const nodeKey of [...this.#offers.keys()]) this.withdraw(nodeKey)
+  }
+
+  /** Also for a node that is offered already, when there is a new way to it: that ends the back-off. */
+  offer(nodeKey: string, delayMs = 0): void {
+    const known = this.#offers.get(nodeKey)
+    const { clock, hintsMax, isMember } = this.#options
+    if (known !== undefined) known.failures = 0
+    else if (this.#offers.size >= hintsMax && !isMember(nodeKey)) return
+    else this.#offers.set(nodeKey, { failures: 0, isNew: true, cancel: null, dueMs: 0 })
+    const isDueSooner = known?.cancel != null && known.dueMs <= clock.nowMs() + delayMs
+    if (!isDueSooner) this.#schedule(nodeKey, delayMs)
+  }
+
+  withdraw(nodeKey: string): void {
+    this.#offers.get(nodeKey)?.cancel?.()
+    this.#offers.delete(nodeKey)
+  }
+
+  /** The link to this node has ended, or has moved to a worse carrier. */
+  lost(nodeKey: string, livedMs: number): void {
+    const offer = this.#offers.get(nodeKey)
+    if (offer === undefined) return
+    offer.failures = livedMs >= STEADY_MS ? 0 : offer.failures + 1
+    this.#schedule(nodeKey, this.#jittered(redialPauseMs(this.#options, offer.failures)))
+  }
+
+  /** This node and that one cannot be linked as they are. */
+  refused(nodeKey: string): void {
+    this.#schedule(nodeKey, this.#jittered(this.#options.refusedMs))
+  }
+
+  #jittered(pauseMs: number): number {
+    return pauseMs * (0.5 + this.#options.random())
+  }
+
+  #schedule(nodeKey: string, delayMs: number): void {
+    const offer = this.#offers.get(nodeKey)
+    if (offer === undefined || !this.#running) return
+    offer.cancel?.()
+    offer.dueMs = this.#options.clock.nowMs() + delayMs
+    offer.cancel = this.#options.clock.later(delayMs, () => {
+      offer.cancel = null
+      if (this.#dialling.has(nodeKey)) return
+      if (!this.#options.isWanted(nodeKey)) {
+        offer.isNew = false
+        return
+      }
+      this.#dialling.add(nodeKey)
+      this.#options.dial(nodeKey, (result) => this.#ended(nodeKey, result))
+    })
+  }
+
+  #ended(nodeKey: string, result: DialResult): void {
+    this.#dialling.delete(nodeKey)
+    const offer = this.#offers.get(nodeKey)
+    if (offer === undefined) return
+    offer.isNew = false
+    // Whether it was a good link shows when it is lost.
+    if (result === 'linked' || offer.cancel !== null) return
+    if (result === 'failed') this.lost(nodeKey, 0)
+    else this.refused(nodeKey)
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * The punched carrier: the WebSocket of a link over a hole-punched UDP stream, which discovery brings. It must never decide whether the
+ * other end may have a link.
+ */
+import { createServer } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { type WebSocket, WebSocketServer } from 'ws'
+import type { PunchEvents } from '../../../discovery/dht.ts'
+import type { Channel } from '../../../protocol/secure/channel.ts'
+import { type KeyPair, NoiseChannel } from '../../../protocol/secure/noise-channel.ts'
+import { type Punch, punchedWebSocket } from '../../../protocol/secure/punched-web-socket.ts'
+import {
+  MESSAGE_BYTES_MAX,
+  WebSocketByteStream,
+} from '../../../protocol/secure/web-socket-byte-stream.ts'
+import { TRANSPORT_LIMITS } from '../limits.ts'
+import type { KeyedNetwork, KeyedNetworkEvents } from './network.ts'
+
+/** Within a LAN the direct link is up by then, and nothing is punched. */
+const DIRECT_HEAD_START_MS = 100
+
+/** Returns what discovery is to tell. */
+export function addPunchedCarrier(
+  transport: { addNetwork(network: KeyedNetwork): KeyedNetworkEvents },
+  keyPair: KeyPair,
+  punch: Punch,
+): PunchEvents {
+  const channelOf = (socket: WebSocket, isInitiator: boolean): Channel =>
+    new NoiseChannel(new WebSocketByteStream(socket), { isInitiator, keyPair })
+  const events = transport.addNetwork({
+    carrier: 'punched',
+    connect(nodeKey, connected) {
+      const socket = punchedWebSocket(nodeKey, punch)
+      const failed = (): void => connected(null)
+      socket.on('error', () => {}).on('close', failed)
+      socket.on('open', () => connected(channelOf(socket.off('close', failed), true)))
+      return () => socket.terminate()
+    },
+    // Discovery owns the UDP sockets, and waits for the last bytes of the streams.
+    close: async () => {},
+  })
+  const webSockets = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    perMessageDeflate: false,
+    maxPayload: MESSAGE_BYTES_MAX,
+  })
+  /** It listens nowhere, and only parses requests. */
+  const http = createServer((request) => request.socket.destroy())
+  const deadlines = new WeakMap<Duplex, NodeJS.Timeout>()
+  http.on('upgrade', (request, socket, head) => {
+    webSockets.handleUpgrade(request, socket, head, (webSocket) => {
+      clearTimeout(deadlines.get(socket))
+      events.accept(channelOf(webSocket, false))
+    })
+  })
+  return {
+    offer: (nodeKey) => events.offer(nodeKey, DIRECT_HEAD_START_MS),
+    withdraw: events.withdraw,
+    accept(socket) {
+      deadlines.set(
+        socket,
+        setTimeout(() => socket.destroy(), TRANSPORT_LIMITS.handshakeMs).unref(),
+      )
+      http.emit('connection', socket)
+    },
+  }
+}

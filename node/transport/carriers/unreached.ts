@@ -1,0 +1,37 @@
+/** Since when this node has had no link, over any carrier, to each node that it has heard of. */
+import type { Clock } from '../clock.ts'
+import { dropOldest } from '../links/known-starts.ts'
+
+/** A node that no source has named for this long, has left. */
+const FORGET_MS = 120_000
+const NODES_MAX = 256
+
+export class UnreachedNodes {
+  readonly #clock: Clock
+  readonly #nodes = new Map<string, { sinceMs: number; namedMs: number }>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** A source says that this node exists. */
+  named(nodeKey: string): void {
+    const nowMs = this.#clock.nowMs()
+    const known = this.#nodes.get(nodeKey)
+    const isFresh = known !== undefined && nowMs - known.namedMs < FORGET_MS
+    this.#nodes.delete(nodeKey)
+    this.#nodes.set(nodeKey, { sinceMs: isFresh ? known.sinceMs : nowMs, namedMs: nowMs })
+    dropOldest(this.#nodes, NODES_MAX)
+  }
+
+  lost(nodeKey: string): void {
+    this.#nodes.delete(nodeKey)
+    this.named(nodeKey)
+  }
+
+  /** For how long the node has been without a link, if it has none. */
+  forMs(nodeKey: string): number {
+    const nowMs = this.#clock.nowMs()
+    return nowMs - (this.#nodes.get(nodeKey)?.sinceMs ?? nowMs)
+  }
+}

@@ -1,0 +1,61 @@
+/** What two nodes say about themselves once both have proved the topic. Hellos are JSON, bounded and validated. */
+import { decodeJsonObject, encodeJson } from '../../../base/json.ts'
+import {
+  type Checked,
+  hex,
+  integer,
+  listOf,
+  objectOf,
+  oneOf,
+  orNull,
+  text,
+} from '../../../base/pure/shapes.ts'
+import { HELLO_BYTES_MAX } from '../../../protocol/secure/channel.ts'
+import { FEATURE_LEVEL_FIRST } from '../../members/feature-level.ts'
+import {
+  isFeatureLevel,
+  NAME_CHARS_MAX,
+  URL_CHARS_MAX,
+  URLS_MAX,
+} from '../../raft/configuration.ts'
+import type { PeerIdentity } from '../../raft/types.ts'
+
+const isHello = objectOf({
+  protocol: oneOf([1]),
+  storageId: hex(32),
+  /** Random per process start: two live copies of one identity differ in it. */
+  bootId: hex(16),
+  /** Durable counter of starts of this data directory; a peer that sees it not rise has met a restored copy (known-starts.ts). */
+  bootCounter: integer(0),
+  /** Null while blank. */
+  clusterId: orNull(hex(32)),
+  // Names end up in logs and on terminals.
+  name: (value): value is string => text(NAME_CHARS_MAX)(value) && !/\p{Cc}/u.test(value),
+  /** The highest that the sender supports (feature-level.ts). */
+  featureLevel: isFeatureLevel,
+  /** Where the sender can be reached, best first. */
+  urls: listOf(isUrl, URLS_MAX),
+})
+
+/** What each side says about itself right after the topic proof. */
+export interface Hello extends PeerIdentity, Omit<Checked<typeof isHello>, 'protocol'> {}
+
+/** Without the nodeKey: that is what Noise has proved. */
+export function encodeHello({ nodeKey: _, name, urls, ...rest }: Hello): Uint8Array {
+  const shown = name.replace(/\p{Cc}/gu, '?').slice(0, NAME_CHARS_MAX)
+  return encodeJson({ protocol: 1, ...rest, name: shown, urls: urls.slice(0, URLS_MAX) })
+}
+
+/** Null when it is no valid hello. */
+export function decodeHello(body: Uint8Array, nodeKey: string): Hello | null {
+  if (body.length > HELLO_BYTES_MAX) return null
+  // The first version said nothing of its feature level.
+  const value = { featureLevel: FEATURE_LEVEL_FIRST, ...decodeJsonObject(body) }
+  if (!isHello(value)) return null
+  const { protocol, ...hello } = isHello.pick(value)
+  return { nodeKey, ...hello }
+}
+
+function isUrl(value: unknown): value is string {
+  return text(URL_CHARS_MAX)(value) && /^wss?:\/\//.test(value)
+}

@@ -1,0 +1,56 @@
+/**
+ * Tells a node from a copy of its data directory, by the starts that this process has met (rules 37 and 39). Pure.
+ *
+ * Example: the directory of n3 is copied during its start 4, so the copy has start 5. It is refused because n3 answers. When n3 restarts,
+ * it has start 5 too, and the copy dials first. The copy must stay refused: otherwise n3 would be the one whose count does not rise.
+ */
+import { type PeerId, peerIdOf } from '../../raft/types.ts'
+import type { Hello } from './hello.ts'
+
+/** The boot counter in the hello of a node that knows that it is a copy. Real counters begin at 1. */
+export const COPY_BOOT_COUNTER = 0
+const REMEMBERED_MAX = 4096
+
+export class KnownStarts {
+  /** The newest start of each data directory that got a link. */
+  readonly #accepted = new Map<PeerId, Hello>()
+  readonly #refused = new Map<string, true>()
+
+  /** This process was refused before, or says itself that it is a copy. */
+  isCopy(hello: Hello): boolean {
+    return hello.bootCounter === COPY_BOOT_COUNTER || this.#refused.has(processOf(hello))
+  }
+
+  /** Another process has had this start of the directory, or a later one. So this directory lacks votes and entries of that process. */
+  isOutdated(hello: Hello): boolean {
+    const seen = this.#accepted.get(peerIdOf(hello))
+    return (
+      seen !== undefined && seen.bootId !== hello.bootId && hello.bootCounter <= seen.bootCounter
+    )
+  }
+
+  accepted(hello: Hello): void {
+    this.#accepted.delete(peerIdOf(hello))
+    this.#accepted.set(peerIdOf(hello), hello)
+    dropOldest(this.#accepted, REMEMBERED_MAX)
+  }
+
+  /** Only a copy of an accepted directory is remembered. Another disk with the same key is another member, and may enter later. */
+  refused(hello: Hello): void {
+    if (!this.#accepted.has(peerIdOf(hello))) return
+    this.#refused.set(processOf(hello), true)
+    dropOldest(this.#refused, REMEMBERED_MAX)
+  }
+}
+
+function processOf(hello: Hello): string {
+  return `${peerIdOf(hello)} ${hello.bootId}`
+}
+
+/** A Map keeps the order of insertion: the first is the oldest. */
+export function dropOldest<K, V>(map: Map<K, V>, max: number): void {
+  for (const key of map.keys()) {
+    if (map.size <= max) return
+    map.delete(key)
+  }
+}

@@ -1,0 +1,49 @@
+/**
+ * Which addresses of this machine its links use. An interface does not show whether others can reach it: the bridge of LXD or libvirt has
+ * the same address on every host. A link from another machine does.
+ */
+import { isLoopback, type WorkingAddresses } from '../../../discovery/addresses.ts'
+import type { Link } from '../transport.ts'
+
+/** The IP addresses of a connection. Absent where the runtime does not tell, or not yet. */
+export interface Route {
+  localAddress?: string | undefined
+  remoteAddress?: string | undefined
+}
+
+export class LinkAddresses {
+  readonly #routes = new WeakMap<Link, Route>()
+  readonly #links: () => readonly Link[]
+  /** Kept while no link leaves the machine, so that an outage does not rename the node. */
+  #ofLinks: readonly string[] = []
+  #told = ''
+
+  constructor(links: () => readonly Link[]) {
+    this.#links = links
+  }
+
+  add(link: Link, route: Route): void {
+    this.#routes.set(link, route)
+  }
+
+  /** `route`: of the link whose peer is to be told. */
+  working(route: Route = {}): WorkingAddresses {
+    const used = this.#links().flatMap((link) => outwardAddress(this.#routes.get(link)) ?? [])
+    if (used.length > 0) this.#ofLinks = used.sort()
+    return { ofLinks: this.#ofLinks, ofThisLink: outwardAddress(route) }
+  }
+
+  /** Whether links use other addresses than at the last call. */
+  haveChanged(): boolean {
+    const before = this.#told
+    this.#told = [...new Set(this.working().ofLinks)].join()
+    return this.#told !== before
+  }
+}
+
+/** Null for a link within this machine: every address works there. */
+function outwardAddress({ localAddress, remoteAddress }: Route = {}): string | null {
+  if (localAddress === undefined || localAddress === remoteAddress) return null
+  const address = localAddress.replace(/^::ffff:/, '')
+  return isLoopback(address) ? null : address
+}

@@ -1,0 +1,449 @@
+/**
+ * Chooses the links that the runtime sees: one to each peer process, and none to another cluster, to a copy of a node or to this node
+ * itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
+ *
+ * Two nodes may have several links for a while: both dialled at once, or a better carrier has come up. Both ends rank them alike, and
+ * leave the others once the best has answered a ping (link-exit.ts). Until then a link that is not shown is a *spare*: its frames count,
+ * and it takes over when the shown link ends.
+ */
+import { CARRIERS, type Carrier } from '../../../protocol/carriers.ts'
+import { FEATURE_LEVEL_FIRST } from '../../members/feature-level.ts'
+import type { Clock } from '../clock.ts'
+import { CARRIERS_LEVEL, type RelayFrame } from '../relay/relay-frames.ts'
+import type {
+  Link,
+  LinkDownReason,
+  PeerFrame,
+  RefusalReason,
+  TransportEvents,
+} from '../transport.ts'
+import { COPY_BOOT_COUNTER, dropOldest, KnownStarts } from './known-starts.ts'
+import { ORDERED_LANES } from './link-exit.ts'
+import type { LinkEvents, PeerLink } from './peer-link.ts'
+
+export interface LinkTableOptions {
+  readonly nodeKey: string
+  readonly bootId: string
+  readonly clock: Clock
+  readonly clusterId: () => string | null
+  /** A link to this node has ended, `livedMs` after its hello, and none as good remains. */
+  readonly lost: (nodeKey: string, livedMs: number) => void
+  /** This node and that one refuse each other. */
+  readonly refused: (nodeKey: string) => void
+  /** Another link to this node is shown, or none if `isLast`. `reason`: why the one before is not; null: there was none. */
+  readonly changed: (nodeKey: string, reason: LinkDownReason | null, isLast: boolean) => void
+  readonly relayFrame: (link: PeerLink, frame: RelayFrame) => void
+  /** A dial has reached another node than the expected one, and that is no fault. */
+  readonly isStrayDial: (link: PeerLink) => boolean
+}
+
+/** How long an older link has to answer before a newcomer with its key takes its place. */
+const CONFLICT_MS = 1000
+/** A dialler has a few addresses of one process; more links than that are no accident. */
+const LINKS_PER_PEER_MAX = 16
+/** The same refusal of the same peer is reported once in this time. */
+const REFUSAL_QUIET_MS = 30_000
+const REFUSALS_REMEMBERED_MAX = 1024
+
+export class LinkTable implements LinkEvents {
+  readonly #options: LinkTableOptions
+  #events: TransportEvents | null = null
+  /** Every link that is not closed, in any stage. */
+  readonly #all = new Set<PeerLink>()
+  /** By node key, links to one process; the first is the one shown, the others are spares. */
+  readonly #peers = new Map<string, PeerLink[]>()
+  /** Shown links that are being left, each with its successor. */
+  readonly #moves = new Map<PeerLink, PeerLink>()
+  /** Inbound connections that have proved neither the topic nor the key of a member, and what to call when they have. */
+  readonly #unproven = new Map<PeerLink, () => void>()
+  /** Why a link is being closed, when it is this side's doing. */
+  readonly #reasons = new Map<PeerLink, LinkDownReason>()
+  readonly #starts = new KnownStarts()
+  /** This node runs on a copy of a data directory. */
+  #isCopy = false
+  /** When a refusal was last reported. */
+  readonly #refusedMs = new Map<string, number>()
+  // Above 0 inside a call to the transport or inside a callback. Events wait until it is 0 again.
+  #depth = 0
+  /** What the cluster uses, as far as this node knows. */
+  #levelInUse = FEATURE_LEVEL_FIRST
+  #waiting: ((events: TransportEvents) => void)[] = []
+
+  constructor(options: LinkTableOptions) {
+    this.#options = options
+  }
+
+  get unproven(): number {
+    return this.#unproven.size
+  }
+
+  get isCopy(): boolean {
+    return this.#isCopy
+  }
+
+  get all(): readonly PeerLink[] {
+    return [...this.#all]
+  }
+
+  get shown(): readonly PeerLink[] {
+    return [...this.#peers.values()].flatMap((links) => links.slice(0, 1))
+  }
+
+  linkTo(nodeKey: string): PeerLink | undefined {
+    return this.#peers.get(nodeKey)?.[0]
+  }
+
+  /** The link that takes frames for this node. */
+  sendingLinkTo(nodeKey: string): PeerLink | undefined {
+    const shown = this.linkTo(nodeKey)
+    return shown && (this.#moves.get(shown) ?? shown)
+  }
+
+  hasLinkAsGood(nodeKey: string, carrier: Carrier): boolean {
+    const links = this.#peers.get(nodeKey) ?? []
+    const rank = CARRIERS.indexOf(carrier)
+    return links.some((link) => isUsable(link) && CARRIERS.indexOf(link.carrier) <= rank)
+  }
+
+  start(events: TransportEvents): void {
+    this.#events = events
+  }
+
+  /**
+   * Closes the oldest connection that has proved nothing. A handshake takes milliseconds, so a peer gets in between even during a flood. If
+   * newcomers were refused instead, a few silent connections would keep it out.
+   */
+  makeRoom(unprovenMax: number): void {
+    for (const oldest of this.#unproven.keys()) {
+      if (this.#unproven.size < unprovenMax) return
+      this.close(oldest, 'closed-by-us')
+    }
+  }
+
+  add(link: PeerLink, proved: () => void = () => {}): void {
+    this.#all.add(link)
+    if (!link.isInitiator) this.#unproven.set(link, proved)
+  }
+
+  close(link: PeerLink, reason: LinkDownReason): void {
+    if (!this.#all.has(link)) return
+    if (!this.#reasons.has(link)) this.#reasons.set(link, reason)
+    link.close()
+  }
+
+  withdrawAsCopy(): void {
+    this.#isCopy = true
+    for (const link of [...this.#all]) this.close(link, 'closed-by-us')
+  }
+
+  /** Calls into the transport run in here. The events that they cause are reported after the call. */
+  deferEvents<T>(call: () => T): T {
+    this.#depth++
+    try {
+      return call()
+    } finally {
+      this.#depth--
+      const { soon = queueMicrotask } = this.#options.clock
+      if (this.#depth === 0 && this.#waiting.length > 0) soon(() => this.#emitWaiting())
+    }
+  }
+
+  // --- events of links ----------------------------------------------------------------------------------------------
+
+  /**
+   * The other end knows the topic; it may turn out to be a client. Also called when it has the key of a member: a flood of strangers
+   * must not take the place of a member that has just come back.
+   */
+  proved(link: PeerLink): void {
+    this.#unproven.get(link)?.()
+    this.#unproven.delete(link)
+  }
+
+  /** The other end has proved the topic, and its hello was read. */
+  helloAccepted(link: PeerLink): void {
+    const { nodeKey, bootId, bootCounter } = link.hello
+    if (nodeKey === this.#options.nodeKey && bootId === this.#options.bootId) {
+      link.reportDial('self')
+      return this.close(link, 'closed-by-us')
+    }
+    if (this.#isCopy) return link.refuse('clone', 'this node runs on a copy of a data directory')
+    if (nodeKey === this.#options.nodeKey && bootCounter !== COPY_BOOT_COUNTER) {
+      return link.refuse('clone', `a second process${at(link)} showed the key of this node`)
+    }
+    if (this.checkCluster(link) && this.#checkLevel(link) && this.#checkBoot(link)) {
+      this.#place(link)
+    }
+  }
+
+  /** Two clusters on one topic refuse each other and say so. */
+  checkCluster(link: PeerLink): boolean {
+    const own = this.#options.clusterId()
+    const { clusterId, name } = link.hello
+    if (own === null || clusterId === null || clusterId === own) return true
+    const detail = `${name}${at(link)} belongs to cluster ${clusterId}, this node to ${own}`
+    link.refuse('wrong-cluster', detail)
+    return false
+  }
+
+  requireLevel(featureLevel: number): void {
+    if (featureLevel <= this.#levelInUse) return
+    this.#levelInUse = featureLevel
+    for (const link of [...this.#all]) if (link.isUp) this.#checkLevel(link)
+  }
+
+  /** A peer that supports only an older feature level could not read the frames and entries of this cluster. */
+  #checkLevel(link: PeerLink): boolean {
+    const { featureLevel, name } = link.hello
+    if (featureLevel >= this.#levelInUse) return true
+    const supports = `${name} supports feature level ${featureLevel}`
+    link.refuse('version', `${supports}, the cluster uses ${this.#levelInUse}: it is too old`)
+    return false
+  }
+
+  /** The peer's clusterId, name or urls have changed on a live link. */
+  helloChanged(link: PeerLink): void {
+    if (!this.checkCluster(link)) return
+    if (this.linkTo(link.hello.nodeKey) === link) this.#emit((events) => events.helloChanged(link))
+  }
+
+  frame(link: PeerLink, frame: PeerFrame): void {
+    const links = this.#peers.get(link.hello.nodeKey)
+    const shown = links?.[0]
+    if (shown === undefined || (shown !== link && !links?.includes(link))) return
+    this.#emit((events) => events.frame(shown, frame))
+  }
+
+  relayFrame(link: PeerLink, frame: RelayFrame): void {
+    if (this.#peers.get(link.hello.nodeKey)?.includes(link)) this.#options.relayFrame(link, frame)
+  }
+
+  refused(link: PeerLink, reason: RefusalReason, detail: string): void {
+    const { url, nodeKey, isRefusedByPeer: isByPeer } = link
+    const clusterId = reason === 'wrong-cluster' && link.hasHello ? link.hello.clusterId : null
+    if (!this.#reasons.has(link)) this.#reasons.set(link, 'protocol-error')
+    const isStray = reason === 'wrong-key' && this.#options.isStrayDial(link)
+    if (!isStray && this.#isNewRefusal(link, reason)) {
+      this.#emit((events) => events.refused({ reason, url, nodeKey, detail, clusterId, isByPeer }))
+    }
+    this.#remove(link)
+    if (nodeKey !== null && link.hasHello) this.#options.refused(nodeKey)
+  }
+
+  /** A frame that was to be sent is larger than any link carries. */
+  oversized(link: PeerLink, frame: PeerFrame['type'], bytes: number): void {
+    const peer = link.hello
+    // Told afterwards: this happens inside a call to `send`.
+    this.deferEvents(() => this.#emit((events) => events.oversized({ peer, frame, bytes })))
+  }
+
+  closed(link: PeerLink): void {
+    this.#all.delete(link)
+    this.#unproven.delete(link)
+    this.#remove(link)
+    this.#reasons.delete(link)
+  }
+
+  // --- one link a peer ----------------------------------------------------------------------------------------------
+
+  /** If the boot counter of a data directory does not rise, the directory was restored from a copy and has lost votes, or two processes use copies of it. */
+  #checkBoot(link: PeerLink): boolean {
+    const { hello } = link
+    const detail = `a copy of the data directory of ${hello.name} was started${at(link)}`
+    if (this.#starts.isCopy(hello)) link.refuse('clone', detail)
+    else if (this.#starts.isOutdated(hello)) this.#refuseCopy(link, detail)
+    else return true
+    return false
+  }
+
+  /** Only if it answers: the hello of a process that has ended may arrive after that of its successor, for example through a slow relay. */
+  #refuseCopy(link: PeerLink, detail: string): void {
+    link.probe(null, (alive) => {
+      if (!alive) return
+      this.#starts.refused(link.hello)
+      link.refuse('clone', detail)
+    })
+  }
+
+  #place(link: PeerLink): void {
+    const { nodeKey, name } = link.hello
+    const links = this.#peers.get(nodeKey)
+    const other = links?.[0]
+    if (links === undefined || other === undefined) return this.#show(link)
+    if (sameProcess(other.hello, link.hello)) return this.#addSecondLink(links, link)
+    other.probe(CONFLICT_MS, (alive) => {
+      if (!link.isUp) return
+      if (this.linkTo(nodeKey) === other) {
+        if (alive) {
+          return this.#refuseCopy(link, `a second process${at(link)} showed the key of ${name}`)
+        }
+        for (const old of [...links]) this.close(old, 'replaced')
+      }
+      this.#place(link)
+    })
+  }
+
+  #show(link: PeerLink): void {
+    const { hello } = link
+    this.#peers.set(hello.nodeKey, [link])
+    this.#starts.accepted(hello)
+    link.reportDial('linked')
+    link.ping()
+    this.#options.changed(hello.nodeKey, null, false)
+    this.#emit((events) => events.linkUp(link))
+  }
+
+  #addSecondLink(links: PeerLink[], link: PeerLink): void {
+    link.reportDial('linked')
+    if (links.length >= LINKS_PER_PEER_MAX) return this.close(link, 'replaced')
+    links.push(link)
+    this.#settle(links)
+  }
+
+  /** The better carrier, then the link that the node with the lower key has dialled, then the lower hash. */
+  #bestOf(links: readonly PeerLink[]): PeerLink | undefined {
+    const rank = ({ carrier, isInitiator, hello }: PeerLink): number =>
+      2 * CARRIERS.indexOf(carrier) + Number(isInitiator !== this.#options.nodeKey < hello.nodeKey)
+    // A peer that cannot leave links keeps the oldest of equals.
+    const tie = (a: PeerLink, b: PeerLink): number =>
+      canLeave(a) ? Buffer.compare(a.handshakeHash, b.handshakeHash) : 0
+    return links.filter(isUsable).sort((a, b) => rank(a) - rank(b) || tie(a, b))[0]
+  }
+
+  /** Gives up all links but the best, once that has shown that it works both ways. */
+  #settle(links: PeerLink[]): void {
+    const best = this.#bestOf(links)
+    if (best === undefined || links.filter(isUsable).length < 2) return
+    if (!canLeave(best)) return this.#closeSurplus(links, best)
+    best.probe(null, (alive) => {
+      const shown = links[0] as PeerLink
+      if (!alive || best !== this.#bestOf(links) || this.#moves.has(shown)) return
+      for (const link of links.filter((one) => one !== best && isUsable(one))) {
+        if (link === shown) this.#move(links, link, best)
+        else link.exit.begin({ arrived: () => {}, emptied: () => {} })
+      }
+    })
+  }
+
+  /** With a node of feature level 1: each end closes the surplus links that it has dialled. */
+  #closeSurplus(links: PeerLink[], best: PeerLink): void {
+    for (const surplus of [...links]) {
+      if (surplus === best || !surplus.isInitiator) continue
+      best.probe(CONFLICT_MS, (alive) => {
+        if (alive && links.includes(best)) this.close(surplus, 'replaced')
+      })
+    }
+  }
+
+  /** New frames go to `to` at once. It is shown when all earlier ones have arrived. */
+  #move(links: PeerLink[], from: PeerLink, to: PeerLink): void {
+    this.#moves.set(from, to)
+    to.hold()
+    from.exit.begin({
+      arrived: (lane) => to.release(lane),
+      emptied: () => this.#replace(links, from, to, 'moved'),
+    })
+  }
+
+  #replace(links: PeerLink[], old: PeerLink, next: PeerLink, reason: LinkDownReason): void {
+    this.#moves.delete(old)
+    for (const lane of ORDERED_LANES) next.release(lane)
+    links.unshift(...links.splice(links.indexOf(next), 1))
+    this.#settle(links)
+    this.#options.changed(next.hello.nodeKey, reason, false)
+    this.#emit((events) => {
+      events.linkUp(next)
+      events.linkDown(old, reason, false)
+    })
+  }
+
+  #remove(link: PeerLink): void {
+    if (!link.hasHello) return
+    const { nodeKey } = link.hello
+    const links = this.#peers.get(nodeKey)
+    const shown = links?.[0]
+    if (links === undefined || shown === undefined || !links.includes(link)) return
+    links.splice(links.indexOf(link), 1)
+    const reason = this.#reasonOf(link)
+    const target = this.#moves.get(shown)
+    if (!this.hasLinkAsGood(nodeKey, link.carrier)) {
+      this.#options.lost(nodeKey, this.#options.clock.nowMs() - link.upMs)
+    }
+    if (link === target) {
+      // The shown link takes no frames any more, and its successor has lost some.
+      this.#moves.delete(shown)
+      return this.close(shown, reason)
+    }
+    if (link !== shown) return this.#settle(links)
+    const next = target ?? this.#bestOf(links)
+    if (next !== undefined) return this.#replace(links, link, next, reason)
+    this.#peers.delete(nodeKey)
+    for (const left of links) this.close(left, 'replaced')
+    this.#options.changed(nodeKey, reason, true)
+    this.#emit((events) => events.linkDown(link, reason, true))
+  }
+
+  /** On a relayed link, silence and errors may be the relay's. */
+  #reasonOf(link: PeerLink): LinkDownReason {
+    const reason = this.#reasons.get(link) ?? (link.wasReset ? 'reset' : 'closed-by-peer')
+    const isDoubtful = reason === 'reset' || reason === 'ping-timeout'
+    return link.carrier === 'relayed' && isDoubtful ? 'relay-lost' : reason
+  }
+
+  // --- telling ------------------------------------------------------------------------------------------------------
+
+  /** Before the proof a peer has no identity: all strangers share one key for each reason. */
+  #isNewRefusal(link: PeerLink, reason: RefusalReason): boolean {
+    const peer = link.hasHello ? link.nodeKey : (link.url ?? 'stranger')
+    const key = `${reason} ${peer}`
+    const nowMs = this.#options.clock.nowMs()
+    const refusedMs = this.#refusedMs.get(key)
+    if (refusedMs !== undefined && nowMs - refusedMs < REFUSAL_QUIET_MS) return false
+    this.#refusedMs.delete(key)
+    this.#refusedMs.set(key, nowMs)
+    dropOldest(this.#refusedMs, REFUSALS_REMEMBERED_MAX)
+    return true
+  }
+
+  #emit(event: (events: TransportEvents) => void): void {
+    if (this.#events === null) return
+    if (this.#depth > 0 || this.#waiting.length > 0) this.#waiting.push(event)
+    else {
+      this.#run(event)
+      this.#emitWaiting()
+    }
+  }
+
+  #run(event: (events: TransportEvents) => void): void {
+    this.#depth++
+    try {
+      event(this.#events as TransportEvents)
+    } finally {
+      this.#depth--
+    }
+  }
+
+  #emitWaiting(): void {
+    while (this.#depth === 0) {
+      const event = this.#waiting.shift()
+      if (event === undefined) return
+      this.#run(event)
+    }
+  }
+}
+
+/** Where the operator finds a refused peer. Only printable characters: the text goes into logs. */
+function at({ hello: { urls } }: Link): string {
+  return urls[0] === undefined ? '' : ` at ${urls[0].replace(/[^!-~]/g, '?')}`
+}
+
+function isUsable(link: PeerLink): boolean {
+  return !link.exit.hasBegun
+}
+
+function canLeave(link: PeerLink): boolean {
+  return link.hello.featureLevel >= CARRIERS_LEVEL
+}
+
+function sameProcess(a: Link['hello'], b: Link['hello']): boolean {
+  return a.storageId === b.storageId && a.bootId === b.bootId
+}

@@ -1,0 +1,501 @@
+/**
+ * One link from the first byte to the last: the topic proof and hellos over an encrypted channel, then frames. Before the other side has
+ * proved that it knows the topic, it must never report a frame, or send more than its key.
+ */
+
+import type { Carrier } from '../../../protocol/carriers.ts'
+import type { Channel } from '../../../protocol/secure/channel.ts'
+import {
+  CLIENT_WELCOME,
+  type ClientHello,
+  decodeClientHello,
+  isClientHello,
+} from '../../../protocol/secure/client-hello.ts'
+import type { TopicProof } from '../../../protocol/secure/topic-proof.ts'
+import type { Clock } from '../clock.ts'
+import type { RelayFrame } from '../relay/relay-frames.ts'
+import type { Hello, Link, PeerFrame, RefusalReason } from '../transport.ts'
+import {
+  type Batch,
+  decodeBatch,
+  FRAME_BYTES_MAX,
+  frameBytes,
+  MalformedFrame,
+  type WireFrame,
+} from './codec.ts'
+import { PARTS_LEVEL, PartJoiner } from './frame-parts.ts'
+import type { ExchangeTurns } from './handshake-limit.ts'
+import { decodeHello, encodeHello } from './hello.ts'
+import { LinkExit, type OrderedLane } from './link-exit.ts'
+import { SendQueue, WAITING_FRAME_BYTES } from './send-queue.ts'
+
+export interface LinkOptions {
+  /** The topic's link capability, 32 bytes. */
+  readonly capability: Uint8Array
+  readonly makeProof: MakeProof
+  readonly hello: () => Hello
+  /** This node's own, now. */
+  readonly clusterId: () => string | null
+  readonly clock: Clock
+  /** Whether the cluster has a member with this key, as far as this node knows. */
+  readonly isMember: (nodeKey: string) => boolean
+  /** Shared by all links: what strangers may cost. */
+  readonly exchanges: ExchangeTurns
+  readonly acceptClient: AcceptClient
+  readonly handshakeMs: number
+  /** Bytes that wait to be handed to the system; beyond it `send` refuses. */
+  readonly queueBytesMax: number
+  /** One write, unless a single frame is larger: what an urgent frame may have to wait for. */
+  readonly batchBytesMax: number
+}
+
+type Proof = Pick<TopicProof, 'start' | 'receive'>
+export type MakeProof = (how: ConstructorParameters<typeof TopicProof>[0]) => Proof
+
+/** Takes over a connection whose other end has proved the topic and is a client. */
+export type AcceptClient = (channel: Channel, hello: ClientHello, handshakeHash: Uint8Array) => void
+
+export type DialResult = 'linked' | 'failed' | 'refused' | 'self'
+
+/** Says to the operator of the refused node what the reason means, where the reason alone is not clear. */
+const GOODBYES: Partial<Record<RefusalReason, string>> = {
+  version: 'the cluster uses what this version of raft-p2p does not know: install a newer one',
+  clone:
+    'a peer has met another process with the key of this node: one of the two runs on a copy of a data directory',
+  'wrong-cluster': 'the other side belongs to another cluster of this topic',
+  'not-invited':
+    'the secret of this cluster was renewed, and the topic alone is not enough any more: ask for an invitation with `raft-p2p invite`',
+  'invitation-ended':
+    'this invitation is wrong, used up or over: ask for another one with `raft-p2p invite`',
+}
+/** A refused peer gets what was already written to it, so that it can tell its operator the reason. */
+const GOODBYE_MS = 300
+
+/** `leaving`: refused, and open only so that the other end can learn why. */
+type Stage = 'noise' | 'proof' | 'hello' | 'up' | 'leaving' | 'closed'
+
+/** The other end knows the topic, and frames travel. */
+const PROVED: ReadonlySet<Stage> = new Set(['hello', 'up'])
+
+/** What a link tells the table of links. */
+export interface LinkEvents {
+  proved(link: PeerLink): void
+  helloAccepted(link: PeerLink): void
+  helloChanged(link: PeerLink): void
+  frame(link: PeerLink, frame: PeerFrame): void
+  relayFrame(link: PeerLink, frame: RelayFrame): void
+  refused(link: PeerLink, reason: RefusalReason, detail: string): void
+  oversized(link: PeerLink, frame: PeerFrame['type'], bytes: number): void
+  closed(link: PeerLink): void
+}
+
+export class PeerLink implements Link {
+  readonly linkId: number
+  readonly isInitiator: boolean
+  /** The address that was dialled; null for an inbound link. */
+  readonly url: string | null
+  /** The node that was dialled; null: any, or the link is inbound. */
+  readonly expectedKey: string | null
+  readonly carrier: Carrier
+  readonly relayKey: string | null
+  rttMs: number | null = null
+  /** When a pong last came. */
+  answeredMs: number
+  /** When anything last came in. */
+  receivedMs: number
+  receivedParts = 0
+  #receivedBytes = 0
+  /** When it was greeted. */
+  upMs = 0
+  /** The other end or the network cut it off, instead of closing. */
+  wasReset = false
+  /** The other end has refused this node. */
+  isRefusedByPeer = false
+  readonly exit = new LinkExit(
+    (frame) => this.#sendControl(frame),
+    () => this.close(),
+  )
+  readonly #options: LinkOptions
+  readonly #events: LinkEvents
+  readonly #channel: Channel
+  readonly #dialEnded: (result: DialResult, nodeKey: string | null) => void
+  #cancelTimer: () => void
+  #stage: Stage = 'noise'
+  #nodeKey: string | null = null
+  #handshakeHash: Uint8Array = new Uint8Array()
+  /** Set once Noise has proved the key. */
+  #proof: Proof | null = null
+  /** Set while the other end waits for an exchange that this node may not afford yet. */
+  #cancelExchange: (() => void) | null = null
+  #hello: Hello | null = null
+  readonly #queue: SendQueue
+  readonly #parts = new PartJoiner()
+  #pingNonce = 0
+  #lastSampleMs = 0
+  /** When each unanswered ping left: on a slow link several are under way. */
+  readonly #pingsSent = new Map<number, number>()
+  #probes: ((alive: boolean) => void)[] = []
+
+  constructor(parts: {
+    linkId: number
+    channel: Channel
+    isInitiator: boolean
+    url: string | null
+    expectedKey: string | null
+    carrier: Carrier
+    relayKey: string | null
+    /** Called once, however this link ends up. */
+    dialEnded: (result: DialResult, nodeKey: string | null) => void
+    options: LinkOptions
+    events: LinkEvents
+  }) {
+    this.linkId = parts.linkId
+    this.isInitiator = parts.isInitiator
+    this.url = parts.url
+    this.carrier = parts.carrier
+    this.relayKey = parts.relayKey
+    this.expectedKey = parts.expectedKey
+    this.#options = parts.options
+    this.#events = parts.events
+    this.#channel = parts.channel
+    this.#queue = new SendQueue(parts.channel, parts.options)
+    let reported = false
+    this.#dialEnded = (result, nodeKey) => {
+      if (!reported) parts.dialEnded(result, nodeKey)
+      reported = true
+    }
+    const { clock, handshakeMs } = parts.options
+    this.answeredMs = clock.nowMs()
+    this.receivedMs = this.answeredMs
+    this.#cancelTimer = clock.later(handshakeMs, () =>
+      this.refuse('handshake-timeout', `the ${this.#stage} did not come in time`),
+    )
+    this.#channel.start({
+      open: (nodeKey, handshakeHash) => this.#opened(nodeKey, handshakeHash),
+      message: (bytes) => this.#received(bytes),
+      drain: () => this.#queue.drained(),
+      broken: (detail) => this.refuse('malformed', detail),
+      closed: (wasReset) => {
+        this.wasReset = wasReset
+        this.close()
+      },
+    })
+  }
+
+  get isUp(): boolean {
+    return this.#stage === 'up'
+  }
+
+  get hasHello(): boolean {
+    return this.#hello !== null
+  }
+
+  get nodeKey(): string | null {
+    return this.#nodeKey
+  }
+
+  /** The same at both ends. */
+  get handshakeHash(): Uint8Array {
+    return this.#handshakeHash
+  }
+
+  /** Only asked for after `helloAccepted`. */
+  get hello(): Hello {
+    if (this.#hello === null) throw new Error('bug: a link without hello was shown')
+    return this.#hello
+  }
+
+  /** Notes bytes of a message that is not complete yet. */
+  noteReceived(nowMs: number): void {
+    if (this.#channel.receivedBytes !== this.#receivedBytes) this.receivedMs = nowMs
+    this.#receivedBytes = this.#channel.receivedBytes
+  }
+
+  get queuedBytes(): number {
+    return this.#queue.bytes
+  }
+
+  get sentBytes(): number {
+    return this.#queue.sentBytes
+  }
+
+  /** When anything last left: a link whose other end only listens must not look dead to it. */
+  get sentMs(): number {
+    return this.#queue.sentMs
+  }
+
+  reportDial(result: DialResult): void {
+    this.#dialEnded(result, this.#nodeKey)
+  }
+
+  /**
+   * False: not up, the queue is full, or a frame is too large, which `oversized` reports. Then nothing was taken. The frames' bytes must not
+   * change any more.
+   */
+  send(frames: readonly WireFrame[]): boolean {
+    if (!PROVED.has(this.#stage)) return false
+    let bytes = 0
+    for (const frame of frames) {
+      const size = frameBytes(frame)
+      if (size > FRAME_BYTES_MAX) {
+        this.#events.oversized(this, frame.type as PeerFrame['type'], size)
+        return false
+      }
+      bytes += size + WAITING_FRAME_BYTES
+    }
+    if (this.queuedBytes + bytes > this.#options.queueBytesMax) return false
+    this.#queue.push(frames, bytes)
+    return true
+  }
+
+  /** While this link takes over from another one: see `SendQueue.hold`. */
+  hold(): void {
+    this.#queue.hold()
+  }
+
+  release(lane: OrderedLane): void {
+    this.#queue.release(lane)
+  }
+
+  ping(): void {
+    this.#pingNonce = (this.#pingNonce + 1) >>> 0
+    // Bounded by the link's own timeout, after which it is closed.
+    this.#pingsSent.set(this.#pingNonce, this.#options.clock.nowMs())
+    this.#sendControl({ type: 'ping', nonce: this.#pingNonce })
+  }
+
+  /** Calls back with whether the other end answers a ping that leaves now; false at once when the link ends. */
+  probe(timeoutMs: number | null, answered: (alive: boolean) => void): void {
+    if (!this.isUp) return answered(false)
+    const finish = (alive: boolean): void => {
+      cancel?.()
+      this.#probes = this.#probes.filter((other) => other !== finish)
+      answered(alive)
+    }
+    const { clock } = this.#options
+    const cancel = timeoutMs === null ? null : clock.later(timeoutMs, () => finish(false))
+    this.#probes.push(finish)
+    // An answer to an earlier ping proves only that the peer was alive before the question came up.
+    this.#pingsSent.clear()
+    this.ping()
+  }
+
+  /** Tells the other end the new clusterId of this node. Before the proof the other end was told none. */
+  sendHello(): void {
+    if (this.#stage !== 'up' && this.#stage !== 'hello') return
+    this.#sendControl({ type: 'hello', body: encodeHello(this.#options.hello()) })
+  }
+
+  /** Idempotent. What is queued is lost. */
+  close(): void {
+    if (this.#stage === 'closed') return
+    this.#stage = 'closed'
+    this.#cancelTimer()
+    this.#cancelExchange?.()
+    this.#channel.close()
+    this.#queue.clear()
+    this.#events.closed(this)
+    this.#dialEnded('failed', this.#nodeKey)
+    const probes = this.#probes
+    this.#probes = []
+    for (const finish of probes) finish(false)
+  }
+
+  /** Reports the refusal and closes the link, soon or at once. Ignores everything that still arrives on it. */
+  refuse(reason: RefusalReason, detail: string): void {
+    if (this.#stage === 'closed' || this.#stage === 'leaving') return
+    const isProved = PROVED.has(this.#stage)
+    if (isProved) this.#sendControl({ type: 'goodbye', reason })
+    this.#closeSoon(reason, detail)
+    // A stranger that breaks the rules before the proof costs no more of this node's time.
+    if (!isProved && (reason === 'malformed' || reason === 'handshake-timeout')) this.close()
+  }
+
+  #closeSoon(reason: RefusalReason, detail: string): void {
+    this.#stage = 'leaving'
+    this.#cancelTimer()
+    this.#cancelTimer = this.#options.clock.later(GOODBYE_MS, () => this.close())
+    const isSelf = this.#nodeKey !== null && this.#nodeKey === this.#options.hello().nodeKey
+    this.#dialEnded(isSelf ? 'self' : 'refused', this.#nodeKey)
+    this.#events.refused(this, reason, detail)
+  }
+
+  // --- receiving ----------------------------------------------------------------------------------------------------
+
+  #opened(nodeKey: string, handshakeHash: Uint8Array): void {
+    if (this.#stage !== 'noise') return
+    this.#nodeKey = nodeKey
+    this.#handshakeHash = handshakeHash
+    // With the XX pattern Noise takes any key: a wrong one shows only here.
+    if (this.expectedKey !== null && nodeKey !== this.expectedKey) {
+      return this.refuse('wrong-key', `another node answers there: ${nodeKey.slice(0, 8)}`)
+    }
+    this.#stage = 'proof'
+    const { capability, makeProof } = this.#options
+    this.#proof = makeProof({ capability, handshakeHash, isInitiator: this.isInitiator })
+    if (this.#options.isMember(nodeKey)) this.#events.proved(this)
+    if (this.isInitiator) this.#channel.write(this.#proof.start())
+  }
+
+  #received(bytes: Uint8Array): void {
+    if (this.#stage === 'proof') return this.#receivedProof(bytes)
+    if (!PROVED.has(this.#stage)) return
+    if (this.#stage === 'hello' && !this.isInitiator && isClientHello(bytes)) {
+      return this.#handOver(bytes)
+    }
+    this.receivedMs = this.#options.clock.nowMs()
+    try {
+      this.#onBatch(decodeBatch(bytes))
+    } catch (error) {
+      if (!(error instanceof MalformedFrame)) throw error
+      this.refuse(error.reason, error.message)
+    }
+  }
+
+  #onBatch({ clusterId, frames }: Batch): void {
+    for (const frame of frames) {
+      this.#onAnyFrame(frame, clusterId)
+      // A frame may have closed the link.
+      if (!PROVED.has(this.#stage)) return
+    }
+  }
+
+  /** Before the topic is proved the two ends exchange no frames, because a frame carries the clusterId. */
+  #receivedProof(bytes: Uint8Array): void {
+    if (this.#cancelExchange !== null) return this.refuse('malformed', 'a message out of turn')
+    if (this.isInitiator) return this.#prove(bytes)
+    let hasRun = false
+    const cancel = this.#options.exchanges.take(
+      () => {
+        hasRun = true
+        this.#cancelExchange = null
+        this.#prove(bytes)
+      },
+      this.#options.isMember(this.#nodeKey as string),
+    )
+    if (!hasRun) this.#cancelExchange = cancel
+  }
+
+  #prove(bytes: Uint8Array): void {
+    if (this.#stage !== 'proof' || this.#proof === null) return
+    const { outcome, say } = this.#proof.receive(bytes)
+    if (say !== null) this.#channel.write(say)
+    if (outcome === 'wait') return
+    if (outcome === 'wrong-topic') {
+      return this.refuse('wrong-topic', 'the other side does not know this topic')
+    }
+    if (outcome === 'malformed') return this.refuse(outcome, 'the topic proof is malformed')
+    this.#proof = null
+    this.#channel.trust()
+    this.#stage = 'hello'
+    this.#events.proved(this)
+    this.sendHello()
+  }
+
+  /** The dialler is a client: this was never a link, and the connection is the gateway's from now on. */
+  #handOver(bytes: Uint8Array): void {
+    const hello = decodeClientHello(bytes)
+    if (hello === null) return this.refuse('malformed', 'the hello of a client is malformed')
+    this.#stage = 'closed'
+    this.#cancelTimer()
+    this.#channel.write(CLIENT_WELCOME)
+    this.#events.closed(this)
+    this.#options.acceptClient(this.#channel, hello, this.#handshakeHash)
+  }
+
+  #onAnyFrame(frame: WireFrame, clusterId: string | null): void {
+    if (frame.type === 'goodbye') {
+      this.isRefusedByPeer = true
+      return this.#closeSoon(
+        frame.reason,
+        GOODBYES[frame.reason] ?? 'the other side refused this link',
+      )
+    }
+    if (this.#stage === 'up') return this.#onFrame(frame, clusterId)
+    if (frame.type !== 'hello') return this.refuse('malformed', 'a frame before the hello')
+    this.#onHello(frame.body)
+  }
+
+  #onHello(body: Uint8Array): void {
+    const hello = decodeHello(body, this.#nodeKey as string)
+    if (hello === null) return this.refuse('malformed', 'the hello is malformed')
+    const before = this.#hello
+    if (before !== null && !mayFollow(before, hello)) {
+      return this.refuse('malformed', 'the hello names another node than the one before')
+    }
+    this.#hello = hello
+    this.#queue.maySplit = hello.featureLevel >= PARTS_LEVEL
+    if (before !== null) return this.#events.helloChanged(this)
+    this.#stage = 'up'
+    this.upMs = this.#options.clock.nowMs()
+    this.answeredMs = this.upMs
+    this.#cancelTimer()
+    this.#events.helloAccepted(this)
+  }
+
+  #onFrame(frame: Exclude<WireFrame, { type: 'goodbye' }>, clusterId: string | null): void {
+    switch (frame.type) {
+      case 'ping':
+        return this.#queue.answerPing(frame.nonce)
+      case 'pong':
+        this.#onPong(frame.nonce)
+        return this.#queue.pongCame(frame.nonce)
+      case 'part': {
+        this.receivedParts++
+        const batch = this.#parts.add(frame)
+        return batch === null ? undefined : this.#onBatch(batch)
+      }
+      case 'hello':
+        return this.#onHello(frame.body)
+      case 'leave':
+        return this.exit.receive(frame)
+      case 'neighbours':
+      case 'toRelay':
+      case 'fromRelay':
+        return this.#events.relayFrame(this, frame)
+      case 'founding':
+        return this.#events.frame(this, frame)
+      default: {
+        // Everything of the cluster travels only between nodes that both belong to it, now.
+        const own = this.#options.clusterId()
+        if (own !== null && clusterId === own) this.#events.frame(this, frame)
+      }
+    }
+  }
+
+  #onPong(nonce: number): void {
+    const sentMs = this.#pingsSent.get(nonce)
+    if (sentMs === undefined) return
+    for (const [earlier] of this.#pingsSent) {
+      this.#pingsSent.delete(earlier)
+      if (earlier === nonce) break
+    }
+    const nowMs = this.#options.clock.nowMs()
+    this.answeredMs = nowMs
+    const sample = nowMs - sentMs
+    // A fast answer shows the true round trip. A single slow one may show only that one end was busy for a moment, or that
+    // the ping stood behind this link's own data.
+    if (this.rttMs === null || sample < this.rttMs) this.rttMs = sample
+    else if (this.#queue.isLight)
+      this.rttMs += Math.max(0, Math.min(sample, this.#lastSampleMs) - this.rttMs) / 8
+    this.#lastSampleMs = sample
+    for (const finish of [...this.#probes]) finish(true)
+  }
+
+  // --- sending ------------------------------------------------------------------------------------------------------
+
+  /** The link's own frames: few, small, and not subject to the limit of the queue. */
+  #sendControl(frame: WireFrame): void {
+    if (PROVED.has(this.#stage)) this.#queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
+  }
+}
+
+/** A link leads to one process of one replica, and a node never changes its cluster. */
+function mayFollow(before: Hello, after: Hello): boolean {
+  return (
+    before.storageId === after.storageId &&
+    before.bootId === after.bootId &&
+    before.bootCounter === after.bootCounter &&
+    (before.clusterId === null || before.clusterId === after.clusterId)
+  )
+}

@@ -1,0 +1,227 @@
+/**
+ * The frames of one link that wait to be written. Heartbeats and votes leave before Appends and requests, and those before snapshots
+ * and streams. So that nothing large is ever in front of a heartbeat, the others leave within a window (send-window.ts), and a large
+ * frame leaves in parts. It must never reorder the frames of one lane.
+ */
+import type { Channel } from '../../../protocol/secure/channel.ts'
+import type { Clock } from '../clock.ts'
+import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
+import { firstPart, splitPart } from './frame-parts.ts'
+import { HeartbeatEcho } from './heartbeat-echo.ts'
+import { ORDERED_LANES, type OrderedLane } from './link-exit.ts'
+import { SendWindow } from './send-window.ts'
+
+/** What a frame that waits costs besides its bytes. */
+export const WAITING_FRAME_BYTES = 64
+/** The nonces of the window's pings have this bit; those of the link count from 1. */
+const WINDOW_NONCE = 0x8000_0000
+/** A peer that keeps to its window has far fewer unanswered pings. */
+const URGENT_FRAMES_MAX = 1024
+
+export interface SendQueueOptions {
+  readonly clock: Clock
+  readonly clusterId: () => string | null
+  readonly batchBytesMax: number
+}
+
+export class SendQueue {
+  /** When anything last left. */
+  sentMs = 0
+  /** Of all batches that have left. */
+  sentBytes = 0
+  /** The peer can read `part` frames. */
+  maySplit = false
+  readonly #channel: Channel
+  readonly #options: SendQueueOptions
+  readonly #window = new SendWindow()
+  readonly #echo = new HeartbeatEcho()
+  readonly #urgent: WireFrame[] = []
+  /** Relayed links: they carry heartbeats too, and have windows of their own. */
+  readonly #circuits: WireFrame[] = []
+  readonly #bulk: WireFrame[] = []
+  readonly #chunks: WireFrame[] = []
+  readonly #lanes = { circuits: this.#circuits, bulk: this.#bulk, chunks: this.#chunks }
+  /** By lane: frames that must not overtake those of the link before this one. */
+  readonly #held = new Map<WireFrame[], WireFrame[]>()
+  #waitingBytes = 0
+  #blocked = false
+  #pings = 0
+
+  constructor(channel: Channel, options: SendQueueOptions) {
+    this.#channel = channel
+    this.#options = options
+  }
+
+  /** Waiting here or in the channel. */
+  get bytes(): number {
+    return this.#waitingBytes + this.#channel.pendingBytes
+  }
+
+  /** A ping measures the line now, not what this link has put into it. */
+  get isLight(): boolean {
+    return this.#window.isLight
+  }
+
+  /** `bytes`: of the frames, each with WAITING_FRAME_BYTES. */
+  push(frames: readonly WireFrame[], bytes: number): void {
+    for (const frame of frames) {
+      const lane = this.#laneOf(frame)
+      const waiting = this.#held.get(lane) ?? lane
+      waiting.push(frame)
+    }
+    this.#waitingBytes += bytes
+    this.#flush()
+  }
+
+  /** Further frames of the ordered lanes wait, each lane for its `release`. */
+  hold(): void {
+    for (const name of ORDERED_LANES) this.#held.set(this.#lanes[name], [])
+  }
+
+  release(name: OrderedLane): void {
+    const lane = this.#lanes[name]
+    for (const frame of this.#held.get(lane) ?? []) lane.push(frame)
+    this.#held.delete(lane)
+    this.#flush()
+  }
+
+  /**
+   * A pong passes a full queue, or two full queues would wait for each other's pongs for ever. It has a limit of its own: a peer that
+   * asks and never reads must not fill the memory.
+   */
+  answerPing(nonce: number): void {
+    const pong = { type: 'pong', nonce } as const
+    if (this.#urgent.length >= URGENT_FRAMES_MAX) return
+    this.push([pong], frameBytes(pong) + WAITING_FRAME_BYTES)
+  }
+
+  pongCame(nonce: number): void {
+    this.#window.answered(nonce, this.#options.clock.nowMs())
+    this.#flush()
+  }
+
+  /** The channel has room again. */
+  drained(): void {
+    this.#blocked = false
+    this.#flush()
+  }
+
+  clear(): void {
+    this.#urgent.length = this.#circuits.length = this.#bulk.length = this.#chunks.length = 0
+    this.#held.clear()
+    this.#waitingBytes = 0
+  }
+
+  /**
+   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view: with heartbeats
+   * alone a follower would take itself for up to date while committed entries wait in the queue.
+   */
+  #laneOf(frame: WireFrame): WireFrame[] {
+    switch (frame.type) {
+      case 'ping':
+      case 'pong':
+      case 'goodbye':
+      case 'leaderView':
+      case 'report':
+        return this.#urgent
+      case 'raft':
+        return frame.message.type === 'append' ? this.#bulk : this.#urgent
+      case 'leave':
+        return frame.isAnswer || frame.lane === 'done' ? this.#urgent : this.#lanes[frame.lane]
+      case 'neighbours':
+      case 'toRelay':
+      case 'fromRelay':
+        return this.#circuits
+      case 'snapshotChunk':
+      case 'stream':
+        return this.#chunks
+      default:
+        return this.#bulk
+    }
+  }
+
+  get #hasDue(): boolean {
+    if (this.#urgent.length + this.#circuits.length > 0) return true
+    return this.#bulk.length + this.#chunks.length > 0 && !this.#window.isFull
+  }
+
+  #flush(): void {
+    const { clock, clusterId } = this.#options
+    while (!this.#blocked && this.#hasDue) {
+      this.sentMs = clock.nowMs()
+      const waitingBytes = this.#waitingBytes
+      const frames = this.#takeBatch()
+      const echo = this.#echo.after(
+        waitingBytes - this.#waitingBytes,
+        this.#window.pieceBytes,
+        this.sentMs,
+      )
+      if (echo !== null) frames.push(echo)
+      const batch = encodeBatch(clusterId(), frames, this.#channel)
+      this.sentBytes += batch.length
+      this.#blocked = !this.#channel.write(batch)
+    }
+  }
+
+  /** Urgent frames, then at most a piece of the others: the peer reads a batch only when all of it is there. At least one frame. */
+  #takeBatch(): WireFrame[] {
+    const { batchBytesMax } = this.#options
+    const window = this.#window
+    const taken: WireFrame[] = []
+    window.resume(this.sentMs)
+    let urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
+    // Half of a batch remains for this node's own Appends.
+    urgentBytes += this.#take(this.#circuits, taken, batchBytesMax / 2 - urgentBytes)
+    for (const frame of taken) {
+      if (frame.type === 'ping') window.pinged(frame.nonce, this.sentMs)
+      else this.#echo.note(frame, this.sentMs)
+    }
+    if (window.isFull || this.#urgent.length > 0) return taken
+    const pieceBytes = Math.min(window.pieceBytes, batchBytesMax)
+    let bytes = 0
+    for (const lane of [this.#bulk, this.#chunks]) {
+      if (bytes === 0) this.#splitFirst(lane, pieceBytes)
+      bytes += this.#take(lane, taken, Math.min(pieceBytes, batchBytesMax - urgentBytes) - bytes)
+      if (lane.length > 0) break
+    }
+    window.wrote(bytes)
+    if (window.wantsPing) {
+      const nonce = (WINDOW_NONCE | this.#pings++) >>> 0
+      window.pinged(nonce, this.sentMs)
+      taken.push({ type: 'ping', nonce })
+    }
+    return taken
+  }
+
+  /** Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for the window's ping and an echo. */
+  #take(lane: WireFrame[], taken: WireFrame[], bytesMax: number): number {
+    let bytes = 0
+    let count = 0
+    for (; count < lane.length && taken.length < FRAMES_MAX - 2; count++) {
+      const frame = lane[count] as WireFrame
+      const size = frameBytes(frame)
+      if (taken.length > 0 && bytes + size > bytesMax) break
+      taken.push(frame)
+      bytes += size
+    }
+    if (count > 0) lane.splice(0, count)
+    this.#waitingBytes -= bytes + count * WAITING_FRAME_BYTES
+    return bytes
+  }
+
+  /** Cuts a piece off the first frame of the lane, if that is larger. */
+  #splitFirst(lane: WireFrame[], pieceBytes: number): void {
+    const frame = lane[0]
+    if (frame === undefined || !this.maySplit) return
+    const size = frameBytes(frame)
+    // The largest value with its key and headers is a little more than the largest piece, and need not be copied for that.
+    if (size <= pieceBytes * 1.25) return
+    const whole =
+      frame.type === 'part'
+        ? frame
+        : firstPart(this.#options.clusterId(), frame, lane === this.#chunks)
+    const [piece, rest] = splitPart(whole, pieceBytes)
+    lane.splice(0, 1, piece, rest)
+    this.#waitingBytes += frameBytes(piece) + frameBytes(rest) + WAITING_FRAME_BYTES - size
+  }
+}

@@ -1,0 +1,695 @@
+/**
+ * The options of `join`: flags over environment over `--config FILE`, validated once, here, each with the reason for its
+ * default (limits.ts has what no flag sets). What leaves this file is complete and in range, in milliseconds and bytes.
+ * It reads no file, no clock and no environment by itself, and must never print an unmasked topic.
+ */
+
+import { UsageError } from '../base/command-error.ts'
+import { parseDurationMs } from '../base/duration.ts'
+import { parseBytes, parseWholeNumber } from '../base/text/numbers.ts'
+import type { Endpoint } from '../discovery/addresses.ts'
+import { URL_CHARS_MAX } from '../node/raft/configuration.ts'
+import { LIMITS } from './limits.ts'
+
+export { UsageError } from '../base/command-error.ts'
+export { parseBytes } from '../base/text/numbers.ts'
+export { LIMITS } from './limits.ts'
+
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
+export type LogFormat = 'pretty' | 'json'
+
+/** A flag, as `--help` shows it. */
+export interface FlagSpec {
+  /** Without dashes. */
+  readonly flag: string
+  /** What it takes: D is a duration, BYTES a size, N a whole number. Null: a switch. */
+  readonly takes: string | null
+  readonly help: string
+  /** What holds without the flag, as it would be typed; a sentence where it depends on other options. */
+  readonly default?: string
+}
+
+const KIB = 1024
+/** The most that `--max-value` may be. */
+export const VALUE_BYTES_CEILING = 4 * KIB * KIB
+const GIB = 1024 ** 3
+const HOUR_MS = 3_600_000
+
+// --- kinds of options -----------------------------------------------------------------------------------------
+
+/** How the text of an option is read. */
+interface Kind<T> {
+  readonly takes: string | null
+  /** What an error says that it takes. */
+  readonly wanted: string
+  /** Null: the text is refused. */
+  readonly read: (text: string) => NonNullable<T> | null
+  /** The value of an option that is not given and has no default. */
+  readonly absent: T
+}
+
+function within(value: number | null, [min, max]: readonly [number, number]): number | null {
+  return value !== null && value >= min && value <= max ? value : null
+}
+
+function wholeNumber(min: number, max: number): Kind<number> {
+  const read = (text: string) => within(parseWholeNumber(text), [min, max])
+  return { takes: 'N', wanted: `a whole number from ${min} to ${max}`, read, absent: min }
+}
+
+function duration(min: number, max: number): Kind<number> {
+  const wanted = `a duration such as 250ms, 2s or 10m, from ${min} ms to ${max} ms`
+  const read = (text: string) => within(parseDurationMs(text), [min, max])
+  return { takes: 'D', wanted, read, absent: min }
+}
+
+function size(min: number, max: number): Kind<number> {
+  const wanted = `a size in bytes such as 1048576 or 64MiB, from ${min} to ${max}`
+  const read = (text: string) => within(parseBytes(text), [min, max])
+  return { takes: 'BYTES', wanted, read, absent: min }
+}
+
+function choice<T extends string>(first: T, ...others: readonly T[]): Kind<T> {
+  const choices = [first, ...others]
+  const read = (text: string) => choices.find((one) => one === text.trim().toLowerCase()) ?? null
+  return { takes: choices.join('|'), wanted: choices.join(', '), read, absent: first }
+}
+
+function text(takes: string): Kind<string | null> {
+  return { takes, wanted: 'a text', read: (given) => given || null, absent: null }
+}
+
+function list<T>(
+  item: string,
+  wanted: string,
+  read: (text: string) => T | null,
+): Kind<readonly T[]> {
+  const readAll = (given: string): readonly T[] | null => {
+    if (given.trim() === '') return []
+    const items = given.split(',').map((one) => read(one.trim()))
+    return items.includes(null) ? null : (items as T[])
+  }
+  return { takes: `${item},...`, wanted: `a list of ${wanted}`, read: readAll, absent: [] }
+}
+
+function readSwitch(given: string): boolean | null {
+  if (/^(true|1|yes|on)$/i.test(given.trim())) return true
+  return /^(false|0|no|off)$/i.test(given.trim()) ? false : null
+}
+const SWITCH: Kind<boolean> = {
+  takes: null,
+  wanted: 'true or false',
+  read: readSwitch,
+  absent: false,
+}
+/** `--no-lan` turns `lan` off. */
+const SWITCH_OFF: Kind<boolean> = {
+  ...SWITCH,
+  read: (given) => {
+    const isOff = readSwitch(given)
+    return isOff === null ? null : !isOff
+  },
+  absent: true,
+}
+
+// --- the options ----------------------------------------------------------------------------------------------
+
+/** All options of a node but its topic, in the order of `--help`. Each is a flag, an environment variable and a key of the `--config` file. */
+const OPTIONS = {
+  /** Founders needed. 3 is the smallest number that survives the loss of one. */
+  expect: {
+    flag: 'expect',
+    ...wholeNumber(1, 31),
+    help: 'nodes that found the cluster together',
+    default: '3',
+  },
+  /** Node keys (64 hex digits, ascending) of the only allowed founding set; empty: any. */
+  founders: {
+    flag: 'founders',
+    ...list('KEY', 'node keys of 64 hex digits', (key) =>
+      /^[0-9a-f]{64}$/i.test(key) ? key.toLowerCase() : null,
+    ),
+    help: 'only the nodes with these keys may found it',
+  },
+  /** 5 survives two losses; more voters slow every write. */
+  maxVoters: {
+    flag: 'max-voters',
+    ...wholeNumber(1, 31),
+    help: 'most voters; further nodes become stand-bys',
+    default: '5',
+  },
+  /** 10 min: longer than a reboot or an upgrade, shorter than a night. */
+  replaceAfterMs: {
+    flag: 'replace-after',
+    ...duration(1000, 30 * 24 * HOUR_MS),
+    help: 'a stand-by replaces a voter that is out of reach for so long',
+    default: '10m',
+  },
+  /** `auto`: a node that proves the topic enters as a learner. `approve`: an operator adds each member. */
+  admit: {
+    flag: 'admit',
+    ...choice('auto', 'approve'),
+    help: 'approve: an operator admits each new node with `members add`',
+    default: 'auto',
+  },
+  /** Null: the node makes one from the host's name. */
+  name: {
+    flag: 'name',
+    ...text('NAME'),
+    wanted: 'up to 64 printable characters',
+    read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
+    help: "name of this node; without it one from the host's name",
+  },
+  /** Exactly this data directory; null: the first free slot of the topic. */
+  data: {
+    flag: 'data',
+    ...text('DIR'),
+    help: "data directory; without it the topic's first free one on this machine",
+  },
+  /** `explicit.has('listen')` forbids a free port in place of one that is taken. */
+  listen: {
+    flag: 'listen',
+    takes: 'HOST:PORT',
+    wanted: 'HOST:PORT',
+    read: (address: string) => parseHostPort(address, '0.0.0.0'),
+    absent: { host: '0.0.0.0', port: 0 },
+    help: 'the one port for peers and clients; a free port if the default is in use',
+    default: '0.0.0.0:7700',
+  },
+  /** ws:// or wss:// URLs to announce instead of the guessed ones; empty: guess. */
+  advertise: {
+    flag: 'advertise',
+    ...list('URL', 'ws:// or wss:// URLs of at most 512 characters', parseNodeUrl),
+    help: 'ws:// or wss:// addresses of this node for others; without it the node finds them',
+  },
+  tlsCert: { flag: 'tls-cert', ...text('FILE'), help: 'certificate chain, PEM; turns on TLS' },
+  tlsKey: { flag: 'tls-key', ...text('FILE'), help: 'private key of the certificate, PEM' },
+  tlsClientCa: {
+    flag: 'tls-client-ca',
+    ...text('FILE'),
+    help: 'authorities whose client certificates may read and write through the etcd API, PEM',
+  },
+  /** Off: a local shell needs no secret. */
+  requireToken: {
+    flag: 'require-token',
+    ...SWITCH,
+    help: "programs of the node's own user need a token too",
+  },
+  stayLeft: {
+    flag: 'stay-left',
+    ...SWITCH,
+    help: 'after leave, idle and do not exit; later starts under this host name idle too',
+  },
+  /** A phrase could be guessed by anyone who reads the public DHT. */
+  dht: {
+    flag: 'dht',
+    ...choice('private', 'public', 'off'),
+    help: 'which DHT finds other nodes',
+    default: 'public for a generated topic, private for a phrase or with --bootstrap',
+  },
+  bootstrap: {
+    flag: 'bootstrap',
+    ...list('HOST:PORT', 'HOST:PORT', (address) => parseHostPort(address, null)),
+    help: 'nodes of a private DHT',
+  },
+  dhtPort: {
+    flag: 'dht-port',
+    takes: 'PORT',
+    wanted: 'a port from 1 to 65535',
+    read: wholeNumber(1, 65_535).read,
+    absent: null,
+    help: 'UDP port of the DHT; without it a free one',
+  },
+  lan: {
+    flag: 'no-lan',
+    ...SWITCH_OFF,
+    help: 'do not look for nodes by multicast on the local network',
+  },
+  local: { flag: 'no-local', ...SWITCH_OFF, help: 'do not look for nodes on this machine' },
+  punch: {
+    flag: 'no-punch',
+    ...SWITCH_OFF,
+    help: 'no hole punching: nodes and clients cannot reach this node through its firewall or NAT',
+  },
+  peers: {
+    flag: 'peer',
+    ...list('URL', 'ws:// or wss:// URLs', parseNodeUrl),
+    help: 'addresses of nodes to connect to',
+  },
+  relay: {
+    flag: 'no-relay',
+    ...SWITCH_OFF,
+    help: 'do not relay links between other nodes',
+  },
+  relayBytesPerSecond: {
+    flag: 'relay-rate',
+    ...size(128 * KIB, 16 * GIB),
+    help: 'bytes a second that this node relays at most',
+    default: '64MiB',
+  },
+  /** 100 ms: a tenth of the election timeout, so that nine lost heartbeats in a row are needed for a false alarm. */
+  heartbeatMs: {
+    flag: 'heartbeat',
+    ...duration(LIMITS.tickMsMin, 60_000),
+    help: 'time between two heartbeats of the leader',
+    default: '100ms',
+  },
+  /** 1 s: above the pauses of a busy laptop; a crash is noticed by its closed link anyway. */
+  electionMs: {
+    flag: 'election',
+    ...duration(5 * LIMITS.tickMsMin, 600_000),
+    help: 'silence of the leader before an election, at random up to twice this',
+    default: '1s',
+  },
+  snapshotEntries: {
+    flag: 'snapshot-entries',
+    ...wholeNumber(10, 100_000_000),
+    help: 'log entries between two snapshots',
+    default: `${LIMITS.snapshotEntries}`,
+  },
+  /** 1 GiB: a node may hold the state in memory several times while it takes a snapshot. */
+  maxStateBytes: {
+    flag: 'max-state',
+    ...size(64 * KIB, 1024 * GIB),
+    help: 'quota of the state; beyond it writes that would grow it fail',
+    default: '1GiB',
+  },
+  historyBytes: {
+    flag: 'history-size',
+    ...size(64 * KIB, GIB),
+    help: 'the latest changes that the cluster keeps for watches',
+    default: '16MiB',
+  },
+  maxKeyBytes: { flag: 'max-key', ...size(1, 64 * KIB), help: 'largest key', default: '1KiB' },
+  maxValueBytes: {
+    flag: 'max-value',
+    ...size(1, VALUE_BYTES_CEILING),
+    help: 'largest value',
+    default: '1MiB',
+  },
+  maxSteps: {
+    flag: 'max-steps',
+    ...wholeNumber(1, 10_000),
+    help: 'most comparisons and steps of one transaction',
+    default: '128',
+  },
+  maxWatches: {
+    flag: 'max-watches',
+    ...wholeNumber(1, 4000),
+    help: 'most watches of one client at a time',
+    default: '1000',
+  },
+  maxClients: {
+    flag: 'max-clients',
+    ...wholeNumber(1, 1_000_000),
+    help: 'most clients at a time',
+    default: '10000',
+  },
+  machine: {
+    flag: 'machine',
+    ...text('FILE'),
+    help: 'run the state machine that this JavaScript module exports, in place of the key-value store',
+  },
+  machineExec: {
+    flag: 'machine-exec',
+    ...text('CMD'),
+    help: 'run this program as the state machine: it reads and prints lines of JSON',
+  },
+  machineTimeoutMs: {
+    flag: 'machine-timeout',
+    ...duration(100, HOUR_MS),
+    help: 'your own state machine has failed when it takes longer for one request',
+    default: '5s',
+  },
+  functions: {
+    flag: 'functions',
+    takes: '[HOST:PORT]',
+    wanted: 'HOST:PORT, or nothing',
+    read: (given: string) => readSwitch(given) ?? parseHostPort(given, '0.0.0.0'),
+    absent: null,
+    help: "run the deployed functions, and serve them here, or at the node's host and port 7790",
+  },
+  functionsTrustProxy: {
+    flag: 'functions-trust-proxy',
+    ...list('NET', 'IP addresses or networks', (network) => network || null),
+    help: "believe these proxies' X-Forwarded-For and X-Forwarded-Proto in requests to functions",
+  },
+  /** A process takes about 50 MB, and starts in about 0.1 s. */
+  functionsIdleMs: {
+    flag: 'functions-idle',
+    ...duration(0, 24 * HOUR_MS),
+    help: "stop a function's process after this time without work; 0: never",
+    default: '30s',
+  },
+  functionsUnconfined: {
+    flag: 'functions-unconfined',
+    ...SWITCH,
+    help: 'run functions on Bun, where they can read and write files and start processes',
+  },
+  topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
+  /** For nodes that share a disk. */
+  defaultTopicFile: {
+    flag: 'default-topic-file',
+    ...text('FILE'),
+    help: 'used when no topic is given; if FILE is missing, it is made with a random topic',
+  },
+  /** Off: a phrase can be guessed, so a node with one refuses an address that the internet may reach. */
+  allowPhrase: {
+    flag: 'allow-phrase',
+    ...SWITCH,
+    help: 'accept a topic that can be guessed at an address that the internet may reach',
+  },
+  logFormat: {
+    flag: 'log',
+    ...choice<LogFormat>('pretty', 'json'),
+    help: 'format of the log on stderr',
+    default: 'a few sentences on a terminal, else json',
+  },
+  logLevel: {
+    flag: 'log-level',
+    ...choice<LogLevel>('debug', 'info', 'warn', 'error'),
+    takes: 'LEVEL',
+    help: 'least level that is logged: debug, info, warn or error',
+    default: 'info',
+  },
+  /** Attach the shell to this terminal. */
+  repl: { flag: 'repl', ...SWITCH, help: 'open the shell on this terminal' },
+} as const satisfies Readonly<Record<string, FlagSpec & Kind<unknown>>>
+
+type Options = typeof OPTIONS
+type OptionValues = {
+  readonly [Name in keyof Options]:
+    | NonNullable<ReturnType<Options[Name]['read']>>
+    | Options[Name]['absent']
+}
+
+/** All options of a node. Durations are in milliseconds, sizes in bytes. */
+export interface NodeOptions extends OptionValues {
+  /** Topic, phrase or invite as given; parseTopic and deriveTopic take it apart. A secret: never logged. */
+  readonly topic: string
+  /** Flag names without dashes (`listen`, `no-lan`) that were given by flag, environment or file. */
+  readonly explicit: ReadonlySet<string>
+}
+
+export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>])[] =
+  Object.entries(OPTIONS) as [keyof Options, FlagSpec & Kind<unknown>][]
+
+export const JOIN_FLAGS: readonly FlagSpec[] = Object.values(OPTIONS)
+const FLAG_NAMES = JOIN_FLAGS.map(({ flag }) => [flag])
+
+/** Other files count UTF-16 units, the pattern counts code points. Many scripts need marks and joiners within a word. */
+function isNodeName(name: string): boolean {
+  const isPrintable =
+    /^[\p{L}\p{N}\p{P}\p{S}](?:(?:[\p{L}\p{M}\p{N}\p{P}\p{S} ]|\u200c|\u200d){0,62}[\p{L}\p{M}\p{N}\p{P}\p{S}])?$/u
+  return name.length <= 64 && isPrintable.test(name)
+}
+
+// --- gathering: flag over environment over file ---------------------------------------------------------------
+
+/** One option as it was written. `origin` names it in errors: `--expect`, `RAFT_P2P_EXPECT`, `"expect" in FILE`. */
+interface Given {
+  readonly text: string
+  readonly origin: string
+}
+
+/** The options that were given, by flag name. */
+export type GivenOptions = ReadonlyMap<string, Given>
+
+/** The file of `--config FILE`, already parsed. */
+export interface ConfigFile {
+  readonly path: string
+  readonly json: unknown
+}
+
+interface OptionSources {
+  /** By flag name without dashes; a switch is `true`, a list may be an array. Undefined and null: not given. */
+  readonly flags: Readonly<Record<string, unknown>>
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly file?: ConfigFile | null
+}
+
+export function envNameOf(flag: string): string {
+  return `RAFT_P2P_${flag.toUpperCase().replaceAll('-', '_')}`
+}
+
+/** An empty environment variable counts as not set: that is how compose files leave one out. Throws UsageError. */
+export function gatherOptions(sources: OptionSources): GivenOptions {
+  const given = new Map<string, Given>()
+  for (const [flag, value] of Object.entries(fileEntries(sources.file ?? null))) {
+    const origin = `"${flag}" in ${sources.file?.path}`
+    if (!JOIN_FLAGS.some((spec) => spec.flag === flag)) {
+      throw new UsageError(`${origin} is no option of join${suggestion(flag, FLAG_NAMES)}`)
+    }
+    put(given, flag, value, origin)
+  }
+  for (const { flag } of JOIN_FLAGS) {
+    const name = envNameOf(flag)
+    if (sources.env[name]) put(given, flag, sources.env[name], name)
+    put(given, flag, sources.flags[flag], `--${flag}`)
+  }
+  return given
+}
+
+/** What only the command line reads. */
+const COMMAND_LINE_ONLY = [
+  'machine',
+  'machineExec',
+  'machineTimeoutMs',
+  'functions',
+  'functionsTrustProxy',
+  'functionsIdleMs',
+  'functionsUnconfined',
+  'topicFile',
+  'defaultTopicFile',
+  'repl',
+  'stayLeft',
+] as const
+
+export const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new Map(
+  SPECS.filter(([name]) => !COMMAND_LINE_ONLY.some((one) => one === name)),
+)
+
+/** The options of a program that embeds a node: each by its name, as a value or as the text that its flag takes. */
+export type ProgramOptions = {
+  readonly [Name in Exclude<keyof OptionValues, (typeof COMMAND_LINE_ONLY)[number]>]?:
+    | OptionValues[Name]
+    | (OptionValues[Name] extends boolean ? never : string)
+    | undefined
+}
+
+/** The same for the options of a program, over those of the environment. Throws UsageError. */
+export function gatherProgramOptions(
+  options: ProgramOptions,
+  env: OptionSources['env'],
+): GivenOptions {
+  const given = new Map(gatherOptions({ flags: {}, env }))
+  for (const [name, value] of Object.entries(options)) {
+    const spec = PROGRAM_SPECS.get(name)
+    if (spec === undefined) {
+      const known = [...PROGRAM_SPECS].map(([option, { flag }]) => [option, flag])
+      throw new UsageError(`"${name}" is no option of a node${suggestion(name, known)}`)
+    }
+    put(given, spec.flag, asFlag(name, spec.flag, value), `"${name}"`)
+  }
+  return given
+}
+
+/** `lan: false` is `--no-lan`. */
+function asFlag(name: string, flag: string, value: unknown): unknown {
+  if (!flag.startsWith('no-') || value === undefined) return printable(flag, value)
+  if (typeof value === 'boolean') return !value
+  throw new UsageError(`"${name}" takes true or false, not ${JSON.stringify(value)}`)
+}
+
+function put(given: Map<string, Given>, flag: string, value: unknown, origin: string): void {
+  if (value === undefined || value === null) return
+  const isText = (item: unknown): boolean => ['string', 'number', 'boolean'].includes(typeof item)
+  const texts = Array.isArray(value) ? value : [value]
+  if (!texts.every(isText)) throw new UsageError(`${origin} must be a text, a number or a list`)
+  const takes = JOIN_FLAGS.find((spec) => spec.flag === flag)?.takes ?? ''
+  // As a text, `false` or two paths would name a file of their own.
+  if (/^(FILE|DIR)$/.test(takes) && (texts.length > 1 || typeof value === 'boolean')) {
+    throw new UsageError(`${origin} takes one path`)
+  }
+  given.set(flag, { text: texts.join(','), origin })
+}
+
+function fileEntries(file: ConfigFile | null): Record<string, unknown> {
+  if (file === null) return {}
+  const parsed = file.json
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
+    throw new UsageError(`--config ${file.path} must hold one JSON object with flag names as keys`)
+  }
+  return parsed as Record<string, unknown>
+}
+
+/** `known`: each name to show, with other spellings of it. */
+function suggestion(word: string, known: readonly (readonly string[])[]): string {
+  const plain = (name: string): string => name.replaceAll(/[-_]/g, '').toLowerCase()
+  const near = known.find((names) => names.some((name) => plain(name) === plain(word)))
+  return near === undefined ? '' : `; did you mean "${near[0]}"?`
+}
+
+// --- reading one value ----------------------------------------------------------------------------------------
+
+/** `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`; the missing host is `anyHost`. Null when malformed. */
+export function parseHostPort(text: string, anyHost: string | null): Endpoint | null {
+  const match = /^(?:(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]*)):)?(\d{1,5})$/.exec(text.trim())
+  if (match === null) return null
+  const host = match[1] ?? (match[2] || anyHost)
+  const port = Number(match[3])
+  return host === null || host === undefined || port > 65_535 ? null : { host, port }
+}
+
+/**
+ * The normalised ws:// or wss:// address, http(s) accepted, without a trailing slash. Null when malformed, or longer than what
+ * peers take.
+ */
+export function parseNodeUrl(text: string): string | null {
+  const trimmed = text.trim()
+  if (trimmed.length > URL_CHARS_MAX) return null
+  const full = /^[a-z]+:\/\//i.test(trimmed) ? trimmed : `ws://${trimmed}`
+  if (!URL.canParse(full)) return null
+  const url = new URL(full)
+  const scheme = { 'ws:': 'ws:', 'http:': 'ws:', 'wss:': 'wss:', 'https:': 'wss:' }[url.protocol]
+  const extras = url.username + url.password + url.search + url.hash
+  if (scheme === undefined || url.hostname === '' || url.port === '0' || extras !== '') return null
+  const normal = `${scheme}//${url.host}${url.pathname.replace(/\/+$/, '')}`
+  return normal.length > URL_CHARS_MAX ? null : normal
+}
+
+/** The same for what others name. A hint may come from a stranger: nothing is guessed from it. */
+export function parsePeerUrl(text: string): string | null {
+  return /^wss?:\/\//i.test(text) ? parseNodeUrl(text) : null
+}
+
+// --- the result -----------------------------------------------------------------------------------------------
+
+/** What the defaults depend on. */
+interface Surroundings {
+  readonly topic: string
+  /** True for a phrase: parseTopic(topic).isPhrase. */
+  readonly isPhrase: boolean
+  /** Whether the log goes to a terminal. */
+  readonly isTty: boolean
+}
+
+/** Throws UsageError, naming the flag, the variable or the key of the file that is wrong. */
+export function resolveOptions(given: GivenOptions, around: Surroundings): NodeOptions {
+  const read = Object.fromEntries(
+    SPECS.map(([name, spec]) => [name, readOption(spec, given.get(spec.flag))]),
+  ) as unknown as OptionValues
+  const { founders, bootstrap } = read
+  const expect = given.has('expect') ? read.expect : founders.length || read.expect
+  const isPrivate = around.isPhrase || bootstrap.length > 0
+  const options: NodeOptions = {
+    ...read,
+    topic: around.topic,
+    expect,
+    founders: [...new Set(founders)].sort(),
+    maxVoters: given.has('max-voters') ? read.maxVoters : Math.max(read.maxVoters, expect),
+    dht: given.has('dht') ? read.dht : isPrivate ? 'private' : 'public',
+    logFormat: given.has('log') ? read.logFormat : around.isTty ? 'pretty' : 'json',
+    explicit: new Set(given.keys()),
+  }
+  checkTogether(options, (flag) => given.get(flag)?.origin ?? `--${flag}`)
+  return options
+}
+
+function readOption(spec: FlagSpec & Kind<unknown>, given: Given | undefined): unknown {
+  const value = spec.read(given?.text ?? spec.default ?? '')
+  if (given === undefined) return value ?? spec.absent
+  if (value !== null) return value
+  throw new UsageError(`${given.origin} takes ${spec.wanted}, not ${JSON.stringify(given.text)}`)
+}
+
+/** Refuses options that are in range but contradict each other. */
+function checkTogether(options: NodeOptions, called: (flag: string) => string): void {
+  const { founders, expect, electionMs, heartbeatMs } = options
+  if (founders.length > 0 && founders.length !== expect) {
+    throw new UsageError(
+      `${called('founders')} names ${founders.length} nodes, but ${called('expect')} is ${expect}`,
+    )
+  }
+  if (options.maxVoters < expect) {
+    throw new UsageError(
+      `${called('max-voters')} ${options.maxVoters} is less than the ${expect} founders, who all vote`,
+    )
+  }
+  if (electionMs < 3 * heartbeatMs) {
+    throw new UsageError(
+      `${called('election')} (${electionMs} ms) must be at least three heartbeats of ${heartbeatMs} ms, ` +
+        'or one lost packet starts an election',
+    )
+  }
+  if (options.tlsClientCa !== null && options.tlsCert === null) {
+    throw new UsageError('--tls-client-ca needs --tls-cert and --tls-key')
+  }
+  if ((options.tlsCert === null) !== (options.tlsKey === null)) {
+    throw new UsageError('--tls-cert and --tls-key are given together or not at all')
+  }
+  if (options.bootstrap.length > 0 && options.dht !== 'private') {
+    throw new UsageError(
+      `${called('bootstrap')} names the nodes of a private DHT, but ${called('dht')} is ${options.dht}`,
+    )
+  }
+}
+
+/** The core's clock for a given heartbeat. */
+export function tickMsFor(heartbeatMs: number): number {
+  return Math.min(LIMITS.tickMsMax, Math.max(LIMITS.tickMsMin, heartbeatMs))
+}
+
+/** These flags only set the values at founding. Afterwards the replicated settings count. */
+export const REPLICATED_SETTINGS = [
+  'expect',
+  'maxVoters',
+  'replaceAfterMs',
+  'admit',
+  'heartbeatMs',
+  'electionMs',
+  'maxStateBytes',
+  'historyBytes',
+] as const
+export type SettingName = (typeof REPLICATED_SETTINGS)[number]
+
+export function flagOf(name: SettingName): string {
+  return OPTIONS[name].flag
+}
+
+/** The settings that a founder writes into the founding entry. From then on every leader uses them instead of its own flags. */
+export function seedSettings(options: NodeOptions): Pick<NodeOptions, SettingName> {
+  const settings = REPLICATED_SETTINGS.map((name) => [name, options[name]])
+  return Object.fromEntries(settings) as Pick<NodeOptions, SettingName>
+}
+
+/** One warning for each flag that differs from the cluster's settings, which win. */
+export function overruledFlags(
+  options: NodeOptions,
+  settings: Readonly<Record<string, unknown>>,
+): string[] {
+  return REPLICATED_SETTINGS.flatMap((name) => {
+    const flag = flagOf(name)
+    const [mine, theirs] = [options[name], settings[name]]
+    if (!options.explicit.has(flag) || theirs === undefined || theirs === mine) return []
+    return [`--${flag} ${mine} is ignored: the cluster has it at ${theirs}; see: raft-p2p config`]
+  })
+}
+
+/** What `--print-config` shows: every option by its flag's name, the topic masked. */
+export function printableConfig(
+  options: NodeOptions,
+  maskedTopic: string,
+): Record<string, unknown> {
+  const shown = SPECS.map(([name, { flag }]) => [flag, printable(flag, options[name])])
+  return { topic: maskedTopic, ...Object.fromEntries(shown) }
+}
+
+function printable(flag: string, value: unknown): unknown {
+  if (flag.startsWith('no-')) return value === false
+  if (Array.isArray(value)) return value.map((one) => printable(flag, one))
+  if (typeof value !== 'object' || value === null) return value
+  const { host, port } = value as Endpoint
+  if (typeof host !== 'string') return value
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}

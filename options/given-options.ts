@@ -1,0 +1,35 @@
+/** What the options of a node need from this machine: the config file, and the paths as they are here. */
+import { existsSync } from 'node:fs'
+import { UsageError } from '../base/command-error.ts'
+import { expandHome, INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
+import { type ConfigFile, type GivenOptions, JOIN_FLAGS } from './config.ts'
+
+const PATH_FLAGS = JOIN_FLAGS.filter(({ takes }) => takes === 'FILE' || takes === 'DIR')
+
+/** Throws CommandError. */
+export async function loadConfigFile(path: string): Promise<ConfigFile> {
+  const { parseJsonText } = await import('../base/text/json-text.ts')
+  try {
+    const text = readTextFile(path, INPUT_BYTES_MAX.config)
+    return { path, json: parseJsonText(text, `--config ${path}`) }
+  } catch (error) {
+    throw isMissing(error) ? new UsageError(`--config ${path}: there is no such file`) : error
+  }
+}
+
+export function withLocalPaths(given: GivenOptions): GivenOptions {
+  const all = new Map(given)
+  for (const { flag } of PATH_FLAGS) {
+    const one = given.get(flag)
+    if (one === undefined) continue
+    const path = expandHome(one.text)
+    all.set(flag, { ...one, text: flag === 'data' ? existingSpelling(path) : path })
+  }
+  return all
+}
+
+/** Version 0.1.0 read each letter of a Windows-1252 config file that is not ASCII as U+FFFD, and made its data directory there. */
+function existingSpelling(path: string): string {
+  const garbled = path.replaceAll(/\P{ASCII}/gu, '\ufffd')
+  return garbled !== path && !existsSync(path) && existsSync(garbled) ? garbled : path
+}

@@ -1,0 +1,32 @@
+/**
+ * Refuses to run a node whose topic is a phrase where the internet may reach it: an attacker that guesses the phrase becomes a member. It
+ * checks the node's own addresses. It does not know what a router forwards to them.
+ */
+import { LOOPBACK, urlOf } from '../discovery/addresses.ts'
+import { internetHosts } from '../discovery/internet-hosts.ts'
+import { type NodeOptions, UsageError } from './config.ts'
+
+/** Throws UsageError. */
+export function refuseGuessable(
+  options: Pick<NodeOptions, 'listen' | 'advertise' | 'allowPhrase'>,
+): void {
+  if (options.allowPhrase) return
+  const hosts = internetHosts({ host: options.listen.host, advertise: options.advertise })
+  if (hosts.length === 0) return
+  throw new UsageError(
+    `This topic is a phrase, which can be guessed, and the internet may reach this node at ${hosts.join(', ')}. ` +
+      'Make a random topic with: raft-p2p topic, or name another address with --listen. --allow-phrase starts it as it is.',
+  )
+}
+
+/** A punch lets in whoever reaches the DHT, whatever the node's own addresses are. Null: a phrase may punch. */
+export function whyPhraseMayNotPunch(
+  options: Pick<NodeOptions, 'dht' | 'bootstrap' | 'allowPhrase'>,
+): string | null {
+  const advertise = options.bootstrap.map((node) => urlOf(node))
+  const isOnInternet =
+    options.dht === 'public' || internetHosts({ host: LOOPBACK, advertise }).length > 0
+  return isOnInternet && !options.allowPhrase
+    ? 'no hole punching: the topic is a phrase, which can be guessed, and the DHT is on the internet. Make a random topic with: raft-p2p topic, or give --allow-phrase'
+    : null
+}

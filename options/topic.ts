@@ -1,0 +1,76 @@
+/**
+ * The grammar of a topic, and the keys that are derived from it (docs/internals/topic.md). The topic is a capability: a machine that
+ * knows it can become a member. This file must never log, store or return it except as given, and touches neither disk nor network:
+ * the cache of stretched phrases is handed in.
+ */
+
+import { createHmac } from 'node:crypto'
+import b4a from 'b4a'
+import type { ClientRole } from '../protocol/secure/client-hello.ts'
+import {
+  deriveKey,
+  linkCapabilityOf,
+  parseTopic,
+  rootKeyOf,
+  type StretchCache,
+  TOPIC_PREFIX,
+} from '../protocol/secure/topic.ts'
+
+export {
+  type ParsedTopic,
+  parseTopic,
+  randomTopic,
+  type StretchCache,
+  TopicError,
+} from '../protocol/secure/topic.ts'
+
+/** The epoch of a new cluster's tokens. */
+export const TOKEN_EPOCH_FIRST = 0
+
+export interface DerivedTopic {
+  /** 32 bytes, all that a DHT or a neighbour on the LAN ever sees. */
+  readonly discoveryKey: Uint8Array
+  /** 32 bytes: the key both ends of a link prove to know, bound to its handshake. */
+  readonly linkCapability: Uint8Array
+  readonly isPhrase: boolean
+  /** For logs and `status`: enough to recognise a topic that one knows, and useless to guess it. */
+  readonly masked: string
+  /** The client token of a role, base64url. From epoch 1 on it also depends on the secret of the cluster. */
+  tokens(role: ClientRole, epoch: number, secret?: string | null): string
+}
+
+/** The topic together with the cluster id. A node that joins with it never founds another cluster. */
+export function inviteOf(
+  topic: string,
+  clusterId: string,
+  invitation: string | null = null,
+): string {
+  const invite = `${parseTopic(topic).text}.${clusterId}`
+  return invitation === null ? invite : `${invite}.i${invitation}`
+}
+
+/** Takes about 0.4 s for a phrase that is not in the cache. Throws TopicError. */
+export async function deriveTopic(
+  topic: string,
+  options: { cache?: StretchCache | null } = {},
+): Promise<DerivedTopic> {
+  const { text, isPhrase } = parseTopic(topic)
+  const root = await rootKeyOf({ text, isPhrase }, options.cache ?? null)
+  const discoveryKey = deriveKey(root, 'discovery')
+  return {
+    discoveryKey,
+    linkCapability: linkCapabilityOf(root),
+    isPhrase,
+    masked: isPhrase
+      ? `phrase-${b4a.toString(discoveryKey, 'hex').slice(0, 8)}`
+      : `${text.slice(0, TOPIC_PREFIX.length + 4)}...`,
+    tokens: (role, epoch, secret = null) => {
+      const key = deriveKey(root, `token/${role}/${epoch}`)
+      return toBase64Url(secret === null ? key : createHmac('sha256', key).update(secret).digest())
+    },
+  }
+}
+
+function toBase64Url(bytes: Uint8Array): string {
+  return b4a.toString(bytes, 'base64').replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
+}

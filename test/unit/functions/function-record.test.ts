@@ -1,0 +1,89 @@
+/** Only what an administrator has signed for a name is run under that name. */
+import fc from 'fast-check'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { decrypt, encrypt } from '../../../functions/store/cipher.ts'
+import {
+  type FunctionRecord,
+  NO_BINDINGS,
+  nameIn,
+  openRecord,
+  sealRecord,
+} from '../../../functions/store/record.ts'
+
+const TOKEN = 'the admin token'
+const record = {
+  name: 'hello',
+  version: 3,
+  codeOf: 3,
+  code: 'export default {}\n',
+  bundle: null,
+  bindings: NO_BINDINGS,
+  crons: [],
+  port: null,
+  hosts: [],
+  watch: 'a/',
+  settings: { COLOUR: 'green' },
+  secrets: { PASSWORD: 'open sesame' },
+  deployedAt: '2026-12-22T00:00:00.000Z',
+}
+
+const records = suite('records of functions')
+
+records('one that was signed comes back, for its own name and token only', () => {
+  const sealed = sealRecord(record, TOKEN)
+  assert.equal(openRecord('hello', sealed, TOKEN), record)
+  assert.is(openRecord('other', sealed, TOKEN), null)
+  assert.is(openRecord('hello', sealed, 'another token'), null)
+})
+
+records('a host of 0.1.0 sees a schedule only if it would run the version correctly', () => {
+  const [daily, hourly] = ['0 3 * * *', '0 * * * *'].map((text) => ({ text, expression: text }))
+  const bundle = { hash: 'ab', sizeBytes: 1 }
+  const cases = [
+    [{ crons: [daily] }, '0 3 * * *'],
+    [{ crons: [daily, hourly] }, null],
+    [{ crons: [daily], bundle }, null],
+  ] as const
+  for (const [more, cron] of cases) {
+    const sealed = sealRecord({ ...record, ...more } as FunctionRecord, TOKEN)
+    const stored = JSON.parse(sealed.slice(sealed.indexOf('\n')))
+    assert.equal([stored.cron, stored.code === record.code], [cron, cron !== null])
+    assert.equal(openRecord('hello', sealed, TOKEN), { ...record, ...more })
+  }
+})
+
+records('no changed byte and no other text is accepted', () => {
+  const sealed = sealRecord(record, TOKEN)
+  const place = fc.nat({ max: sealed.length - 1 })
+  fc.assert(
+    fc.property(place, fc.string({ minLength: 1, maxLength: 1 }), (at, char) => {
+      fc.pre(sealed[at] !== char)
+      const changed = sealed.slice(0, at) + char + sealed.slice(at + 1)
+      assert.is(openRecord('hello', changed, TOKEN), null)
+    }),
+  )
+  fc.assert(fc.property(fc.string(), (text) => openRecord('hello', text, TOKEN) === null))
+})
+
+records('a key names a function only as a whole', () => {
+  assert.is(nameIn('functions/hello'), 'hello')
+  for (const key of ['hello', 'functions/', 'functions/a/versions/1', 'functions/../x']) {
+    assert.is(nameIn(key), null, key)
+  }
+})
+
+records('a secret shows neither itself, nor its length, nor that it is the same as before', () => {
+  assert.not.match(sealRecord(record, TOKEN), 'sesame')
+  const hidden = encrypt('open sesame', 'here', TOKEN)
+  assert.not.ok(Buffer.from(hidden, 'base64').includes('sesame'))
+  assert.is.not(encrypt('open sesame', 'here', TOKEN), hidden)
+  assert.is(encrypt('x', 'here', TOKEN).length, hidden.length)
+  assert.is(decrypt(hidden, 'here', TOKEN), 'open sesame')
+  assert.is(decrypt(hidden, 'there', TOKEN), undefined)
+  assert.is(decrypt(hidden, 'here', 'the write token'), undefined)
+  const texts = fc.base64String({ maxLength: 400, size: 'max' })
+  fc.assert(fc.property(texts, (text) => decrypt(text, 'here', TOKEN) === undefined))
+})
+
+records.run()

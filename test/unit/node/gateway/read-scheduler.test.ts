@@ -1,0 +1,122 @@
+/** When reads may run: a budget for each turn, room for each client and for all, and turns that are fair. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Call } from '../../../../node/gateway/requests/call.ts'
+import { type Reader, ReadTurns } from '../../../../node/gateway/requests/read-scheduler.ts'
+
+const LIMITS = {
+  turnBytesMax: 10_000,
+  turnMsMax: 5,
+  readerBytesMax: 4000,
+  unreadBytesMax: 20_000,
+  waitingBytesMax: 100_000,
+  stuckMsMax: 20,
+}
+
+const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+
+/** Clients whose every answer has 3,000 bytes, and that take them only when they are told to. */
+class Lab {
+  nowMs = 0
+  readonly turns = new ReadTurns(LIMITS, () => this.nowMs)
+  readonly served: string[] = []
+  readonly cutOff: string[] = []
+
+  open(name: string): { readonly reader: Reader; readonly ask: (count: number) => boolean[] } {
+    const reader: Reader = this.turns.open(() => {
+      this.cutOff.push(name)
+      reader.end()
+    })
+    const run = (): number => {
+      this.served.push(name)
+      reader.sent(3000)
+      return 3000
+    }
+    const ask = (count: number) => Array.from({ length: count }, () => reader.ask(0, run))
+    return { reader, ask }
+  }
+}
+
+const turns = suite('read turns')
+
+turns('one turn makes only so many bytes of answers, and clients take turns', async () => {
+  const lab = new Lab()
+  const [a, b, c] = [lab.open('a'), lab.open('b'), lab.open('c')]
+  a.ask(1)
+  for (const one of [a, b, c]) one.ask(2)
+  assert.is(lab.served.length, 3)
+  await nextTurn()
+  assert.is(lab.served.length, 6)
+  for (const name of ['a', 'b', 'c']) assert.ok(lab.served.filter((one) => one === name).length > 0)
+})
+
+turns('a client that takes nothing gets no more, until it does', async () => {
+  const lab = new Lab()
+  const { reader, ask } = lab.open('a')
+  ask(10)
+  for (let i = 0; i < 5; i++) await nextTurn()
+  assert.is(lab.served.length, 2)
+  reader.taken(6000)
+  await nextTurn()
+  assert.is(lab.served.length, 4)
+  reader.end()
+  for (let i = 0; i < 5; i++) await nextTurn()
+  assert.is(lab.served.length, 4, 'who is gone is not answered')
+  assert.is(lab.turns.unreadBytes, 0)
+})
+
+turns('when all room is taken, those who take nothing are cut off, and others go on', async () => {
+  const lab = new Lab()
+  for (let i = 0; i < 10; i++) lab.open(`stuck ${i}`).ask(5)
+  for (let i = 0; i < 20; i++) await nextTurn()
+  assert.ok(lab.turns.unreadBytes < LIMITS.unreadBytesMax + 3000)
+  const good = lab.open('good')
+  good.ask(1)
+  await nextTurn()
+  assert.not.ok(lab.served.includes('good'))
+  lab.nowMs = 1000
+  const endMs = Date.now() + 10_000
+  while (!lab.served.includes('good') && Date.now() < endMs) {
+    await new Promise((resolve) => setTimeout(resolve, 5))
+    lab.nowMs += 5
+  }
+  assert.ok(lab.served.includes('good'))
+  assert.not.ok(lab.cutOff.includes('good'))
+  assert.ok(lab.cutOff.length > 0)
+})
+
+turns('reads that wait have a limit, and a client that asks for little is not refused', () => {
+  const lab = new Lab()
+  const [greedy, modest] = [lab.open('greedy'), lab.open('modest')]
+  const taken = greedy.ask(300).filter(Boolean).length
+  assert.ok(taken > 50 && taken < 110, `${taken} were taken`)
+  assert.equal(modest.ask(5), [true, true, true, true, true])
+})
+
+turns('a call gets its answer wherever the time of the turn runs out', async () => {
+  // Each look at the clock takes 1 ms, so the limits put the turn's end between any two looks.
+  for (let turnMsMax = 1; turnMsMax <= 6; turnMsMax++) {
+    let nowMs = 0
+    const reads = new ReadTurns({ ...LIMITS, turnMsMax }, () => nowMs++)
+    const answers = [1, 2, 3, 4, 5, 6].map((answer) =>
+      new Call(reads, { cutOff() {} }).whenRoom(
+        'read',
+        () => answer,
+        () => 1,
+      ),
+    )
+    assert.equal(await Promise.all(answers), [1, 2, 3, 4, 5, 6])
+  }
+})
+
+turns('a read that throws does not keep its turn from ending', async () => {
+  const lab = new Lab()
+  const call = new Call(lab.turns, { cutOff() {} })
+  const read = () => JSON.parse('{')
+  assert.throws(() => call.whenRoom('read', read, () => 1), /JSON/)
+  await nextTurn()
+  lab.nowMs += 100
+  assert.is(call.reader.isFree, true)
+})
+
+turns.run()

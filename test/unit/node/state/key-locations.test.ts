@@ -1,0 +1,33 @@
+/** The table of hints: a key that it forgets costs time and nothing else, so only this test notices. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { hashBytes, hashViewed, viewOf } from '../../../../node/state/hash.ts'
+import { KeyPlaces } from '../../../../node/state/kv/key-locations.ts'
+
+function hashOf(number: number): number {
+  const key = new TextEncoder().encode(`key ${number}`)
+  return hashBytes(key, 0, key.length).a
+}
+
+test('nearly all keys keep their newest place while the table grows', () => {
+  const places = new KeyPlaces()
+  const newest = new Map<number, number>()
+  for (let count = 1; count <= 9000; count++) {
+    for (const hash of [hashOf(count), hashOf(Math.ceil(count / 2))]) {
+      places.note(hash, count, count)
+      newest.set(hash, count)
+    }
+  }
+  const known = [...newest].filter(([hash, place]) => places.get(hash) === place)
+  assert.ok(known.length > 0.98 * newest.size, `${known.length} of ${newest.size}`)
+  assert.is(places.get(hashOf(0)), 0)
+})
+
+test('bytes have the same hash through a view', () => {
+  const bytes = Uint8Array.from({ length: 50 }, (_, at) => 37 * at + 200).subarray(3)
+  for (let to = 2; to <= bytes.length; to++) {
+    assert.equal(hashViewed(viewOf(bytes), 2, to), hashBytes(bytes, 2, to))
+  }
+})
+
+test.run()

@@ -94,7 +94,7 @@ function addFlag(command: Command, flag: string, help: string): void {
 
 async function perform(spec: CommandSpec, command: Command): Promise<number> {
   const invocation = await invocationOf(spec, command, io)
-  const run = await spec.load()
+  const run = await spec.load(COMMANDS)
   if (!('context NAME' in spec.flags)) return run(invocation)
   const { withContext } = await import('../locate/saved-contexts.ts')
   return run(withContext(invocation))

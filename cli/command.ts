@@ -4,10 +4,11 @@
  */
 
 import { EXIT, failureOf, failureText } from '../base/command-error.ts'
+import { harmless } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
-import { harmless } from './output/words.ts'
 
 export { CommandError, EXIT, failureOf, UsageError } from '../base/command-error.ts'
+export { textFlag, warn } from '../locate/wanted.ts'
 export { dataFlag } from '../options/data-flag.ts'
 
 export type ExitCode = number
@@ -57,19 +58,8 @@ export function report(
   return EXIT.ok
 }
 
-/** The command goes on. */
-export function warn({ stderr }: Partial<Pick<Io, 'stderr'>>, text: string): void {
-  stderr?.write(`raft-p2p: warning: ${harmless(text)}\n`)
-}
-
 export function printJson(io: Io, value: unknown): void {
   io.stdout.write(`${JSON.stringify(value)}\n`)
-}
-
-/** A flag that takes a text, or null when it was not given. */
-export function textFlag({ flags }: Pick<Invocation, 'flags'>, flag: string): string | null {
-  const value = flags[flag]
-  return typeof value === 'string' ? value : null
 }
 
 export function switchFlag(invocation: Invocation, flag: string): boolean {

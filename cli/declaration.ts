@@ -19,7 +19,8 @@ export interface CommandSpec {
   /** Lines below the flags. */
   readonly notes?: readonly string[]
   readonly flags: Flags
-  readonly load: () => Promise<Run>
+  /** `commands` is the whole table, for a command that describes the others. */
+  readonly load: (commands: readonly CommandSpec[]) => Promise<Run>
   /** The operations and queries that users reach through it. A test demands a command for each. */
   readonly operations?: readonly (OperationType | QueryType)[]
   /** Absent: the shell does not have the command. */

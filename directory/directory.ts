@@ -7,17 +7,17 @@ import { join, resolve } from 'node:path'
 import { isDraftName } from '../base/files/atomic-file.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
+import type { Disk, HostDisk } from './disk.ts'
 import {
   IDENTITY_FILE,
   LOG_FOLDER,
   RESEEDED_FOLDER,
   RESEEDING_FOLDER,
-  readIdentity,
-} from '../node/storage/identity.ts'
-import { SNAPSHOT_FOLDER } from '../node/storage/snapshots/snapshot-folder.ts'
-import { StorageError } from '../node/storage/storage.ts'
-import type { Disk, HostDisk } from './disk.ts'
+  SNAPSHOT_FOLDER,
+} from './file-names.ts'
+import { membershipIn } from './identity-file.ts'
 import { acquireLock, type DirectoryLock, isLocked } from './lock.ts'
+import { StorageError } from './storage-error.ts'
 
 /** In a slot's directory: its node has left the cluster for good. */
 const LEFT_FILE = 'left'
@@ -212,14 +212,7 @@ export function markLeft(disk: HostDisk, directory: string): void {
 /** Whether the node has left its cluster. Also true when the process was killed before it could write the mark. */
 export function hasLeft(disk: HostDisk, directory: string): boolean {
   if (disk.stat(`${directory}/${LEFT_FILE}`) !== null) return true
-  try {
-    const identity = readIdentity(disk, directory)
-    return identity?.removed === true && identity.leaving
-  } catch (failure) {
-    // The start of the node reports a damaged identity.
-    if (failure instanceof StorageError) return false
-    throw failure
-  }
+  return membershipIn(disk, directory) === 'left'
 }
 
 /** Whether the directory holds anything of a node: identity, mark of leaving, an unfinished `recover`, or log segments. */

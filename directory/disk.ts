@@ -4,7 +4,7 @@
  * only: `disk-full` when there was no room (ENOSPC, EDQUOT) while writing, `io` for everything else. No room that shows
  * only in an fsync of its own is `io`: what the earlier writes became is unknown then.
  */
-import type { StorageError } from '../node/storage/storage.ts'
+import type { StorageError } from './storage-error.ts'
 
 export interface FileStat {
   readonly kind: 'file' | 'directory' | 'other'

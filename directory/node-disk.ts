@@ -6,8 +6,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { Draft } from '../base/files/atomic-file.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
-import { StorageError } from '../node/storage/storage.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
+import { StorageError } from './storage-error.ts'
 
 /** Zeros are written and synced in pieces of this size, so that the saves of the log get their turn between them. */
 const ZERO_CHUNK_BYTES = 1 << 20

@@ -6,7 +6,9 @@ import { createHash } from 'node:crypto'
 import { lstatSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DEMO_FOLDER_PREFIX } from '../cli/demo/lifeline.ts'
+
+export const DEMO_FOLDER_PREFIX = 'raft-p2p-demo-'
+
 import type { NodeDirectory } from '../directory/directory.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'

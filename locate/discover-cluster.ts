@@ -3,9 +3,9 @@
  * and the client connects to them. It announces nothing, and never accepts a connection.
  */
 import type { OpenFinder } from '../client/connection/node-finder.ts'
-import { discoveryOptions } from '../node/local/from-options.ts'
 import { type GivenOptions, resolveOptions } from '../options/config.ts'
 import type { DerivedTopic } from '../options/topic.ts'
+import { discoveryOptions } from './discovery-options.ts'
 import type { Discovered } from './known-cluster.ts'
 import { NodeSearch } from './node-search.ts'
 

@@ -4,10 +4,10 @@
  */
 
 import { resolve } from 'node:path'
+import { CommandError } from '../base/command-error.ts'
 import { toHex } from '../base/pure/hex.ts'
 import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
 import { bareToken } from '../base/text/token.ts'
-import { CommandError, dataFlag, textFlag, warn } from '../cli/command.ts'
 import type { LocalAccess } from '../client/connection/local-web-socket.ts'
 import type { OpenFinder } from '../client/connection/node-finder.ts'
 import {
@@ -18,10 +18,11 @@ import {
   type NodeDirectory,
   readTopic,
 } from '../directory/directory.ts'
+import { membershipIn } from '../directory/identity-file.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
-import { readIdentity } from '../node/storage/identity.ts'
 import { type GivenOptions, parseNodeUrl, UsageError } from '../options/config.ts'
+import { dataFlag } from '../options/data-flag.ts'
 import type { DerivedTopic } from '../options/topic.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import { demoNodes } from './demo-folders.ts'
@@ -36,6 +37,7 @@ import {
 import type { NamedTopic } from './named-topic.ts'
 import { LOCAL, withContext } from './saved-contexts.ts'
 import type { Env, Wanted } from './wanted.ts'
+import { textFlag, warn } from './wanted.ts'
 
 export interface Target {
   /** ws:// or wss:// addresses, at least one. */
@@ -264,7 +266,7 @@ function targetOf(nodes: readonly Listening[], token: string | null, env: Env): 
     )
   }
   // Members first: a node that waits for admission knows neither members nor leader.
-  const isMember = ({ path }: Listening): boolean => memberIdIn(path) !== null
+  const isMember = ({ path }: Listening): boolean => membershipIn(nodeDisk, path) === 'member'
   const [first, ...more] = [...nodes.filter(isMember), ...nodes.filter((node) => !isMember(node))]
   const urls = [first, ...more].flatMap((node) => node?.endpoint.url ?? [])
   const topic = first === undefined ? null : readTopic(nodeDisk, first.path)
@@ -312,14 +314,6 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
       : 'Start one with: raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
           'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
   )
-}
-
-function memberIdIn(path: string): number | null {
-  try {
-    return readIdentity(nodeDisk, path)?.memberId ?? null
-  } catch {
-    return null
-  }
 }
 
 /** Derived only when it is needed: for a phrase that takes 0.4 s. */

@@ -1,9 +1,10 @@
 /** What the flags, the environment and the config file say about the cluster. `join` and every other command read them here. */
 import { existsSync } from 'node:fs'
-import { textFlag, UsageError } from '../cli/command.ts'
+import { UsageError } from '../base/command-error.ts'
 import { type GivenOptions, gatherOptions } from '../options/config.ts'
 import { withLocalPaths } from '../options/given-options.ts'
 import type { Wanted } from './wanted.ts'
+import { textFlag } from './wanted.ts'
 
 /** `default-file`: `join` makes it if it is missing. */
 export type TopicSource = {

@@ -3,7 +3,7 @@
  * decides, else the nodes at the addresses. Loaded late: a command beside its node needs no topic.
  */
 
-import { CommandError, failureOf, warn } from '../cli/command.ts'
+import { CommandError, failureOf } from '../base/command-error.ts'
 import { dataRoot, readTopic } from '../directory/directory.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { hasDataOf, topicInText } from '../directory/settle-topic.ts'
@@ -18,7 +18,7 @@ import {
 } from '../protocol/secure/written-topic.ts'
 import { namedCluster, type TopicSource } from './named-cluster.ts'
 import { topicInFile } from './topic-file.ts'
-import { type Env, timeoutOf, type Wanted } from './wanted.ts'
+import { type Env, timeoutOf, type Wanted, warn } from './wanted.ts'
 
 export function derive(topic: string, env: Env): Promise<DerivedTopic> {
   return deriveTopic(parseTopic(topic).text, { cache: openStretchCache(nodeDisk, dataRoot(env)) })

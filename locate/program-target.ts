@@ -3,8 +3,8 @@
  * that the library loads, and only when the program leaves something open. Discovery is native code, and is loaded only when it is needed.
  */
 
+import { CommandError, failureOf } from '../base/command-error.ts'
 import { loadNativeCode } from '../base/native-code.ts'
-import { CommandError, failureOf } from '../cli/command.ts'
 import type { ConnectOptions, Destination } from '../client/connect-to.ts'
 import { clientUrl } from '../client/connection/addresses.ts'
 import type { LocalPass } from '../client/connection/local-web-socket.ts'

@@ -3,14 +3,15 @@
  * the user can read, because it holds topics and tokens.
  */
 import { dirname, join } from 'node:path'
+import { CommandError, UsageError } from '../base/command-error.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, listOf, objectOf, optional, orNull, text } from '../base/pure/shapes.ts'
-import { CommandError, type Io, textFlag, UsageError } from '../cli/command.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../directory/directory.ts'
 import { acquireLock } from '../directory/lock.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { clusterOfSettings } from './named-cluster.ts'
 import type { Wanted } from './wanted.ts'
+import { type Env, textFlag } from './wanted.ts'
 
 /** Always there, and never saved: the nodes of this machine. */
 export const LOCAL = 'local'
@@ -35,12 +36,12 @@ const isSaved = objectOf({ current: orNull(isText), contexts: listOf(isContext, 
 export type Context = Checked<typeof isContext>
 export type SavedContexts = Checked<typeof isSaved>
 
-function pathIn(env: Io['env']): string {
+function pathIn(env: Env): string {
   return join(dataRoot(env), APPLICATION_FOLDER, 'contexts.json')
 }
 
 /** A damaged file is an error: without its context a command would go to another cluster. */
-export function loadContexts(env: Io['env']): SavedContexts {
+export function loadContexts(env: Env): SavedContexts {
   const path = pathIn(env)
   const bytes = nodeDisk.read(path)
   if (bytes === null) return { current: null, contexts: [] }
@@ -51,7 +52,7 @@ export function loadContexts(env: Io['env']): SavedContexts {
 
 /** Reads the file under a lock, so that commands that run at once do not undo each other's changes. */
 export async function changeContexts<T>(
-  env: Io['env'],
+  env: Env,
   change: (saved: SavedContexts) => T | Promise<T>,
 ): Promise<T> {
   const folder = dirname(pathIn(env))
@@ -71,7 +72,7 @@ export async function changeContexts<T>(
   throw new CommandError('locked', `another command is changing ${pathIn(env)}`, 'Try again')
 }
 
-export function saveContexts(env: Io['env'], saved: SavedContexts): void {
+export function saveContexts(env: Env, saved: SavedContexts): void {
   const path = pathIn(env)
   nodeDisk.makeDirectory(dirname(path))
   nodeDisk.replace(path, Buffer.from(`${JSON.stringify(saved, null, 2)}\n`))

@@ -1,7 +1,7 @@
 /** The file of `--topic-file`. */
 
+import { CommandError } from '../base/command-error.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../base/text/read.ts'
-import { CommandError } from '../cli/command.ts'
 import { type WrittenTopic, writtenTopic } from '../protocol/secure/written-topic.ts'
 
 const HINT = 'Make one with: raft-p2p topic > FILE'

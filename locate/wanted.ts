@@ -1,13 +1,30 @@
 /** What tells where the cluster is, and how long to wait for it. Flags win over the environment. */
+
+import { UsageError } from '../base/command-error.ts'
 import { parseDurationMs } from '../base/duration.ts'
-import { type Invocation, type Io, textFlag, UsageError } from '../cli/command.ts'
+import { harmless } from '../base/text/escape.ts'
+import type { ConfigFile } from '../options/config.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
 
 export type Env = Readonly<Record<string, string | undefined>>
 
-export interface Wanted extends Pick<Invocation, 'flags' | 'config'> {
-  readonly io: Pick<Io, 'env'> & Partial<Pick<Io, 'stderr'>>
+/** The part of a command line that the search for a cluster reads. The client library makes one from its options. */
+export interface Wanted {
+  readonly flags: Readonly<Record<string, unknown>>
+  readonly config?: ConfigFile
+  readonly io: { readonly env: Env; readonly stderr?: NodeJS.WriteStream }
+}
+
+/** Returns the value of a flag that takes a text, or null when it was not given. */
+export function textFlag({ flags }: Pick<Wanted, 'flags'>, flag: string): string | null {
+  const value = flags[flag]
+  return typeof value === 'string' ? value : null
+}
+
+/** Prints a warning on stderr, if there is one. */
+export function warn({ stderr }: Pick<Wanted['io'], 'stderr'>, text: string): void {
+  stderr?.write(`raft-p2p: warning: ${harmless(text)}\n`)
 }
 
 export function timeoutOf(wanted: Wanted): number {

@@ -6,9 +6,9 @@
 
 import { UsageError } from '../base/command-error.ts'
 import { parseDurationMs } from '../base/duration.ts'
+import { URL_CHARS_MAX } from '../base/pure/shapes.ts'
 import { parseBytes, parseWholeNumber } from '../base/text/numbers.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
-import { URL_CHARS_MAX } from '../node/raft/configuration.ts'
 import { LIMITS } from './limits.ts'
 
 export { UsageError } from '../base/command-error.ts'

@@ -84,3 +84,6 @@ export function text(charsMax: number): Shape<string> {
 }
 
 export const flag: Shape<boolean> = (value) => typeof value === 'boolean'
+
+/** The longest address of a node, in a flag as in a configuration. */
+export const URL_CHARS_MAX = 512

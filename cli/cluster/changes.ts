@@ -1,6 +1,7 @@
 /** Commands that change the cluster: its members, its leader, and the settings that all nodes share. */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import {
   addMember,
   type ChangeOptions,
@@ -14,7 +15,6 @@ import {
 import type { ChangeResult } from '../../client/client.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
-import { harmless } from '../output/words.ts'
 import { printLeader } from './status.ts'
 
 const POLL_MS = 50

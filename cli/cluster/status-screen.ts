@@ -1,5 +1,6 @@
 /** The screens of `status` and `top`. Every text from a node passes `harmless` before colour. */
 import colors from 'picocolors'
+import { harmless } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import {
   awaitsAdmission,
@@ -12,7 +13,6 @@ import {
 import { linkText } from '../../diagnosis/reach.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
-import { harmless } from '../output/words.ts'
 
 export type Look = Pick<View, 'color' | 'isTerminal' | 'width'>
 type Member = NodeStatus['members'][number]

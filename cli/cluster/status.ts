@@ -1,6 +1,7 @@
 /** status, members and leader: what the connected node knows of its cluster. */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { admitCommand, awaitsAdmission, diagnose } from '../../diagnosis/diagnosis.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
@@ -8,7 +9,6 @@ import { linkText } from '../../diagnosis/reach.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
-import { harmless } from '../output/words.ts'
 import { leaderName, statusScreen } from './status-screen.ts'
 
 /** The cluster on one screen. The exit code tells whether the cluster can write. */

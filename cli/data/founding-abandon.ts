@@ -3,13 +3,13 @@
  * pledge (F5), so the whole identity goes: to the other nodes this is one more lost disk.
  */
 
+import { harmless } from '../../base/text/escape.ts'
 import { archive } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { foundersOf } from '../../node/founding/record.ts'
 import { readIdentity } from '../../node/storage/identity.ts'
 import { CommandError, type Run, report } from '../command.ts'
 import { confirm } from '../output/confirm.ts'
-import { harmless } from '../output/words.ts'
 import { inStoppedNode, joinCommand } from './local-data.ts'
 
 export const abandon: Run = (invocation) =>

@@ -3,14 +3,15 @@
  * alone (docs/operating/recover.md). It also imports a directory of the preview, and salvages a damaged one. The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
+import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
 import { importDirectory } from '../../node/preview/import.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import { type NewCluster, type OldState, readState } from '../../node/snapshots/reseed.ts'
 import { finishReseed, isReseedOpen, reseed } from '../../node/snapshots/reseed-directory.ts'
-import { type IdentityRecord, LOG_FOLDER, readIdentity } from '../../node/storage/identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshots/snapshot-folder.ts'
+import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
+import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import { openWal } from '../../node/storage/wal/wal.ts'
 import { LIMITS } from '../../options/config.ts'
 import {

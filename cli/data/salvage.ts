@@ -1,17 +1,13 @@
 /** `raft-p2p recover --salvage`: reads what is intact in a damaged data directory, and says what is lost. It changes neither log nor identity. */
 
+import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { newestRecord } from '../../node/raft/configuration.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { salvageState } from '../../node/snapshots/salvage.ts'
-import {
-  type IdentityRecord,
-  LOG_FOLDER,
-  newIdentity,
-  readIdentity,
-} from '../../node/storage/identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../../node/storage/snapshots/snapshot-folder.ts'
-import { StorageError } from '../../node/storage/storage.ts'
+import { type IdentityRecord, newIdentity, readIdentity } from '../../node/storage/identity.ts'
+import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import { readIntactRuns } from '../../node/storage/wal/intact-runs.ts'
 import { LIMITS } from '../../options/config.ts'
 import { newKeyPair } from '../../options/key-pair.ts'

@@ -1,12 +1,13 @@
 /** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
 import { basename, dirname, resolve } from 'node:path'
+import { harmless } from '../../base/text/escape.ts'
+import { LOG_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { isPreviewLog, PREVIEW_SEGMENTS } from '../../node/preview/log.ts'
-import { LOG_FOLDER, readIdentity } from '../../node/storage/identity.ts'
-import { StorageError } from '../../node/storage/storage.ts'
+import { readIdentity } from '../../node/storage/identity.ts'
 import { dumpLog, logFolderOf } from '../../node/storage/wal/dump.ts'
 import { CommandError, EXIT, type Run, report } from '../command.ts'
-import { harmless } from '../output/words.ts'
 
 export const dump: Run = async (invocation) => {
   const directory = invocation.args[0] ?? ''

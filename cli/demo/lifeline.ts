@@ -2,12 +2,13 @@
  * How the nodes of a demo notice that the demo has ended, even by kill -9: their stdin is a pipe from the demo. The demo writes nothing
  * to it, and the pipe closes when the demo ends.
  */
+
 import { basename, dirname, join } from 'node:path'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { DEMO_FOLDER_PREFIX } from '../../locate/demo-folders.ts'
 
 /** The demo sets this for its nodes only: the path of its folder. */
 export const LIFELINE_ENV = 'RAFT_P2P_DEMO_FOLDER'
-export const DEMO_FOLDER_PREFIX = 'raft-p2p-demo-'
 /** A file in the demo's folder with the process ids of its paused nodes, which cannot notice the end themselves. */
 export const PAUSED_FILE = 'paused'
 

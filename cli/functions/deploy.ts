@@ -1,10 +1,10 @@
 /** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
 import { existsSync } from 'node:fs'
+import { harmless } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { accessOf } from '../../functions/host/access.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
-import { harmless } from '../output/words.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
 import { NO_HOST } from './function-logs.ts'
 import { functions } from './functions.ts'

@@ -8,9 +8,10 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { DEMO_FOLDER_PREFIX } from '../../locate/demo-folders.ts'
 import { randomTopic } from '../../options/topic.ts'
 import { CommandError } from '../command.ts'
-import { DEMO_FOLDER_PREFIX, LIFELINE_ENV } from '../demo/lifeline.ts'
+import { LIFELINE_ENV } from '../demo/lifeline.ts'
 import { ownCommand } from '../own-command.ts'
 
 export interface DevNode {

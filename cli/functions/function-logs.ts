@@ -1,11 +1,11 @@
 /** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
 
+import { harmless } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { followLogs, type LogLine } from '../../functions/host/logs.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import { EXIT, type Invocation, report, switchFlag } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
-import { harmless } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'
 
 export const NO_HOST =

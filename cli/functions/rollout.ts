@@ -1,10 +1,10 @@
 /** Waits until the hosts serve a new version, and reports those that do not. */
 import { setTimeout as pause } from 'node:timers/promises'
+import { harmless } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf, type Presence } from '../../functions/host/presence.ts'
 import { type FunctionRecord, runsOnFirstRelease } from '../../functions/store/record.ts'
 import { EXIT, type Invocation, report } from '../command.ts'
-import { harmless } from '../output/words.ts'
 
 export interface HostOutcome {
   readonly node: string

@@ -1,11 +1,11 @@
 /** `raft-p2p serve`: runs the deployed functions beside a node. */
 
 import { parseDurationMs } from '../../base/duration.ts'
+import { harmless } from '../../base/text/escape.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import { parseHostPort } from '../../options/config.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
-import { harmless } from '../output/words.ts'
 import { onEndingSignal } from '../signals.ts'
 import { hostSettings } from './host-settings.ts'
 

@@ -24,6 +24,9 @@ export const HELP_COMMANDS: readonly CommandSpec[] = [
       'completion <shell> -- <words...>': 'for these scripts: complete the last word',
     },
     flags: COMMON,
-    load: async () => (await import('./completion.ts')).completion,
+    load: async (commands) => {
+      const { completion } = await import('./completion.ts')
+      return async (invocation) => completion(commands, invocation)
+    },
   },
 ]

@@ -4,8 +4,9 @@
  */
 
 import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
-import { type Run, report, UsageError } from '../command.ts'
-import { COMMANDS, type CommandSpec, GROUPS } from '../table.ts'
+import { type Invocation, report, UsageError } from '../command.ts'
+import { GROUPS } from '../data/commands.ts'
+import type { CommandSpec } from '../declaration.ts'
 
 /** Each shell completes names of files when this command offers nothing. */
 const SCRIPTS: Readonly<Record<string, string>> = {
@@ -34,23 +35,27 @@ const SEPARATORS: Readonly<Record<string, string>> = { zsh: ':', fish: '\t' }
 
 type Offer = readonly [word: string, help: string]
 
-export const completion: Run = async (invocation) => {
+export function completion(commands: readonly CommandSpec[], invocation: Invocation): number {
   const [shell = '', ...words] = invocation.args
   const script = Object.hasOwn(SCRIPTS, shell) ? SCRIPTS[shell] : undefined
   if (script === undefined) throw new UsageError('completion takes bash, zsh or fish')
   if (words.length === 0) return report(invocation, { script }, [script])
   const contexts = () => loadContexts(invocation.io.env).contexts.map(({ name }) => name)
-  const offers = offersFor(words, contexts)
+  const offers = offersFor(commands, words, contexts)
   const separator = SEPARATORS[shell]
   const lines = offers.map(([word, help]) => (separator && help ? word + separator + help : word))
   return report(invocation, Object.fromEntries(offers), lines)
 }
 
 /** What the last of `words` may become. */
-export function offersFor(words: readonly string[], contexts: () => readonly string[]): Offer[] {
+export function offersFor(
+  commands: readonly CommandSpec[],
+  words: readonly string[],
+  contexts: () => readonly string[],
+): Offer[] {
   const before = words.slice(0, -1)
   const partial = words.at(-1) ?? ''
-  const spec = COMMANDS.find(
+  const spec = commands.find(
     ({ usage, alias }) =>
       begins(before, fixedWords(usage)) || (alias !== undefined && alias === before[0]),
   )
@@ -64,7 +69,7 @@ export function offersFor(words: readonly string[], contexts: () => readonly str
     }
     if (takes !== undefined)
       return takes.includes('|') ? takes.split('|').map((one) => [one, '']) : []
-    return partial.startsWith('-') ? flagOffers(spec) : wordsAfter(plain)
+    return partial.startsWith('-') ? flagOffers(spec) : wordsAfter(commands, plain)
   }
   return candidates().filter(([word]) => word.startsWith(partial))
 }
@@ -81,11 +86,11 @@ function flagOffers(spec: CommandSpec | undefined): Offer[] {
 }
 
 /** The next word of each group, command and form that begins with `typed`. */
-function wordsAfter(typed: readonly string[]): Offer[] {
+function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]): Offer[] {
   const forms = [
     ...Object.entries(GROUPS),
-    ...COMMANDS.map(({ usage, help }) => [usage, help] as const),
-    ...COMMANDS.flatMap((spec) => Object.entries(spec.forms ?? {})),
+    ...commands.map(({ usage, help }) => [usage, help] as const),
+    ...commands.flatMap((spec) => Object.entries(spec.forms ?? {})),
   ]
   const offers = new Map<string, string>()
   for (const [form, help] of forms) {

@@ -1,11 +1,11 @@
 /** The command elect, of the command line and the shell: shows the elected process, or has this process elected. */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import type { Elected, LockOptions } from '../../client/client.ts'
 import { jsonLine, success } from '../keys/keys.ts'
 import { tellingOutages } from '../output/outages.ts'
 import type { ShellClient, View } from '../output/types.ts'
-import { harmless } from '../output/words.ts'
 
 /** Prints the value of the elected process. */
 export async function showElected(client: ShellClient, name: string, view: View): Promise<number> {

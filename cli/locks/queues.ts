@@ -1,12 +1,13 @@
 /** `lock list` and `lock break`, of the command line and the shell. */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import type { Claimant, Queue } from '../../client/client.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { jsonLine, success } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View, Work } from '../output/types.ts'
-import { harmless, wholeNumber } from '../output/words.ts'
+import { wholeNumber } from '../output/words.ts'
 
 /** Reads the words behind `lock`. Throws UsageError. */
 export function queueCommand([verb = '', name, token, ...more]: readonly string[]): Work {

@@ -3,9 +3,9 @@
  * the changes of leader and members. It never drops a warning or an error.
  */
 import pc from 'picocolors'
+import { harmless } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
-import { harmless } from '../output/words.ts'
 
 /** The steps behind what the sentences tell. `--log pretty` shows them. */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./

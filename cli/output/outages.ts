@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { failureOf } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import type { ShellClient, View } from './types.ts'
-import { harmless } from './words.ts'
 
 const PAUSE_MS = 1000
 /** Longer than the client needs to move to another node. */

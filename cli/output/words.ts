@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import { parseWholeNumber } from '../../base/text/numbers.ts'
 
 export interface Word {
@@ -172,13 +173,6 @@ export function wordFor(bytes: Uint8Array, quotes: 'if needed' | 'always' = 'if 
   return `"${text === null ? escapeBytes(bytes) : escapeText(text)}"`
 }
 
-/** Replaces control and invisible characters by escapes, so that the text cannot control a terminal. `layout` keeps line breaks and tabs. */
-export function harmless(text: string, kept: 'none' | 'layout' = 'none'): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu, (char) =>
-    kept === 'layout' && (char === '\n' || char === '\t') ? char : escapeChar(char),
-  )
-}
-
 function escapeText(text: string): string {
   return harmless(text.replace(/["\\]/g, '\\$&'))
 }
@@ -191,15 +185,6 @@ function escapeBytes(bytes: Uint8Array): string {
         : `\\x${byte.toString(16).padStart(2, '0')}`,
     )
     .join('')
-}
-
-function escapeChar(char: string): string {
-  if (char === '\n') return '\\n'
-  if (char === '\r') return '\\r'
-  if (char === '\t') return '\\t'
-  const code = char.codePointAt(0) as number
-  // Above ASCII \xNN would be one byte and not the character.
-  return code < 0x80 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`
 }
 
 /** Bytes for a terminal: as text if they are valid UTF-8, else with escapes. */

@@ -1,13 +1,14 @@
 /** Finds the command that a line of the shell names: one of the table, one of the shell's own, or a dot command. */
 import pc from 'picocolors'
 import { EXIT, UsageError } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import { wrapped } from '../cluster/status-screen.ts'
 import type { ReadLine, ShellSpec } from '../declaration.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, DotCommands, View, Work } from '../output/types.ts'
-import { harmless, LineReader } from '../output/words.ts'
-import { COMMANDS } from '../table.ts'
+import { LineReader } from '../output/words.ts'
 import { alone } from './arguments.ts'
+import { CLIENT_COMMANDS } from './table.ts'
 
 /** Where the help of a command begins. A longer usage has a line of its own. */
 const HELP_COLUMN = 27
@@ -39,7 +40,9 @@ const OWN_COMMANDS: readonly ShellCommand[] = [
 
 /** In the order of HELP. */
 export const SHELL_COMMANDS: readonly ShellCommand[] = [
-  ...COMMANDS.flatMap(({ shell, help }) => (shell === undefined ? [] : [{ help, ...shell }])),
+  ...CLIENT_COMMANDS.flatMap(({ shell, help }) =>
+    shell === undefined ? [] : [{ help, ...shell }],
+  ),
   ...OWN_COMMANDS,
 ].flatMap((command, _, all) =>
   command.listedBefore === undefined
@@ -101,7 +104,7 @@ function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
   // Alone after GET or DEL it can only be the key.
   if (usage.includes(' key') && !/\s\S/.test(rest)) return
   if (flag === undefined || new RegExp(`(--|\\[)${flag}\\b`, 'i').test(`${usage} ${help}`)) return
-  const isKnown = COMMANDS.some(({ flags }) =>
+  const isKnown = CLIENT_COMMANDS.some(({ flags }) =>
     Object.keys(flags).some((one) => one.split(' ')[0] === flag),
   )
   if (isKnown)

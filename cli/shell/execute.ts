@@ -1,9 +1,9 @@
 /** Runs one line of the shell and shows its result or its failure. Never throws. */
 import pc from 'picocolors'
 import { EXIT, failureOf, failureText } from '../../base/command-error.ts'
+import { harmless } from '../../base/text/escape.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
-import { harmless } from '../output/words.ts'
 import { findCommand, type LineReaders } from './dispatch.ts'
 
 /** Hints name commands of the command line. These are commands of the shell as well. */

@@ -14,6 +14,7 @@ import {
   oneOf,
   orNull,
   text,
+  URL_CHARS_MAX,
 } from '../../base/pure/shapes.ts'
 import {
   decodeConfigurationRecord,
@@ -23,7 +24,6 @@ import {
   MEMBERS_MAX,
   NAME_CHARS_MAX,
   settingsOf,
-  URL_CHARS_MAX,
 } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Member, PeerIdentity } from '../raft/types.ts'
 

@@ -19,7 +19,6 @@ import { useBinaryFrames } from '../../protocol/secure/binary-frames.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import type { ClientHello } from '../../protocol/secure/client-hello.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
-import type { TokenEpochs } from '../local/client-tokens.ts'
 import type { Service, Traces } from '../service.ts'
 import {
   type Access,
@@ -32,6 +31,7 @@ import {
   subprotocolsOf,
   TOKEN_EXPIRED,
 } from './access/access.ts'
+import type { TokenEpochs } from './access/client-tokens.ts'
 import { LeaseHolders } from './access/lease-holders.ts'
 import { createFindPeerSocket } from './access/peer-socket.ts'
 import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'

@@ -1,9 +1,9 @@
 /** What to do about damaged data. It depends on whether another member has a copy: `rejoin` on the only member would leave an empty cluster. */
 
 import type { Disk } from '../../directory/disk.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { dataFlag } from '../../options/data-flag.ts'
 import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
-import { StorageError } from '../storage/storage.ts'
 
 const DAMAGE_CODES: readonly string[] = ['corrupt-log', 'corrupt-snapshot', 'storage-lost']
 

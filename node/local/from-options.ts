@@ -1,9 +1,7 @@
 /** What the options of a node mean for its gateway, its founding and its discovery. */
 import { randomBytes } from 'node:crypto'
 import { toHex } from '../../base/pure/hex.ts'
-import { dataRoot } from '../../directory/directory.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
-import type { discover } from '../../discovery/all.ts'
 import { type NodeOptions, seedSettings } from '../../options/config.ts'
 import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
 import type { Log } from '../../options/log.ts'
@@ -36,20 +34,6 @@ export function foundingOptions(
     settings: { ...seedSettings(options), ...(machineName && { machine: machineName }) },
     random: (bound) => Math.floor(Math.random() * bound),
     randomId: () => toHex(randomBytes(16)),
-  }
-}
-
-export function discoveryOptions(
-  options: NodeOptions,
-  discoveryKey: string,
-): Parameters<typeof discover>[0] {
-  return {
-    dht: options.dht,
-    bootstrap: options.bootstrap.map(({ host, port }) => `${host}:${port}`),
-    dhtPort: options.dhtPort,
-    lan: options.lan,
-    local: options.local ? `${dataRoot()}/raft-p2p/${discoveryKey.slice(0, 16)}` : null,
-    seeds: [...options.peers],
   }
 }
 

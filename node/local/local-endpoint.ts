@@ -12,11 +12,11 @@ import {
 import { recordDirectory } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { ownPidNamespace } from '../../directory/pid-namespace.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { isWildcard, LOOPBACK, urlOf } from '../../discovery/addresses.ts'
 import type { Log } from '../../options/log.ts'
 import type { SideFiles } from '../runtime/side-files.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
-import { StorageError } from '../storage/storage.ts'
 
 export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
   readonly listener: { readonly host: string; readonly port: number }

@@ -1,5 +1,5 @@
 /** The privileged verbs that are about this node alone. Those that change the cluster are in runtime/member-admin.ts. */
-import type { clientTokens, Tokens } from './client-tokens.ts'
+import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'
 
 interface VerbTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>

@@ -2,10 +2,11 @@
 
 import { hasLeft } from '../../directory/directory.ts'
 import type { Disk, HostDisk } from '../../directory/disk.ts'
+import { LOG_FOLDER } from '../../directory/file-names.ts'
 import { isLocked } from '../../directory/lock.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { dataFlag } from '../../options/data-flag.ts'
-import { LOG_FOLDER, readIdentity } from '../storage/identity.ts'
-import { StorageError } from '../storage/storage.ts'
+import { readIdentity } from '../storage/identity.ts'
 import { isPreviewLog } from './log.ts'
 
 /** False for a node that never belonged to a cluster: it has no data, and this version uses its identity as it is. */

@@ -6,6 +6,8 @@
 
 import { UsageError } from '../../base/command-error.ts'
 import type { Disk } from '../../directory/disk.ts'
+import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Entry } from '../raft/types.ts'
@@ -15,14 +17,12 @@ import { HISTORY_BYTES_MAX } from '../state/kv/history.ts'
 import { KvMachine } from '../state/kv/kv.ts'
 import { decodeLogTime } from '../state/log-clock.ts'
 import type { StateMachine } from '../state/machine.ts'
-import { LOG_FOLDER } from '../storage/identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshots/snapshot-folder.ts'
+import { openSnapshots } from '../storage/snapshots/snapshot-folder.ts'
 import {
   type SnapshotInfo,
   type SnapshotStorage,
   snapshotFor,
 } from '../storage/snapshots/snapshots.ts'
-import { StorageError } from '../storage/storage.ts'
 import { Deduplication } from './deduplication.ts'
 import { readPreviewLog } from './log.ts'
 import { importKeys, importOwn, type MachineImport } from './machines.ts'

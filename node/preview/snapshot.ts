@@ -6,12 +6,13 @@
 import { decodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { type Checked, integer, objectOf } from '../../base/pure/shapes.ts'
 import type { Disk } from '../../directory/disk.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 import { PieceJoiner } from '../state/pieces.ts'
 import { SnapshotReading } from '../storage/snapshots/snapshot-format.ts'
 import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots/snapshots.ts'
-import { promised, StorageError } from '../storage/storage.ts'
+import { promised } from '../storage/storage.ts'
 import { Deduplication } from './deduplication.ts'
 
 /** The first byte of a piece. */

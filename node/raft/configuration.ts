@@ -2,6 +2,7 @@
  * The configuration entry: the members, and which of them vote. It is ASCII JSON, because it is rare and every later version must
  * read it. The core decodes it as soon as it is appended (paper, section 6).
  */
+
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import {
   type Checked,
@@ -14,6 +15,7 @@ import {
   optional,
   type Shape,
   text,
+  URL_CHARS_MAX,
 } from '../../base/pure/shapes.ts'
 
 export const MEMBERS_MAX = 64
@@ -27,7 +29,6 @@ export const RECORD_BYTES_MAX = 1_000_000
 const FEATURE_LEVEL_MAX = 1000
 /** The limits of a member's name and addresses: in the log, in hellos, founding messages and the identity file. */
 export const NAME_CHARS_MAX = 64
-export const URL_CHARS_MAX = 512
 export const URLS_MAX = 16
 
 /** The format number is the feature level: 0.1.0 reads no other than 1, so no entry of a higher level can enter its log. */

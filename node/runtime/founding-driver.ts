@@ -4,6 +4,7 @@
  */
 
 import { decodeJson } from '../../base/json.ts'
+import type { StorageError } from '../../directory/storage-error.ts'
 import { Founding, type FoundingDrain, type FoundingOptions } from '../founding/founding.ts'
 import {
   type FoundingMessage,
@@ -14,7 +15,7 @@ import {
 import type { Entry } from '../raft/types.ts'
 import { levelOfConfiguration } from '../storage/data-level.ts'
 import { type Identity, noteFeatureLevel } from '../storage/identity.ts'
-import type { LogStorage, Save, StorageError } from '../storage/storage.ts'
+import type { LogStorage, Save } from '../storage/storage.ts'
 import type { Hello, Link, Transport } from '../transport/transport.ts'
 import type { Alarms } from './monitors/alarms.ts'
 import type { PeerBook } from './peer-book.ts'

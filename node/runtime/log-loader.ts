@@ -3,9 +3,10 @@
  * of that minute and dropped them from memory, and no snapshot covers them yet.
  */
 import { mark } from '../../base/pure/marks.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Index } from '../raft/types.ts'
-import { type LogStorage, StorageError } from '../storage/storage.ts'
+import type { LogStorage } from '../storage/storage.ts'
 
 /** Reads share the threads of the saves. */
 const READS_MAX = 2

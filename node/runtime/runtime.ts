@@ -6,6 +6,7 @@
  * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
  */
 
+import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS, tickMsFor } from '../../options/config.ts'
 import {
   compacted,
@@ -49,7 +50,7 @@ import { AppliedState } from '../state/applied-state.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
 import { noteFeatureLevel } from '../storage/identity.ts'
-import { type LogStorage, StorageError } from '../storage/storage.ts'
+import type { LogStorage } from '../storage/storage.ts'
 import type { Link, PeerFrame, Refusal, TransportEvents } from '../transport/transport.ts'
 import { Admission } from './admission.ts'
 import { FoundingDriver, type LogStart } from './founding-driver.ts'

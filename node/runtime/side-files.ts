@@ -2,7 +2,7 @@
  * Writes the small files beside the log, such as `endpoint.json`. A write that fails is repeated until it succeeds, and never ends the
  * node. It must never be used for what has to be durable before the node goes on.
  */
-import { StorageError } from '../storage/storage.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 
 const RETRY_MS = 1000
 

@@ -5,17 +5,16 @@
 
 import { archive } from '../../directory/directory.ts'
 import type { Disk } from '../../directory/disk.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
 import {
   IDENTITY_FILE,
-  type IdentityRecord,
   LOG_FOLDER,
   RESEEDED_FOLDER,
   RESEEDING_FOLDER,
-  readIdentity,
-  writeIdentity,
-} from '../storage/identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from '../storage/snapshots/snapshot-folder.ts'
+  SNAPSHOT_FOLDER,
+} from '../../directory/file-names.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import { type IdentityRecord, readIdentity, writeIdentity } from '../storage/identity.ts'
+import { openSnapshots } from '../storage/snapshots/snapshot-folder.ts'
 import { createWal } from '../storage/wal/wal.ts'
 import { type NewCluster, type OldState, writeCluster } from './reseed.ts'
 

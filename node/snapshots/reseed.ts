@@ -4,6 +4,7 @@
  * old data before the new directory is whole, and never give out an index, a revision or the id of a session that the old cluster may have given out.
  */
 
+import { StorageError } from '../../directory/storage-error.ts'
 import { FEATURE_LEVEL, featureLevelOf } from '../members/feature-level.ts'
 import {
   decodeConfigurationRecord,
@@ -18,7 +19,7 @@ import {
 } from '../state/applied-state.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
 import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots/snapshots.ts'
-import { type LogStorage, promised, StorageError } from '../storage/storage.ts'
+import { type LogStorage, promised } from '../storage/storage.ts'
 import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
 
 /**

@@ -2,13 +2,14 @@
  * Builds the newest state that a damaged data directory still holds: a snapshot that can be read, and the intact entries that continue it.
  * It must never apply an entry behind a gap, because that state would never have existed.
  */
+
+import { StorageError } from '../../directory/storage-error.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { Entry, EntryId } from '../raft/types.ts'
 import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
 import type { SnapshotInfo, SnapshotStorage } from '../storage/snapshots/snapshots.ts'
-import { StorageError } from '../storage/storage.ts'
 import type { IntactLog } from '../storage/wal/intact-runs.ts'
 import { loadSnapshot, type OldState, replayOnto } from './reseed.ts'
 

@@ -3,6 +3,7 @@
  * made, and then reads that file.
  */
 
+import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS } from '../../options/config.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { Index } from '../raft/types.ts'
@@ -12,7 +13,6 @@ import type {
   SnapshotReader,
   SnapshotStorage,
 } from '../storage/snapshots/snapshots.ts'
-import { StorageError } from '../storage/storage.ts'
 
 interface Waiting {
   readonly index: Index

@@ -5,6 +5,7 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import type { LIMITS } from '../../options/limits.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { PeerFrame } from '../frames.ts'
@@ -19,7 +20,7 @@ import type {
   SnapshotInfo,
   SnapshotStorage,
 } from '../storage/snapshots/snapshots.ts'
-import { type LogStorage, StorageError } from '../storage/storage.ts'
+import type { LogStorage } from '../storage/storage.ts'
 import { Backups } from './snapshot-backup.ts'
 import { type Loaded, loadNewest, SnapshotFetching } from './snapshot-fetching.ts'
 import { SnapshotSending } from './snapshot-sending.ts'

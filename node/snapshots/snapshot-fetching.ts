@@ -5,6 +5,7 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import type { PeerFrame } from '../frames.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
@@ -18,7 +19,7 @@ import {
   type SnapshotStorage,
   snapshotFor,
 } from '../storage/snapshots/snapshots.ts'
-import { type LogStorage, StorageError } from '../storage/storage.ts'
+import type { LogStorage } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }
 

@@ -4,6 +4,7 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { Index, PeerId } from '../raft/types.ts'
 import type { SnapshotStatus } from '../service.ts'
@@ -12,7 +13,6 @@ import type {
   SnapshotReader,
   SnapshotStorage,
 } from '../storage/snapshots/snapshots.ts'
-import { StorageError } from '../storage/storage.ts'
 
 type Pull = PeerFrame & { readonly type: 'snapshotPull' }
 

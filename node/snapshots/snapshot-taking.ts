@@ -7,6 +7,7 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { encodeConfigurationRecord } from '../raft/configuration.ts'
 import type { ConfigurationRecord, Index } from '../raft/types.ts'
 import type { Captured } from '../replica/replica.ts'
@@ -19,7 +20,6 @@ import type {
   SnapshotStorage,
   SnapshotWriter,
 } from '../storage/snapshots/snapshots.ts'
-import { StorageError } from '../storage/storage.ts'
 import { loadState } from './snapshot-fetching.ts'
 
 /**

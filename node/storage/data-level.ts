@@ -3,9 +3,10 @@
  * configuration entry, so that every older build refuses them. A build that replayed entries of a higher level would skip what it does
  * not know, and undo acknowledged writes.
  */
+
+import { StorageError } from '../../directory/storage-error.ts'
 import { FEATURE_LEVEL, featureLevelOf } from '../members/feature-level.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
-import { StorageError } from './storage.ts'
 
 /** Of the payload of a configuration entry. */
 export function levelOfConfiguration(payload: Uint8Array): number {

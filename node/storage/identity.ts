@@ -3,7 +3,8 @@
  * whole at each change. A new identity must never be made beside an existing log. A damaged one is refused, never repaired: the node
  * could forget its pledge (F3), or its boot counter could fall (rule 39).
  */
-import { createHash, randomBytes } from 'node:crypto'
+
+import { randomBytes } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import {
@@ -18,22 +19,19 @@ import {
   text,
 } from '../../base/pure/shapes.ts'
 import type { Disk } from '../../directory/disk.ts'
+import {
+  IDENTITY_FILE,
+  LOG_FOLDER,
+  RESEEDED_FOLDER,
+  RESEEDING_FOLDER,
+} from '../../directory/file-names.ts'
+import { checksumOf, IDENTITY_BYTES_MAX } from '../../directory/identity-file.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import { blankRecord, type FoundingRecord, parseFoundingRecord } from '../founding/record.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import { isFeatureLevel, isMember, MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'
 import { refuseNewerData } from './data-level.ts'
-import { StorageError } from './storage.ts'
 
-export const IDENTITY_FILE = 'identity.json'
-/** The folder of the log's segments, in the data directory. */
-export const LOG_FOLDER = 'wal'
-/**
- * What `recover` has written and not yet put in place (reseed-directory.ts). A directory with one of them and without an identity
- * is not blank: its node would forget a cluster.
- */
-export const RESEEDING_FOLDER = 'reseeding'
-export const RESEEDED_FOLDER = 'reseeded'
-const FILE_BYTES_MAX = 4 << 20
 const ENCODER = new TextEncoder()
 
 const FIELDS = {
@@ -112,7 +110,7 @@ export function readIdentity(disk: Disk, directory: string): IdentityRecord | nu
   const path = `${directory}/${IDENTITY_FILE}`
   const bytes = disk.read(path)
   if (bytes === null) return null
-  const record = bytes.length > FILE_BYTES_MAX ? 'it is too large' : parseIdentity(bytes)
+  const record = bytes.length > IDENTITY_BYTES_MAX ? 'it is too large' : parseIdentity(bytes)
   if (typeof record === 'object') return record
   if (typeof record === 'number') refuseNewerData(record, `The data in ${directory}`)
   throw new StorageError(
@@ -241,7 +239,7 @@ function encodeIdentity(record: IdentityRecord): Uint8Array {
   const fault = parseContent(JSON.parse(json))
   if (typeof fault === 'string')
     throw new Error(`bug: an identity that could not be read back: ${fault}`)
-  const shown = JSON.stringify(Object.assign(content, { checksum: sha256(json) }), null, 2)
+  const shown = JSON.stringify(Object.assign(content, { checksum: checksumOf(content) }), null, 2)
   return ENCODER.encode(`${shown}\n`)
 }
 
@@ -266,18 +264,4 @@ function parseContent(content: Record<string, unknown>): IdentityRecord | string
   const identity = isIdentity.pick(all as unknown as IdentityRecord)
   const { publicKey, secretKey } = identity
   return secretKey.endsWith(publicKey) ? identity : 'its secretKey does not belong to its publicKey'
-}
-
-/** Null when it is deeper than the stack: no identity is. */
-function checksumOf(content: object): string | null {
-  try {
-    return sha256(JSON.stringify(content))
-  } catch (error) {
-    if (error instanceof RangeError) return null
-    throw error
-  }
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('hex').slice(0, 32)
 }

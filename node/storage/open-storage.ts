@@ -1,7 +1,7 @@
 /** The log and the snapshots of one data directory, as a runtime wants to be given them. */
 import type { Disk } from '../../directory/disk.ts'
-import { LOG_FOLDER } from './identity.ts'
-import { openSnapshots, SNAPSHOT_FOLDER } from './snapshots/snapshot-folder.ts'
+import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
+import { openSnapshots } from './snapshots/snapshot-folder.ts'
 import type { SnapshotStorage } from './snapshots/snapshots.ts'
 import type { LogStorage } from './storage.ts'
 import { createWal, openWal } from './wal/wal.ts'

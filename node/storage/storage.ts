@@ -2,6 +2,7 @@
  * What the rest of the node sees of storage. The write-ahead log (wal.ts) and the log in memory that tests use implement
  * LogStorage and pass the same contract suite.
  */
+import type { StorageError } from '../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../raft/types.ts'
 
 /**
@@ -112,44 +113,4 @@ export function promised<T = unknown>(
   return new Promise((resolve, reject) => {
     ask((error, value) => (error === null ? resolve(value as T) : reject(error)))
   })
-}
-
-export type StorageErrorCode =
-  /** No room. Nothing of the batch counts; the log is as before. */
-  | 'disk-full'
-  /** fsync or another I/O call failed. The process must end. */
-  | 'io'
-  /** A bad record before the last batch: file and offset are in the message. */
-  | 'corrupt-log'
-  /** The identity is bound but the log is missing, empty, or of another storageId. */
-  | 'storage-lost'
-  /** The log belongs to a cluster that runs another state machine. */
-  | 'wrong-machine'
-  /** A later version wrote the data, at a feature level that this one does not support. */
-  | 'version'
-  /** A snapshot file is not what it says, or none goes with the log. */
-  | 'corrupt-snapshot'
-  /** Another live process holds the directory. */
-  | 'locked'
-
-/** `path` and `offset` (bytes) name the place when there is one. */
-export class StorageError extends Error {
-  override readonly name = 'StorageError'
-  /** Stable, unlike the message. */
-  readonly code: StorageErrorCode
-  /** The file or directory at fault. */
-  readonly path: string | null
-  /** In bytes from the start of that file. */
-  readonly offset: number | null
-
-  constructor(
-    code: StorageErrorCode,
-    message: string,
-    place: { path?: string; offset?: number; cause?: unknown } = {},
-  ) {
-    super(message, place.cause === undefined ? undefined : { cause: place.cause })
-    this.code = code
-    this.path = place.path ?? null
-    this.offset = place.offset ?? null
-  }
 }

@@ -5,7 +5,7 @@
  * `DiskFate` decides about delays and failures.
  */
 import type { Disk, DiskFile, DiskReader, FileStat } from '../../directory/disk.ts'
-import { StorageError } from '../storage/storage.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import type { Dice } from './dice.ts'
 
 export const SECTOR_BYTES = 512

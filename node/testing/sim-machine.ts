@@ -4,6 +4,7 @@
  * must never add behaviour of its own: it differs from node.ts only in the source of time, links and bytes.
  */
 
+import { StorageError } from '../../directory/storage-error.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import { type PeerId, peerIdOf } from '../raft/types.ts'
 import { type Clock, startClock, type Timers, wakeIn } from '../runtime/clock.ts'
@@ -13,7 +14,7 @@ import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import type { StateMachine } from '../state/machine.ts'
 import { type Identity, openIdentity } from '../storage/identity.ts'
 import { storageIn } from '../storage/open-storage.ts'
-import { type LogStorage, StorageError } from '../storage/storage.ts'
+import type { LogStorage } from '../storage/storage.ts'
 import type { Hello, Transport } from '../transport/transport.ts'
 import type { Dice } from './dice.ts'
 import { type DiskFate, type Fate, SimDisk } from './sim-disk.ts'

@@ -1,5 +1,5 @@
 /** What `raft-p2p/testing` exports: a cluster in virtual time for testing state machines. */
-export { StorageError } from '../storage/storage.ts'
+export { StorageError } from '../../directory/storage-error.ts'
 export type { Weather } from './sim-network.ts'
 export {
   SimulatedCluster,

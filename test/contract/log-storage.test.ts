@@ -2,8 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 import type { Entry } from '../../node/raft/types.ts'
-import { type LogStorage, type Save, StorageError } from '../../node/storage/storage.ts'
+import type { LogStorage, Save } from '../../node/storage/storage.ts'
 import { openWal } from '../../node/storage/wal/wal.ts'
 import { MemoryLog } from '../support/storage/memory-log.ts'
 import {

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import type { StorageError } from '../../directory/storage-error.ts'
 import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import { PIECE_BYTES_MAX } from '../../node/storage/snapshots/snapshot-format.ts'
 import {
@@ -13,7 +14,6 @@ import {
   type SnapshotStorage,
   snapshotFor,
 } from '../../node/storage/snapshots/snapshots.ts'
-import type { StorageError } from '../../node/storage/storage.ts'
 import { type MemoryFiles, MemorySnapshots } from '../support/storage/memory-snapshots.ts'
 import { temporaryDirectory } from '../support/storage/storage.ts'
 

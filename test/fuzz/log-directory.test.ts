@@ -6,7 +6,8 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Recovered, type Save, StorageError } from '../../node/storage/storage.ts'
+import { StorageError } from '../../directory/storage-error.ts'
+import type { Recovered, Save } from '../../node/storage/storage.ts'
 import { type DumpLine, dumpLog } from '../../node/storage/wal/dump.ts'
 import {
   difference,

@@ -3,7 +3,7 @@
  * is called. It never fails unless it is told to.
  */
 import type { DiskFile, DiskReader, FileStat, HostDisk } from '../../directory/disk.ts'
-import { StorageError } from '../../node/storage/storage.ts'
+import { StorageError } from '../../directory/storage-error.ts'
 
 export class MemoryDisk implements HostDisk {
   readonly files = new Map<string, Uint8Array>()

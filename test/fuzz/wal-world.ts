@@ -4,7 +4,8 @@
  * that was not.
  */
 import * as assert from 'uvu/assert'
-import type { LogStorage, Save, StorageError } from '../../node/storage/storage.ts'
+import type { StorageError } from '../../directory/storage-error.ts'
+import type { LogStorage, Save } from '../../node/storage/storage.ts'
 import { dumpLog } from '../../node/storage/wal/dump.ts'
 import { openWal } from '../../node/storage/wal/wal.ts'
 import {

@@ -3,8 +3,9 @@
  * outside, and knows after each restart what must have come back.
  */
 
+import type { StorageError } from '../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index, PeerId, Term } from '../../node/raft/types.ts'
-import type { LogStorage, Save, StorageError } from '../../node/storage/storage.ts'
+import type { LogStorage, Save } from '../../node/storage/storage.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { wrong } from './failure.ts'
 

@@ -8,10 +8,6 @@ const SOURCE =
 
 /** `file -> file`: the imports that may close a cycle, each with its reason. */
 const ALLOWED: Readonly<Record<string, string>> = {
-  'cli/shell/dispatch.ts -> cli/table.ts':
-    'the shell runs the commands of the table, and is one of them; the table loads it only when it is run',
-  'cli/help/completion.ts -> cli/table.ts':
-    'completion offers the commands of the table, and is one of them; the table loads it only when it is run',
   'node/testing/sim-transport.ts -> node/testing/sim-network.ts':
     'the simulated network and its endpoints are two halves of one model, and call each other',
   'node/testing/scenario/clients.ts -> node/testing/scenario/stage.ts':

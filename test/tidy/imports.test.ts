@@ -62,11 +62,27 @@ imports('no row allows what nobody imports any more', () => {
   assert.equal(stale, [])
 })
 
-imports('in node/storage only node-disk.ts touches node:fs', () => {
+imports('storage touches node:fs only through node-disk.ts', () => {
   const users = code
-    .filter((path) => path.startsWith('node/storage/'))
+    .filter(
+      (path) =>
+        /^(node\/storage|directory)\//.test(path) && !/(pid-namespace|settle-topic)/.test(path),
+    )
     .filter((path) => importsOf(path, read(path)).some(({ target }) => /^node:fs/.test(target)))
   assert.equal(users, ['directory/node-disk.ts'])
+})
+
+imports('the client library reaches neither the server nor the command line', () => {
+  const reached = new Set(code.filter((path) => path.startsWith('client/')))
+  for (const path of reached) {
+    for (const { target } of importsOf(path, read(path)))
+      if (code.includes(target)) reached.add(target)
+  }
+  assert.ok(reached.has('locate/program-target.ts'))
+  assert.equal(
+    [...reached].filter((path) => /^(node|cli)\//.test(path)),
+    [],
+  )
 })
 
 imports('nothing of the product imports test or bench', () => {

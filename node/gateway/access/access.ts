@@ -7,8 +7,8 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
-import type { TokenEpochs, Tokens } from '../../local/client-tokens.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
+import type { TokenEpochs, Tokens } from './client-tokens.ts'
 import type { IsSameUser } from './same-user.ts'
 
 export interface AccessOptions extends TokenEpochs {

@@ -6,9 +6,9 @@
  * renewal to each event id, which the browser sends back in Last-Event-ID. A renewal counts only together with its ticket.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { TokenEpochs } from '../../local/client-tokens.ts'
 import { type Refusal, refuse } from '../requests/refusal.ts'
 import { type Caller, TOKEN_EXPIRED } from './access.ts'
+import type { TokenEpochs } from './client-tokens.ts'
 
 export const TICKET_MS = { min: 1000, default: 60_000, max: 600_000 } as const
 /** How long a page may be disconnected. */

@@ -3,8 +3,8 @@
  * the protobuf library, at the first such request.
  */
 import type { Socket } from 'node:net'
-import type { TokenEpochs } from '../../local/client-tokens.ts'
 import type { Service } from '../../service.ts'
+import type { TokenEpochs } from '../access/client-tokens.ts'
 import type { Exchange } from '../http/wire/exchange.ts'
 import { GrpcConnection } from './grpc-connection.ts'
 import { serveJson } from './json.ts'

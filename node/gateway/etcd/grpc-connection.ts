@@ -1,8 +1,8 @@
 /** One HTTP/2 connection of a gRPC client: who calls, how many calls it may have, and when it is closed. */
 import type { Socket } from 'node:net'
 import { PassingMap } from '../../../base/churn-map.ts'
-import type { TokenEpochs } from '../../local/client-tokens.ts'
 import { type Caller, isExpired } from '../access/access.ts'
+import type { TokenEpochs } from '../access/client-tokens.ts'
 import { callerOf } from './callers.ts'
 import { type CallParts, GrpcCall } from './grpc-call.ts'
 import { encodeHeaders } from './http2/hpack.ts'

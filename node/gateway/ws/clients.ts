@@ -1,8 +1,8 @@
 /** All WebSocket clients of the node, and what they share: news of the leader, pings, tokens, reports and the room for requests. */
 import { encodeJson } from '../../../base/json.ts'
 import type { Answer } from '../../../protocol/protocol.ts'
-import type { TokenEpochs } from '../../local/client-tokens.ts'
 import type { LeaderInfo, Service } from '../../service.ts'
+import type { TokenEpochs } from '../access/client-tokens.ts'
 import type { GatewayLimits } from '../limits.ts'
 import type { ReadTurns } from '../requests/read-scheduler.ts'
 import type { Checks } from '../requests/request-checks.ts'

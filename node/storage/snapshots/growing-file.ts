@@ -3,7 +3,7 @@
  * a little data do not hold up the log's own as one large sync at the end would. Callbacks only.
  */
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
-import type { StorageError } from '../storage.ts'
+import type { StorageError } from '../../../directory/storage-error.ts'
 import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
 
 /** A write waits until it has this many bytes. By default it takes no further part then. */

@@ -4,7 +4,7 @@
  */
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk } from '../../../directory/disk.ts'
-import type { StorageError } from '../storage.ts'
+import type { StorageError } from '../../../directory/storage-error.ts'
 import {
   decodeSnapshotHeader,
   decodeSnapshotTrailer,
@@ -28,8 +28,6 @@ import {
   snapshotInfo,
 } from './snapshots.ts'
 
-/** The folder in a data directory. */
-export const SNAPSHOT_FOLDER = 'snapshots'
 const WHOLE = /^(\d{16})-([0-9a-f]{64})\.snapshot$/
 const PARTIAL = /^([0-9a-f]{64})\.part$/
 const UNFINISHED = /^writing-\d+(\.tmp)?$|\.part\.tmp$/

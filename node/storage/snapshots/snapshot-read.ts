@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk, DiskReader } from '../../../directory/disk.ts'
-import { StorageError } from '../storage.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import { PIECE_BYTES_MAX, SnapshotReading } from './snapshot-format.ts'
 import type { SnapshotMeta } from './snapshots.ts'
 

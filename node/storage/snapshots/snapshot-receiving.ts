@@ -5,7 +5,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk } from '../../../directory/disk.ts'
-import type { StorageError } from '../storage.ts'
+import type { StorageError } from '../../../directory/storage-error.ts'
 import { GrowingFile, IN_DOUBT_BYTES } from './growing-file.ts'
 import { corrupt, readSnapshot, type SnapshotContent } from './snapshot-read.ts'
 import {

@@ -2,8 +2,10 @@
  * What the rest of the node sees of snapshot files. The folder on disk (snapshot-folder.ts) and the one in memory that tests use
  * implement SnapshotStorage and pass the same contract suite. Callbacks are never called before the call returns.
  */
+
+import { StorageError } from '../../../directory/storage-error.ts'
 import type { EntryId, Index, Term } from '../../raft/types.ts'
-import { type Recovered, StorageError } from '../storage.ts'
+import type { Recovered } from '../storage.ts'
 
 /** How much a writer or receiver holds in memory before it is written. More is a bug of the caller. */
 export const UNWRITTEN_BYTES_MAX = 32 << 20

@@ -4,8 +4,9 @@
  */
 
 import type { Disk, DiskReader } from '../../../directory/disk.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, Index } from '../../raft/types.ts'
-import { type EntriesRead, type LogRange, StorageError } from '../storage.ts'
+import type { EntriesRead, LogRange } from '../storage.ts'
 import { decodeRecord } from './segment.ts'
 
 /** One batch with entries, or several that lie side by side and continue each other. */

@@ -5,8 +5,9 @@
 
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk } from '../../../directory/disk.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, Index } from '../../raft/types.ts'
-import { type Recovered, StorageError } from '../storage.ts'
+import type { Recovered } from '../storage.ts'
 import type { BatchPlaces } from './batch-locations.ts'
 import { corrupt, Replay } from './replay.ts'
 import {

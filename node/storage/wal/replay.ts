@@ -4,8 +4,8 @@
  * and would not get thousands of small copies back.
  */
 import { mark } from '../../../base/pure/marks.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../../raft/types.ts'
-import { StorageError } from '../storage.ts'
 import { BatchPlaces } from './batch-locations.ts'
 import {
   decodeRecord,

@@ -6,6 +6,7 @@
 
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
+import type { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../../raft/types.ts'
 import {
   checkSave,
@@ -14,7 +15,6 @@ import {
   type LogStorage,
   type Recovered,
   type Save,
-  type StorageError,
 } from '../storage.ts'
 import type { BatchPlaces } from './batch-locations.ts'
 import { type RecoveredLog, recoverLog, type SegmentPlace } from './recovery.ts'

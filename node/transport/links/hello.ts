@@ -9,15 +9,11 @@ import {
   oneOf,
   orNull,
   text,
+  URL_CHARS_MAX,
 } from '../../../base/pure/shapes.ts'
 import { HELLO_BYTES_MAX } from '../../../protocol/secure/channel.ts'
 import { FEATURE_LEVEL_FIRST } from '../../members/feature-level.ts'
-import {
-  isFeatureLevel,
-  NAME_CHARS_MAX,
-  URL_CHARS_MAX,
-  URLS_MAX,
-} from '../../raft/configuration.ts'
+import { isFeatureLevel, NAME_CHARS_MAX, URLS_MAX } from '../../raft/configuration.ts'
 import type { PeerIdentity } from '../../raft/types.ts'
 
 const isHello = objectOf({

@@ -6,10 +6,11 @@ import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { type Endpoint, readEndpoint, readTopic, writeTopic } from '../../../directory/directory.ts'
 import { type DirectoryRecord, parseDirectoryRecord } from '../../../directory/local-nodes.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import { openStretchCache } from '../../../directory/topic-cache.ts'
 import type { EntryId } from '../../../node/raft/types.ts'
 import { type IdentityRecord, openIdentity, readIdentity } from '../../../node/storage/identity.ts'
-import { type Save, StorageError } from '../../../node/storage/storage.ts'
+import type { Save } from '../../../node/storage/storage.ts'
 import {
   decodeRecord,
   decodeRecordHeader,

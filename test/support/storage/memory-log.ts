@@ -2,6 +2,8 @@
  * A log that keeps nothing: for tests, and for a node that is told to live in memory. It passes the same contract suite as the
  * one on disk; `stored` is what a restart would find.
  */
+
+import type { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../../../node/raft/types.ts'
 import {
   checkSave,
@@ -10,7 +12,6 @@ import {
   type LogStorage,
   type Recovered,
   type Save,
-  type StorageError,
 } from '../../../node/storage/storage.ts'
 
 export interface MemoryLogOptions {

@@ -3,6 +3,7 @@
  * It passes the same contract suite as the folder on disk; `files` is what a restart would find.
  */
 import { createHash } from 'node:crypto'
+import { StorageError } from '../../../directory/storage-error.ts'
 import {
   encodePieceHeader,
   encodeSnapshotHeader,
@@ -22,7 +23,6 @@ import {
   type SnapshotWriter,
   snapshotInfo,
 } from '../../../node/storage/snapshots/snapshots.ts'
-import { StorageError } from '../../../node/storage/storage.ts'
 
 /** By checksum. A restart hands the same maps to the next MemorySnapshots. */
 export interface MemoryFiles {

@@ -7,8 +7,9 @@ import os from 'node:os'
 import path from 'node:path'
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
+import { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, HardState } from '../../../node/raft/types.ts'
-import { type LogStorage, type Save, StorageError } from '../../../node/storage/storage.ts'
+import type { LogStorage, Save } from '../../../node/storage/storage.ts'
 
 export const STORAGE_ID = '00112233445566778899aabbccddeeff'
 /** The smallest segment there is: a header block and 4 KiB of records. */

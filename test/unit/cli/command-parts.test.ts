@@ -17,7 +17,8 @@ import { temporaryDirectory } from '../../support/storage/storage.ts'
 const parts = suite('parts of commands')
 
 parts('completion offers commands, actions, flags, choices and contexts', () => {
-  const offered = (line: string) => offersFor(line.split(' '), () => ['shop']).map(([word]) => word)
+  const offered = (line: string) =>
+    offersFor(COMMANDS, line.split(' '), () => ['shop']).map(([word]) => word)
   assert.equal(new Set(offered('')), new Set(COMMANDS.map(({ usage }) => usage.split(' ')[0])))
   for (const [line, words] of Object.entries({
     'snapshot ': ['save', 'restore'],

@@ -78,7 +78,7 @@ async function outcomeOf(spec: CommandSpec, { flags, env, json }: Way): Promise<
     ...(json !== undefined && { config: { path: 'node.json', json } }),
   }
   try {
-    await (await spec.load())('context NAME' in spec.flags ? withContext(invocation) : invocation)
+    await (await spec.load([]))('context NAME' in spec.flags ? withContext(invocation) : invocation)
     return `${output.read()}`
   } catch (error) {
     return failureOf(error).message

@@ -82,8 +82,8 @@ function declared(name: string): CommandSpec {
 }
 
 const commands = {
-  get: () => declared('get').load(),
-  put: () => declared('put').load(),
+  get: () => declared('get').load([]),
+  put: () => declared('put').load([]),
   status: async () => (await import('../../../cli/cluster/cluster.ts')).status,
   members: async () => (await import('../../../cli/cluster/cluster.ts')).members,
   config: async () => (await import('../../../cli/cluster/cluster.ts')).config,

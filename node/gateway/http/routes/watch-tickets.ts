@@ -1,9 +1,9 @@
 /** The route that issues tickets (access/tickets.ts), and the check of a request that shows one. */
 
 import { isInteger } from '../../../../base/pure/shapes.ts'
-import type { TokenEpochs } from '../../../local/client-tokens.ts'
 import type { Service } from '../../../service.ts'
 import type { Caller } from '../../access/access.ts'
+import type { TokenEpochs } from '../../access/client-tokens.ts'
 import { holderOfTicket, issueTicket, TICKET_MS } from '../../access/tickets.ts'
 import { Refusal, refuse } from '../../requests/refusal.ts'
 import type { Store } from '../../requests/store.ts'

@@ -1,9 +1,9 @@
 /** What an EventSource needs of a watch: tickets, and refusals after which it tries again. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { TokenEpochs } from '../../../../node/gateway/access/client-tokens.ts'
 import { holderOfTicket, issueTicket, RENEWAL_MS } from '../../../../node/gateway/access/tickets.ts'
 import { Refusal } from '../../../../node/gateway/requests/refusal.ts'
-import type { TokenEpochs } from '../../../../node/local/client-tokens.ts'
 import { errorBody } from '../../../../protocol/protocol.ts'
 import { closeLabs, http, type Lab, openLab, TOKENS, Wire } from '../../../support/gateway-lab.ts'
 

@@ -2,7 +2,7 @@
 import { type ClientRequest, request as httpRequest } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { TokenEpochs } from '../../../../node/local/client-tokens.ts'
+import type { TokenEpochs } from '../../../../node/gateway/access/client-tokens.ts'
 import { closeLabs, eventually, http, type Lab, openLab } from '../../../support/gateway-lab.ts'
 
 interface SentEvent {

@@ -1,9 +1,10 @@
 /** How often the loader asks the disk, and when it gives an entry up. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { StorageError } from '../../../../directory/storage-error.ts'
 import { RaftLog } from '../../../../node/raft/log.ts'
 import { LogLoader } from '../../../../node/runtime/log-loader.ts'
-import { type EntriesRead, StorageError } from '../../../../node/storage/storage.ts'
+import type { EntriesRead } from '../../../../node/storage/storage.ts'
 import { entries } from '../../../support/storage/storage.ts'
 
 function setUp() {

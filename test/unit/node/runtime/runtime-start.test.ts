@@ -2,11 +2,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { StorageError } from '../../../../directory/storage-error.ts'
 import type { RuntimeParts } from '../../../../node/runtime/parts.ts'
 import { Runtime } from '../../../../node/runtime/runtime.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { openIdentity } from '../../../../node/storage/identity.ts'
-import { type LogStorage, StorageError } from '../../../../node/storage/storage.ts'
+import type { LogStorage } from '../../../../node/storage/storage.ts'
 import { newKeyPair } from '../../../../options/key-pair.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 

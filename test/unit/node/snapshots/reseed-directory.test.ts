@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { failureOf } from '../../../../cli/command.ts'
 import { archive } from '../../../../directory/directory.ts'
 import type { HostDisk } from '../../../../directory/disk.ts'
+import { RESEEDED_FOLDER, RESEEDING_FOLDER } from '../../../../directory/file-names.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'
 import type { Entry } from '../../../../node/raft/types.ts'
@@ -15,8 +16,6 @@ import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import {
   newIdentity,
   openIdentity,
-  RESEEDED_FOLDER,
-  RESEEDING_FOLDER,
   readIdentity,
   writeIdentity,
 } from '../../../../node/storage/identity.ts'

@@ -6,13 +6,13 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { StorageError } from '../../../../directory/storage-error.ts'
 import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
 import type {
   SnapshotInfo,
   SnapshotMeta,
   SnapshotStorage,
 } from '../../../../node/storage/snapshots/snapshots.ts'
-import type { StorageError } from '../../../../node/storage/storage.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { type Fate, SimDisk } from '../../../../node/testing/sim-disk.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'

@@ -1,6 +1,7 @@
 /** Taking, sending and fetching snapshots: how much is under way, and what breaks in the middle of it. Frames are moved by hand. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { StorageError } from '../../../../directory/storage-error.ts'
 import type { PeerFrame } from '../../../../node/frames.ts'
 import {
   decodeConfigurationRecord,
@@ -17,7 +18,6 @@ import { SnapshotSending } from '../../../../node/snapshots/snapshot-sending.ts'
 import { SnapshotTaking } from '../../../../node/snapshots/snapshot-taking.ts'
 import type { StateRestorer } from '../../../../node/state/applied-state.ts'
 import type { SnapshotInfo } from '../../../../node/storage/snapshots/snapshots.ts'
-import type { StorageError } from '../../../../node/storage/storage.ts'
 import { bytesOf, configurationOf, textOf } from '../../../support/raft/raft-cluster.ts'
 import { MemorySnapshots } from '../../../support/storage/memory-snapshots.ts'
 

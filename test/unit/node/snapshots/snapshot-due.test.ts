@@ -1,8 +1,8 @@
 /** When a snapshot is due: by how much the log has grown, beside what the last snapshot has cost. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { StorageError } from '../../../../directory/storage-error.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import { StorageError } from '../../../../node/storage/storage.ts'
 import { type FollowerOptions, settled } from '../../../support/storage/snapshot-node.ts'
 
 const due = suite('a snapshot is due')

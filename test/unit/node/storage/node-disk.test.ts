@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { DiskFile } from '../../../../directory/disk.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
-import type { StorageError } from '../../../../node/storage/storage.ts'
+import type { StorageError } from '../../../../directory/storage-error.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 type Call = (...given: unknown[]) => unknown

@@ -4,8 +4,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Disk } from '../../../../directory/disk.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { StorageError } from '../../../../directory/storage-error.ts'
 import { openIdentity, readIdentity } from '../../../../node/storage/identity.ts'
-import { StorageError } from '../../../../node/storage/storage.ts'
 import { refusal, temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const identity = suite('identity')

@@ -22,7 +22,7 @@ import {
 } from '../../../../directory/directory.ts'
 import { acquireLock, isLocked } from '../../../../directory/lock.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
-import { StorageError } from '../../../../node/storage/storage.ts'
+import { StorageError } from '../../../../directory/storage-error.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const STARTERS = 20

@@ -1,7 +1,8 @@
 /** The write-ahead log on a simulated disk, where what happens in the background ends exactly when a test wants it to. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { LogStorage, StorageError } from '../../../../node/storage/storage.ts'
+import type { StorageError } from '../../../../directory/storage-error.ts'
+import type { LogStorage } from '../../../../node/storage/storage.ts'
 import { createWal } from '../../../../node/storage/wal/wal.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { type Fate, SimDisk } from '../../../../node/testing/sim-disk.ts'

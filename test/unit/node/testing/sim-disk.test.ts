@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { DiskFile } from '../../../../directory/disk.ts'
-import { StorageError } from '../../../../node/storage/storage.ts'
+import { StorageError } from '../../../../directory/storage-error.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import {
   type DiskFate,

@@ -1,9 +1,9 @@
 /** The tokens of clients: derived from the topic and, after the first renewal, from the secret of the cluster too. */
 
-import type { DerivedTopic } from '../../options/topic.ts'
-import type { ClientRole } from '../../protocol/secure/client-hello.ts'
-import { clientKeyOf, provesKey } from '../../protocol/secure/client-key.ts'
-import type { ClientAccess, Epoch } from '../members/member-secret.ts'
+import type { DerivedTopic } from '../../../options/topic.ts'
+import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
+import { clientKeyOf, provesKey } from '../../../protocol/secure/client-key.ts'
+import type { ClientAccess, Epoch } from '../../members/member-secret.ts'
 
 export type Tokens = Readonly<Record<ClientRole, string>>
 

@@ -1,0 +1,17 @@
+/** Escapes text from other machines and users before it reaches a terminal. */
+
+/** Replaces control and invisible characters by escapes, so that the text cannot control a terminal. `layout` keeps line breaks and tabs. */
+export function harmless(text: string, kept: 'none' | 'layout' = 'none'): string {
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu, (char) =>
+    kept === 'layout' && (char === '\n' || char === '\t') ? char : escapeChar(char),
+  )
+}
+
+function escapeChar(char: string): string {
+  if (char === '\n') return '\\n'
+  if (char === '\r') return '\\r'
+  if (char === '\t') return '\\t'
+  const code = char.codePointAt(0) as number
+  // Above ASCII \xNN would be one byte and not the character.
+  return code < 0x80 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`
+}

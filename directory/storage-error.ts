@@ -1,0 +1,41 @@
+/** The error of every operation on a data directory. */
+
+export type StorageErrorCode =
+  /** No room. Nothing of the batch counts; the log is as before. */
+  | 'disk-full'
+  /** fsync or another I/O call failed. The process must end. */
+  | 'io'
+  /** A bad record before the last batch: file and offset are in the message. */
+  | 'corrupt-log'
+  /** The identity is bound but the log is missing, empty, or of another storageId. */
+  | 'storage-lost'
+  /** The log belongs to a cluster that runs another state machine. */
+  | 'wrong-machine'
+  /** A later version wrote the data, at a feature level that this one does not support. */
+  | 'version'
+  /** A snapshot file is not what it says, or none goes with the log. */
+  | 'corrupt-snapshot'
+  /** Another live process holds the directory. */
+  | 'locked'
+
+/** `path` and `offset` (bytes) name the place when there is one. */
+export class StorageError extends Error {
+  override readonly name = 'StorageError'
+  /** Stable, unlike the message. */
+  readonly code: StorageErrorCode
+  /** The file or directory at fault. */
+  readonly path: string | null
+  /** In bytes from the start of that file. */
+  readonly offset: number | null
+
+  constructor(
+    code: StorageErrorCode,
+    message: string,
+    place: { path?: string; offset?: number; cause?: unknown } = {},
+  ) {
+    super(message, place.cause === undefined ? undefined : { cause: place.cause })
+    this.code = code
+    this.path = place.path ?? null
+    this.offset = place.offset ?? null
+  }
+}

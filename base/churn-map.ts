@@ -7,7 +7,7 @@
  */
 const DELETIONS_MIN = 8
 
-export class PassingMap<Key, Value> {
+export class ChurnMap<Key, Value> {
   #map = new Map<Key, Value>()
   #deletions = 0
 

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { AppliedState } from '../node/state/applied-state.ts'
-import { encodeRun } from '../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../node/state/command-batch.ts'
 import { KvMachine } from '../node/state/kv/kv.ts'
 import { encodeCommand, encodeKvOperation } from '../protocol/protocol.ts'
 import { SESSION_KEY } from '../test/support/session-key.ts'
@@ -60,7 +60,12 @@ function stateTarget(applied: AppliedState): Target {
     waiting.push(encodeCommand({ kind: 'openSession', operation: NOTHING, ...rest, ...command }))
   }
   const applyAll = (): void => {
-    applied.apply({ term: 1, index: ++index, kind: 'command', payload: encodeRun(waiting) })
+    applied.apply({
+      term: 1,
+      index: ++index,
+      kind: 'command',
+      payload: encodeCommandBatch(waiting),
+    })
     waiting = []
   }
   for (let i = 0; i < SESSIONS; i++) add({})

@@ -20,7 +20,7 @@ import { SnapshotFetching } from '../node/snapshots/snapshot-fetching.ts'
 import { SnapshotSending } from '../node/snapshots/snapshot-sending.ts'
 import { SnapshotTaking } from '../node/snapshots/snapshot-taking.ts'
 import { AppliedState } from '../node/state/applied-state.ts'
-import { encodeRun } from '../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../node/state/command-batch.ts'
 import { KvMachine } from '../node/state/kv/kv.ts'
 import { openSnapshots } from '../node/storage/snapshots/snapshot-folder.ts'
 import type { SnapshotInfo } from '../node/storage/snapshots/snapshots.ts'
@@ -79,7 +79,7 @@ function command(index: number, key: string, value: Uint8Array): Entry {
     firstOutstanding: sequence,
     operation,
   })
-  return { term: 1, index, kind: 'command', payload: encodeRun([payload]) }
+  return { term: 1, index, kind: 'command', payload: encodeCommandBatch([payload]) }
 }
 
 function first(): Entry[] {
@@ -99,7 +99,7 @@ function first(): Entry[] {
       term: 1,
       index: 2,
       kind: 'command',
-      payload: encodeRun([encodeCommand({ ...open, operation: nothing })]),
+      payload: encodeCommandBatch([encodeCommand({ ...open, operation: nothing })]),
     },
   ]
 }

@@ -4,7 +4,7 @@
  */
 
 import { EXIT, failureOf, failureText } from '../base/command-error.ts'
-import { harmless } from '../base/text/escape.ts'
+import { escapeControls } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
 
 export { CommandError, EXIT, failureOf, UsageError } from '../base/command-error.ts'
@@ -42,7 +42,7 @@ export function reportFailure(
   const failure = failureOf(error)
   const { exitCode, ...shown } = failure
   if (json) printJson(io, shown)
-  else io.stderr.write(`raft-p2p: ${harmless(failureText(failure), 'layout')}`)
+  else io.stderr.write(`raft-p2p: ${escapeControls(failureText(failure), 'layout')}`)
   if (debug && error instanceof Error) io.stderr.write(`${error.stack}\n`)
   return exitCode
 }

@@ -17,8 +17,8 @@ import { PutManyError, RaftError } from '../protocol/errors.ts'
 import { describeQueue, type Queue } from '../protocol/kv/queues.ts'
 import {
   type BytesLike,
-  bytesOf,
   copyOf,
+  decodeUtf8,
   type KeyStep,
   LIST_LIMIT_DEFAULT,
   type ListRange,
@@ -27,7 +27,7 @@ import {
   type Step,
   type StepResults,
   type TransactionOutcome,
-  textOf,
+  toBytes,
   toList,
   toOperation,
   toPut,
@@ -38,9 +38,12 @@ import {
 import {
   CLAIM_KINDS,
   type ClaimOperation,
+  type ClaimRequest,
   type ClaimResult,
+  type ClaimStatus,
   type Condition,
   decodeClaimResult,
+  decodeClaimStatus,
   decodeKvGot,
   decodeKvList,
   decodeKvResult,
@@ -50,13 +53,13 @@ import {
   decodeQueuePage,
   decodeRangeDeleteResult,
   decodeTransactionResult,
-  decodeTurn,
   errorBody,
   errorOfRefusal,
   KV_OPERATION_TYPES,
   type KvItem,
   type KvOperation,
   type LeaseList,
+  type MultiKeyOperation,
   OPERATOR_SUBPROTOCOL,
   type OperationType,
   type QueuePage,
@@ -67,12 +70,9 @@ import {
   rangeOfList,
   SUBPROTOCOL,
   TOKEN_SUBPROTOCOL_PREFIX,
-  type Turn,
-  type TurnRequest,
-  type WideOperation,
   writeKvOperation,
   writeKvQuery,
-  writeWideOperation,
+  writeMultiKeyOperation,
 } from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import type {
@@ -244,7 +244,7 @@ export interface Snapshot extends SnapshotInfo {
 const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(type)]))
 
 const GOT = {
-  text: gotOf(({ value }) => textOf(value)),
+  text: gotOf(({ value }) => decodeUtf8(value)),
   bytes: gotOf(({ value }) => value.slice()),
   item: gotOf(copyOf),
 }
@@ -386,7 +386,7 @@ export class Client implements OperationMethods {
       'cas',
       () => {
         const condition = conditionOf(expected)
-        if (value === null) return { type: 'delete', key: bytesOf(key), condition }
+        if (value === null) return { type: 'delete', key: toBytes(key), condition }
         return { ...toPut(key, value, { ttlMs: options.ttlMs }), condition }
       },
       options,
@@ -565,9 +565,11 @@ export class Client implements OperationMethods {
   }
 
   /** @internal A long poll. */
-  turn(claim: TurnRequest, signal: AbortSignal): Promise<Turn> {
+  turn(claim: ClaimRequest, signal: AbortSignal): Promise<ClaimStatus> {
     const options = { signal, timeoutMs: TURN_MS_MAX }
-    return this.#dispatcher.call({ type: 'turn', claim }, options, ({ body }) => decodeTurn(body))
+    return this.#dispatcher.call({ type: 'turn', claim }, options, ({ body }) =>
+      decodeClaimStatus(body),
+    )
   }
 
   /**
@@ -619,7 +621,7 @@ export class Client implements OperationMethods {
   async ttl(key: BytesLike, options: ReadOptions = {}): Promise<number | null> {
     checkMethod('ttl', options)
     this.#needKeys()
-    const query = encodeBriefly(writeKvQuery, { type: 'ttl', key: bytesOf(key) })
+    const query = encodeBriefly(writeKvQuery, { type: 'ttl', key: toBytes(key) })
     return this.#query(query, options, ({ body }) => decodeKvTtl(body))
   }
 
@@ -797,7 +799,7 @@ export class Client implements OperationMethods {
   ): Promise<T> {
     const json = encodeJson(args)
     const ofNode = name === 'stop' || name === 'leave'
-    const request = { type: 'admin', name: bytesOf(name), json, ofNode } as const
+    const request = { type: 'admin', name: toBytes(name), json, ofNode } as const
     return this.#dispatcher.call(request, options, read)
   }
 
@@ -810,18 +812,18 @@ export class Client implements OperationMethods {
 
   /** To the node that the client is connected to now. */
   #tell(name: string, json: Uint8Array): Promise<unknown> {
-    const request = { type: 'admin', name: bytesOf(name), json, ofNode: true } as const
+    const request = { type: 'admin', name: toBytes(name), json, ofNode: true } as const
     return this.#dispatcher.call(request, {}, readJson)
   }
 
   async #wide<Result extends object>(
-    operation: WideOperation,
+    operation: MultiKeyOperation,
     decode: (body: Uint8Array) => Result & { readonly refused?: ResultRefusal },
     options: CallOptions,
     manner: { readonly isPatient?: true } = {},
   ): Promise<Result> {
     this.#needKeys()
-    const encoded = encodeBriefly(writeWideOperation, operation)
+    const encoded = encodeBriefly(writeMultiKeyOperation, operation)
     const request = { type: 'write', operation: encoded, ...manner } as const
     const answered = this.#dispatcher.call(request, options, ({ body }) => {
       const result = decode(body)
@@ -872,7 +874,7 @@ export class Client implements OperationMethods {
       checkMethod(method, options)
       this.#needKeys()
       const revision = options?.atRevision == null ? 0 : checkedRevision(options.atRevision)
-      const get = { type: 'get', key: bytesOf(key) } as const
+      const get = { type: 'get', key: toBytes(key) } as const
       const query = encodeBriefly(
         writeKvQuery,
         revision === 0 ? get : rangeOfKey(get.key, revision),
@@ -909,7 +911,7 @@ function gotOf<T>(read: (item: KvItem) => T): Got<T> {
 function conditionOf(expected: Expected): Condition {
   if (expected === null) return { type: 'absent' }
   if (typeof expected === 'string' || expected instanceof Uint8Array) {
-    return { type: 'value', value: bytesOf(expected) }
+    return { type: 'value', value: toBytes(expected) }
   }
   if ('exists' in expected) return { type: expected.exists ? 'exists' : 'absent' }
   const { revision } = expected

@@ -13,7 +13,7 @@ import {
   type KvItem,
   type KvList,
   type WatchCursor,
-  type WatchPlace,
+  type WatchPosition,
 } from '../protocol/protocol.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
 
@@ -27,7 +27,7 @@ export interface ConsistentList {
 }
 
 /** A watch from here answers at once with the revision after the present one, which a linearizable read finds. */
-const PRESENT: WatchPlace = { from: 0, skip: 0 }
+const PRESENT: WatchPosition = { from: 0, skip: 0 }
 
 export async function consistentList(
   dispatcher: Pick<Dispatcher, 'call'>,
@@ -40,7 +40,7 @@ export async function consistentList(
     hasPrevious: true,
     isBrief: true,
   }
-  function changesAt(place: WatchPlace): Promise<Changes> {
+  function changesAt(place: WatchPosition): Promise<Changes> {
     const cursor = cursorAt(watch, place)
     return dispatcher.call({ type: 'watch', cursor }, {}, ({ body }) => decodeChanges(body))
   }
@@ -49,7 +49,7 @@ export async function consistentList(
     const request = { type: 'query', query, consistency: 'linearizable' } as const
     return dispatcher.call(request, {}, ({ body }) => decodeKvList(body))
   }
-  let place: WatchPlace = await changesAt(PRESENT)
+  let place: WatchPosition = await changesAt(PRESENT)
   const revision = place.from - 1
 
   async function* pages(): AsyncGenerator<readonly KvItem[]> {

@@ -11,9 +11,9 @@
  */
 
 import { checkOptions, type Rules, TEXT } from '../base/options/check.ts'
-import { textOf } from '../protocol/kv/transaction.ts'
+import { decodeUtf8 } from '../protocol/kv/transaction.ts'
 import type { Client, KvItem } from './client.ts'
-import { type CacheClient, SharedLeases } from './coordination/ttl-fallback.ts'
+import { type CacheClient, TtlFallback } from './coordination/ttl-fallback.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with. Default `keyv/`. */
@@ -42,12 +42,12 @@ export class KeyvStore {
   readonly #namespaces = new Set<string>()
   readonly #db: KeyvClient
   readonly #prefix: string
-  readonly #leases: SharedLeases
+  readonly #leases: TtlFallback
 
   constructor(db: KeyvClient, { prefix = 'keyv/' }: KeyvStoreOptions) {
     this.#db = db
     this.#prefix = prefix
-    this.#leases = new SharedLeases(db, MEDIA_TYPE)
+    this.#leases = new TtlFallback(db, MEDIA_TYPE)
   }
 
   /** Set by Keyv. */
@@ -66,7 +66,7 @@ export class KeyvStore {
     const value = await this.#db.get(this.#placeOf(key))
     if (value !== null) return value
     const old = await this.#oldItem(key)
-    return old === null ? undefined : textOf(old.value)
+    return old === null ? undefined : decodeUtf8(old.value)
   }
 
   /** One read for each key, so the values may be of different revisions. */

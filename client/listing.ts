@@ -1,6 +1,6 @@
 /** What `list` returns: one page for a caller that awaits it, and all pages for a loop. */
 
-import { LIST_LIMIT_DEFAULT, type ListRange, textOf } from '../protocol/kv/transaction.ts'
+import { decodeUtf8, LIST_LIMIT_DEFAULT, type ListRange } from '../protocol/kv/transaction.ts'
 import type { KvItem } from '../protocol/protocol.ts'
 
 /** An item with its key and its value as text (UTF-8). */
@@ -23,7 +23,7 @@ export interface Page<Item> {
 export type Listing<Item> = Promise<Page<Item>> & AsyncIterable<Item>
 
 export function textItemOf(item: KvItem): TextItem {
-  return { ...item, key: textOf(item.key), value: textOf(item.value) }
+  return { ...item, key: decodeUtf8(item.key), value: decodeUtf8(item.value) }
 }
 
 /** Asks for the first page at once, and for each further page when the loop needs it. */

@@ -1,6 +1,6 @@
 /** Reads between two bounds or at a past revision. They need a query of their own, which nodes of 0.1.0 do not know. */
 import { RaftError } from '../protocol/errors.ts'
-import { bytesOf } from '../protocol/kv/transaction.ts'
+import { toBytes } from '../protocol/kv/transaction.ts'
 import {
   decodeRangePage,
   errorBody,
@@ -15,8 +15,8 @@ import type { Page } from './listing.ts'
 export function boundsOf({ from, to, atRevision }: ListOptions): ListBounds | null {
   if (from == null && to == null && atRevision == null) return null
   return {
-    from: from == null ? null : bytesOf(from),
-    to: to == null ? null : bytesOf(to),
+    from: from == null ? null : toBytes(from),
+    to: to == null ? null : toBytes(to),
     revision: atRevision == null ? 0 : checkedRevision(atRevision),
   }
 }

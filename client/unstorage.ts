@@ -2,9 +2,9 @@
 
 import { checkOptions, FUNCTION, lenient, NUMBER, type Rules, TEXT } from '../base/options/check.ts'
 import { RaftError } from '../protocol/errors.ts'
-import { textOf } from '../protocol/kv/transaction.ts'
+import { decodeUtf8 } from '../protocol/kv/transaction.ts'
 import type { Client } from './client.ts'
-import { SharedLeases } from './coordination/ttl-fallback.ts'
+import { TtlFallback } from './coordination/ttl-fallback.ts'
 
 export interface UnstorageDriverOptions {
   /** What all keys begin with. Default `unstorage/`. */
@@ -59,10 +59,10 @@ export interface UnstorageDriver {
 export function unstorageDriver(db: Client, options: UnstorageDriverOptions = {}): UnstorageDriver {
   checkOptions('unstorageDriver', options, OPTIONS)
   const { prefix = 'unstorage/' } = options
-  const leases = new SharedLeases(db)
+  const leases = new TtlFallback(db)
   const set = (key: string, value: Value, { ttl }: SetOptions = {}) =>
     leases.put(prefix + key, value, (ttl ?? options.ttl ?? 0) * 1000)
-  const nameOf = (key: Uint8Array) => textOf(key).slice(prefix.length)
+  const nameOf = (key: Uint8Array) => decodeUtf8(key).slice(prefix.length)
   return {
     name: 'raft-p2p',
     options,

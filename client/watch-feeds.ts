@@ -11,7 +11,7 @@ import {
   decodeChanges,
   type KvEvent,
   type WatchCursor,
-  type WatchPlace,
+  type WatchPosition,
 } from '../protocol/protocol.ts'
 import type { StreamRequest } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
@@ -31,12 +31,12 @@ const NO_EVENTS: readonly KvEvent[] = []
 const FEEDS = new WeakMap<Dispatcher, Map<string, Set<Feed>>>()
 
 /** The place after the last answer. */
-export interface Position extends WatchPlace {
+export interface Position extends WatchPosition {
   /** Events of revision `from`, which has further ones. */
   readonly held: readonly KvEvent[]
 }
 
-export function positionAt({ from, skip }: WatchPlace): Position {
+export function positionAt({ from, skip }: WatchPosition): Position {
   return { from, skip, held: NO_EVENTS }
 }
 

@@ -4,7 +4,7 @@
  * loop holds up nothing, and its memory is bounded.
  */
 import { compareBytes } from '../protocol/bytes.ts'
-import { type BytesLike, bytesOf, copyOf } from '../protocol/kv/transaction.ts'
+import { type BytesLike, copyOf, toBytes } from '../protocol/kv/transaction.ts'
 import {
   type Changes,
   cursorAt,
@@ -12,15 +12,15 @@ import {
   decodeKvGot,
   decodeKvList,
   encodeKvQuery,
+  formatPosition,
   type KvEvent,
   type KvItem,
   type KvList,
   type KvQuery,
-  parsePlace,
-  placeAfter,
-  textOfPlace,
+  parsePosition,
+  positionAfter,
   type WatchCursor,
-  type WatchPlace,
+  type WatchPosition,
 } from '../protocol/protocol.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
@@ -96,7 +96,7 @@ export function watchKeys(
     if (initial && start.from > 0)
       throw new TypeError('a watch begins with `initial` or `from`, not both')
     const isKey = typeof target === 'object' && 'key' in target
-    const bytes = bytesOf(isKey ? target.key : target).slice()
+    const bytes = toBytes(isKey ? target.key : target).slice()
     const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
     await source.begin(start)
     options.onStart?.()
@@ -110,9 +110,9 @@ class Events implements Producer<WatchEvent> {
   /** Those that were not taken, the next one last. */
   readonly #items: KvItem[]
   readonly #subscriber: Subscriber
-  #place: WatchPlace
+  #place: WatchPosition
 
-  constructor(items: KvItem[], place: WatchPlace, subscriber: Subscriber) {
+  constructor(items: KvItem[], place: WatchPosition, subscriber: Subscriber) {
     this.#items = items.reverse()
     this.#place = place
     this.#subscriber = subscriber
@@ -121,16 +121,16 @@ class Events implements Producer<WatchEvent> {
   take(): WatchEvent | null {
     const present = this.#items.pop()
     if (present !== undefined) {
-      const cursor = this.#items.length === 0 ? textOfPlace(this.#place) : null
+      const cursor = this.#items.length === 0 ? formatPosition(this.#place) : null
       return eventOf('put', present, null, true, cursor)
     }
     const change = this.#subscriber.take()
     if (change === null) return null
     const { type, item, previous } = change
     const isLast = !this.#subscriber.hasMoreOf(item.revision)
-    this.#place = placeAfter(this.#place, item.revision, isLast)
+    this.#place = positionAfter(this.#place, item.revision, isLast)
     const before = previous === null ? null : copyOf(previous)
-    return eventOf(type, copyOf(item), before, false, textOfPlace(this.#place))
+    return eventOf(type, copyOf(item), before, false, formatPosition(this.#place))
   }
 
   end(): void {
@@ -138,8 +138,8 @@ class Events implements Producer<WatchEvent> {
   }
 }
 
-function placeOf(from: number | string): WatchPlace {
-  const place = typeof from === 'string' ? parsePlace(from) : { from, skip: 0 }
+function placeOf(from: number | string): WatchPosition {
+  const place = typeof from === 'string' ? parsePosition(from) : { from, skip: 0 }
   if (place !== null && Number.isSafeInteger(place.from) && place.from >= 0) return place
   const shown = typeof from === 'string' ? `"${from}"` : from
   throw new TypeError(`${shown} is not a revision, nor the cursor of an event`)
@@ -190,12 +190,12 @@ class Source {
   }
 
   /** Of the first change that the watch will give. Held events are not given yet. */
-  get place(): WatchPlace {
+  get place(): WatchPosition {
     const { from, skip, held } = this.#position
     return { from, skip: skip - held.length }
   }
 
-  async begin({ from, skip }: WatchPlace): Promise<void> {
+  async begin({ from, skip }: WatchPosition): Promise<void> {
     this.#position = positionAt({ from: from > 0 ? from : await this.#nextRevision(), skip })
   }
 

@@ -4,7 +4,7 @@
  */
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { isDraftName } from '../base/files/atomic-file.ts'
+import { isTemporaryName } from '../base/files/atomic-file.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
 import type { Disk, HostDisk } from './disk.ts'
@@ -232,7 +232,7 @@ export function foreignNames(disk: HostDisk, directory: string, own: readonly st
   if (disk.stat(directory) === null) return []
   return disk
     .list(directory)
-    .filter((name) => !HARMLESS.test(name) && !isDraftName(name) && !own.includes(name))
+    .filter((name) => !HARMLESS.test(name) && !isTemporaryName(name) && !own.includes(name))
 }
 
 /**

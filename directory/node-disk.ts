@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
-import { Draft } from '../base/files/atomic-file.ts'
+import { AtomicFile } from '../base/files/atomic-file.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
 import { StorageError } from './storage-error.ts'
@@ -72,7 +72,7 @@ export const nodeDisk: HostDisk = {
   },
 
   replace(target, bytes) {
-    const draft = guarded('create', target, () => new Draft(target))
+    const draft = guarded('create', target, () => new AtomicFile(target))
     try {
       guarded('write', target, () => draft.write(bytes))
       draft.commit()

@@ -27,7 +27,7 @@ import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
 import type { AnnouncedPeer, KeyPair } from './hyperdht-types.ts'
 import { type NetworkView, UNKNOWN_NAT } from './nat.ts'
-import { NatWatch } from './nat-monitor.ts'
+import { NatMonitor } from './nat-monitor.ts'
 import { Pace } from './pace.ts'
 import { failSoon, type Punched, Punches } from './punches.ts'
 import { type SeenEvents, SeenNodes } from './seen-nodes.ts'
@@ -68,7 +68,7 @@ export function wsTopicOf(discoveryKey: Uint8Array): Uint8Array {
 interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
-  readonly nat: NatWatch
+  readonly nat: NatMonitor
   readonly punches: Punches | null
 }
 
@@ -181,8 +181,8 @@ export class DhtDiscovery implements Discovery {
     const topic = wsTopicOf(self.discoveryKey)
     const record = encodeRecord(self, nat.finding, punches !== null)
     // A DHT node keeps the first record of a key and ignores later ones, until that one is removed.
-    const clear = this.#stored !== textOf(record)
-    this.#stored = textOf(record)
+    const clear = this.#stored !== formatRecord(record)
+    this.#stored = formatRecord(record)
     const query =
       self.port === 0
         ? nodes.client.lookup(topic)
@@ -193,7 +193,8 @@ export class DhtDiscovery implements Discovery {
       for await (const reply of query) {
         for (const peer of reply.peers) {
           if (b4a.equals(peer.publicKey, self.keyPair.publicKey)) {
-            if (!clear && textOf(peer.relayAddresses) !== textOf(record)) this.#stored = null
+            if (!clear && formatRecord(peer.relayAddresses) !== formatRecord(record))
+              this.#stored = null
           } else if (left-- > 0) this.#hintPeer(peer)
         }
         if (this.#pace.closed) query.destroy()
@@ -256,7 +257,7 @@ export class DhtDiscovery implements Discovery {
         throw error
       }
     }
-    const nat = new NatWatch(nodes.client, () => this.#moved())
+    const nat = new NatMonitor(nodes.client, () => this.#moved())
     const punches =
       this.#punch &&
       new Punches({
@@ -356,7 +357,7 @@ async function within(ms: number, work: Promise<unknown>): Promise<void> {
   clearTimeout(timer)
 }
 
-function textOf(record: readonly Endpoint[]): string {
+function formatRecord(record: readonly Endpoint[]): string {
   return record.map((endpoint) => urlOf(endpoint)).join()
 }
 

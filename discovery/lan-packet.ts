@@ -79,7 +79,7 @@ export function answersIn(packet: LanPacket, service: string) {
   return records.flatMap((record) => {
     const { name, type, data } = fields(record)
     if (typeof name !== 'string' || type !== 'TXT') return []
-    const text = textOf(data)
+    const text = parseTxtRecord(data)
     const nodeKey = text.get('key')
     if (nodeKey === undefined || !/^[0-9a-f]{64}$/.test(nodeKey)) return []
     if (!sameName(name, instanceNameOf(service, nodeKey))) return []
@@ -93,7 +93,7 @@ export function answersIn(packet: LanPacket, service: string) {
 }
 
 /** `name=value` items of a TXT record. */
-function textOf(data: unknown): Map<string, string> {
+function parseTxtRecord(data: unknown): Map<string, string> {
   const found = new Map<string, string>()
   for (const item of (Array.isArray(data) ? data : [data]).slice(0, RECORDS_MAX)) {
     if (!(item instanceof Uint8Array) || item.length > TXT_ITEM_BYTES_MAX) continue

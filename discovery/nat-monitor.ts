@@ -8,7 +8,7 @@ import { judgeNat, type NatFinding, type NatSample, NO_FINDING } from './nat.ts'
 
 const ASK_MS = 5000
 
-export class NatWatch {
+export class NatMonitor {
   /** The last one that a round gave: it stays while the line is down. */
   finding: NatFinding = NO_FINDING
   readonly #client: HyperDhtNode

@@ -37,7 +37,7 @@ export async function destinationOf(
   const { token, topic, role, timeoutMs, bootstrap } = given
   const flags = {
     connect: urls?.map(nodeUrlOf).join(),
-    topic: urls === null && !process.env.RAFT_P2P_CONNECT ? await textOf(topic) : undefined,
+    topic: urls === null && !process.env.RAFT_P2P_CONNECT ? await topicText(topic) : undefined,
     bootstrap: typeof bootstrap === 'string' ? bootstrap : bootstrap?.join(),
     token,
     timeout: timeoutMs === undefined ? undefined : String(Math.ceil(timeoutMs)),
@@ -84,7 +84,7 @@ async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined>
 }
 
 /** Undefined for a link capability, which cannot find nodes, and for a file that has two readings. */
-async function textOf(topic: ConnectOptions['topic']): Promise<string | undefined> {
+async function topicText(topic: ConnectOptions['topic']): Promise<string | undefined> {
   if (!(topic instanceof Uint8Array)) return topic
   if (topic.length === CAPABILITY_BYTES) return undefined
   await loadNativeCode()

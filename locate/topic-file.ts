@@ -8,7 +8,7 @@ const HINT = 'Make one with: raft-p2p topic > FILE'
 
 /** Read it once: it may be a pipe. Throws CommandError. */
 export function topicInFile(path: string): WrittenTopic {
-  const bytes = bytesOf(path)
+  const bytes = readTopicBytes(path)
   const written = writtenTopic(bytes, `the topic file ${path}`)
   if (/^[\s\0\xfe\xff]*$/.test(bytes.toString('latin1')) && written.former === null) {
     throw new CommandError('topic-file', `the topic file ${path} is empty`, HINT)
@@ -16,7 +16,7 @@ export function topicInFile(path: string): WrittenTopic {
   return written
 }
 
-function bytesOf(path: string): Buffer {
+function readTopicBytes(path: string): Buffer {
   try {
     return readFileBytes(path, INPUT_BYTES_MAX.topic)
   } catch (error) {

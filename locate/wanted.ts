@@ -2,7 +2,7 @@
 
 import { UsageError } from '../base/command-error.ts'
 import { parseDurationMs } from '../base/duration.ts'
-import { harmless } from '../base/text/escape.ts'
+import { escapeControls } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
@@ -24,7 +24,7 @@ export function textFlag({ flags }: Pick<Wanted, 'flags'>, flag: string): string
 
 /** Prints a warning on stderr, if there is one. */
 export function warn({ stderr }: Pick<Wanted['io'], 'stderr'>, text: string): void {
-  stderr?.write(`raft-p2p: warning: ${harmless(text)}\n`)
+  stderr?.write(`raft-p2p: warning: ${escapeControls(text)}\n`)
 }
 
 export function timeoutOf(wanted: Wanted): number {

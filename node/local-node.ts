@@ -42,7 +42,7 @@ import { guardedEvents, guardedStorage, guardWith } from './local/guard.ts'
 import { handOver } from './local/hand-over.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
-import { runNodeVerb } from './local/node-admin.ts'
+import { runNodeOperation } from './local/node-admin.ts'
 import { StartError } from './local/start-error.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
 import { Meter } from './metrics/meter.ts'
@@ -416,7 +416,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
       admin: (name, args) =>
-        runNodeVerb({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
+        runNodeOperation({ tokens: () => this.#tokens(), stop: () => this.stop() }, name, args),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },
       gauges: this.#makeGauges(),
       surroundings: {

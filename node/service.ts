@@ -2,7 +2,13 @@
  * What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, the
  * gateway's tests stand in for it.
  */
-import type { Command, ErrorBody, Turn, TurnRequest, WatchCursor } from '../protocol/protocol.ts'
+import type {
+  ClaimRequest,
+  ClaimStatus,
+  Command,
+  ErrorBody,
+  WatchCursor,
+} from '../protocol/protocol.ts'
 import type { LeaderInfo, NodeStatus } from '../protocol/status.ts'
 import type { Index, Term } from './raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
@@ -22,7 +28,7 @@ export type { ServiceAnswer, ServiceRequest } from './replica/request-table.ts'
 export type { WatchRead } from './replica/watch-history.ts'
 
 /** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
-export interface CommandRun {
+export interface CommandBatch {
   /** They never change: the service may keep them. They fill at least half of their buffer. */
   readonly commands: readonly Uint8Array[]
   /** The same commands, if the caller has decoded them. */
@@ -41,7 +47,10 @@ export interface Service {
    * `request` for many commands at once: the first one is written before the second. Answers exactly once for each position, in any order. The
    * returned function gives up those that have no answer.
    */
-  requestAll(run: CommandRun, answer: (position: number, answer: ServiceAnswer) => void): () => void
+  requestAll(
+    run: CommandBatch,
+    answer: (position: number, answer: ServiceAnswer) => void,
+  ): () => void
   /** The changes behind a cursor, as many as fit into an answer. */
   readChanges(cursor: WatchCursor): WatchRead | ErrorBody
   /**
@@ -52,9 +61,9 @@ export interface Service {
   /** For etcd's watches. Null: this node has no history of changes now. */
   watched?(): Watched | null
   /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
-  readTurn(request: TurnRequest): Turn | ErrorBody
-  /** After `readTurn` said `waiting`: as `awaitChange`. */
-  awaitTurn(request: TurnRequest, wake: () => void): (() => void) | null
+  readClaim(request: ClaimRequest): ClaimStatus | ErrorBody
+  /** After `readClaim` said `waiting`: as `awaitChange`. */
+  awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null
   status(): NodeStatus
   /** In the text format of Prometheus. */
   metrics(): string

@@ -12,7 +12,7 @@
  *   4 admin     bytes = name (ASCII), rest = JSON arguments            -> json | error
  *   5 watch     a WatchCursor (watch-protocol.ts)                      -> result | error
  *   6 unwatch   requestId is that of a watch or stream, which fails    -> no other answer
- *   7 turn      a TurnRequest (kv/claims.ts); `unwatch` ends it too    -> result | error
+ *   7 turn      a ClaimRequest (kv/claims.ts); `unwatch` ends it too    -> result | error
  *   8 stream    u32 creditBytes, a WatchCursor (watch-protocol.ts)     -> any number of changes, then result | error
  *
  *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a Turn
@@ -35,7 +35,7 @@
  * `sequence` is how often log time had moved, as the node that accepted it knew: a copy that comes two moves later is not run.
  */
 import { ByteReader, ByteWriter, MalformedError, namesByCode } from './bytes.ts'
-import { readTurnRequest, writeTurnRequest } from './kv/claims.ts'
+import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
 import {
   APPENDED_BYTES_MAX,
   type ResultRefusal,
@@ -242,7 +242,7 @@ function writeRequestBody(writer: ByteWriter, request: Request): ByteWriter {
     case 'stream':
       return writeWatchCursor(writer.u32(request.creditBytes), request.cursor)
     case 'turn':
-      return writeTurnRequest(writer, request.claim)
+      return writeClaimRequest(writer, request.claim)
   }
 }
 
@@ -307,7 +307,7 @@ function readRequest(reader: ByteReader) {
     case 'stream':
       return { type, requestId, creditBytes: reader.u32(), cursor: readWatchCursor(reader) }
     case 'turn':
-      return { type, requestId, claim: readTurnRequest(reader) }
+      return { type, requestId, claim: readClaimRequest(reader) }
     case 'admin':
       return { type, requestId, name: reader.bytes(), json: reader.rest() }
     case undefined:

@@ -15,14 +15,14 @@ import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
 import { decodeKvEvent, type KvEvent } from './kv/events.ts'
 
 /** How far a watch has come. */
-export interface WatchPlace {
+export interface WatchPosition {
   /** The first revision that the client wants; 0: the one after the present, which a linearizable read finds. */
   readonly from: number
   /** Events of revision `from` that the client has already. Large revisions take several answers. */
   readonly skip: number
 }
 
-export interface WatchCursor extends WatchPlace {
+export interface WatchCursor extends WatchPosition {
   /** What the keys begin with; with `isKey` the one key. */
   readonly target: Uint8Array
   readonly isKey: boolean
@@ -33,7 +33,7 @@ export interface WatchCursor extends WatchPlace {
 }
 
 /** Where the next cursor stands, and what lies before it. All events of revisions below `from` are there. */
-export interface Changes extends WatchPlace {
+export interface Changes extends WatchPosition {
   readonly events: readonly KvEvent[]
 }
 
@@ -60,24 +60,28 @@ export function costOfPush(body: Uint8Array): number {
 /** The same watch at another place. Field by field, for speed (docs/internals/decisions.md). */
 export function cursorAt(
   { target, isKey, hasPrevious, isBrief }: WatchCursor,
-  { from, skip }: WatchPlace,
+  { from, skip }: WatchPosition,
 ): WatchCursor {
   return { target, isKey, from, skip, hasPrevious, isBrief }
 }
 
 /** The place after an event of `revision` that followed `place`. `isLast`: the revision has no further event for this watch. */
-export function placeAfter(place: WatchPlace, revision: number, isLast: boolean): WatchPlace {
+export function positionAfter(
+  place: WatchPosition,
+  revision: number,
+  isLast: boolean,
+): WatchPosition {
   if (isLast) return { from: revision + 1, skip: 0 }
   return { from: revision, skip: (place.from === revision ? place.skip : 0) + 1 }
 }
 
 /** The cursor that users see. `17:2` continues with the third event of revision 17. */
-export function textOfPlace({ from, skip }: WatchPlace): string {
+export function formatPosition({ from, skip }: WatchPosition): string {
   return `${from}:${skip}`
 }
 
 /** Null: the text is no cursor. */
-export function parsePlace(text: string): WatchPlace | null {
+export function parsePosition(text: string): WatchPosition | null {
   const match = /^([1-9]\d{0,14}):(\d{1,9})$/.exec(text)
   return match === null ? null : { from: Number(match[1]), skip: Number(match[2]) }
 }
@@ -108,7 +112,7 @@ export function readWatchCursor(reader: ByteReader): WatchCursor {
 }
 
 /** `events`: encoded ones, each behind its length. */
-export function encodeChanges({ from, skip }: WatchPlace, events: Uint8Array): Uint8Array {
+export function encodeChanges({ from, skip }: WatchPosition, events: Uint8Array): Uint8Array {
   return new ByteWriter(8 + 4 + events.length).u64(from).u32(skip).raw(events).finish()
 }
 

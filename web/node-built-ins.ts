@@ -7,7 +7,7 @@ import { sha256 } from '@noble/hashes/sha2.js'
 
 type Input = string | Uint8Array
 
-function bytesOf(input: Input): Uint8Array {
+function inputBytes(input: Input): Uint8Array {
   return typeof input === 'string' ? new TextEncoder().encode(input) : input
 }
 
@@ -18,7 +18,7 @@ function asNodeHash(
   if (algorithm !== 'sha256') throw new Error(`a page has no ${algorithm}`)
   return {
     update(input: Input) {
-      inner.update(bytesOf(input))
+      inner.update(inputBytes(input))
       return this
     },
     digest(encoding?: BufferEncoding) {
@@ -33,7 +33,7 @@ export function createHash(algorithm: string) {
 }
 
 export function createHmac(algorithm: string, key: Input) {
-  return asNodeHash(algorithm, hmac.create(sha256, bytesOf(key)))
+  return asNodeHash(algorithm, hmac.create(sha256, inputBytes(key)))
 }
 
 export function randomBytes(): never {
@@ -48,6 +48,6 @@ const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
 
 export function crc32(input: Input, before = 0): number {
   let crc = ~before
-  for (const byte of bytesOf(input)) crc = (CRC_TABLE[(crc ^ byte) & 0xff] ?? 0) ^ (crc >>> 8)
+  for (const byte of inputBytes(input)) crc = (CRC_TABLE[(crc ^ byte) & 0xff] ?? 0) ^ (crc >>> 8)
   return ~crc >>> 0
 }

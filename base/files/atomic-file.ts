@@ -10,7 +10,7 @@ import { basename, dirname, isAbsolute, join } from 'node:path'
 import { heirOf, isShared, setOwner } from './owner.ts'
 import { writeAll } from './write-all.ts'
 
-export interface DraftOptions {
+export interface AtomicFileOptions {
   /**
    * The user named this file as an output: one that exists keeps its mode, and a new one belongs to this process. Other files always get
    * mode 0600, and a new one that root writes goes to the owner of its directory.
@@ -31,13 +31,13 @@ const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
 const IDLE_MS_MAX = 60 * 60_000
 
 /** All methods throw the system's errors, which have a `code` and a `syscall`. */
-export class Draft {
+export class AtomicFile {
   readonly #target: string
   readonly #path: string
-  readonly #options: DraftOptions
+  readonly #options: AtomicFileOptions
   #fd: number | null
 
-  constructor(path: string, options: DraftOptions = {}) {
+  constructor(path: string, options: AtomicFileOptions = {}) {
     const { isOutput = false } = options
     const { target, old } = destinationOf(path)
     removeAbandoned(dirname(target))
@@ -97,9 +97,9 @@ export class Draft {
 export function writeWhole(
   path: string,
   content: Uint8Array | string,
-  options?: DraftOptions,
+  options?: AtomicFileOptions,
 ): void {
-  const draft = new Draft(path, options)
+  const draft = new AtomicFile(path, options)
   try {
     draft.write(typeof content === 'string' ? Buffer.from(content) : content)
     draft.commit()
@@ -108,7 +108,7 @@ export function writeWhole(
   }
 }
 
-export function isDraftName(name: string): boolean {
+export function isTemporaryName(name: string): boolean {
   return DRAFT_NAME.test(name)
 }
 

@@ -1,7 +1,7 @@
 /** Commands that change the cluster: its members, its leader, and the settings that all nodes share. */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import {
   addMember,
   type ChangeOptions,
@@ -19,7 +19,7 @@ import { printLeader } from './status.ts'
 
 const POLL_MS = 50
 
-interface MemberVerb {
+interface MemberOperation {
   /** The member loses its place and can return only as a new one: the user is asked first. */
   readonly isForGood: boolean
   readonly takesTwo?: boolean
@@ -27,7 +27,7 @@ interface MemberVerb {
 }
 
 /** What follows `members`, on the command line and in the shell. */
-const MEMBER_VERBS: Readonly<Record<string, MemberVerb>> = {
+const MEMBER_OPERATIONS: Readonly<Record<string, MemberOperation>> = {
   add: { isForGood: false, run: (client, { id }, options) => addMember(client, id, options) },
   remove: {
     isForGood: true,
@@ -44,7 +44,7 @@ const MEMBER_VERBS: Readonly<Record<string, MemberVerb>> = {
     run: (client, { id, standBy }, options) => replaceMember(client, id, standBy, options),
   },
 }
-const VERB_NAMES = Object.keys(MEMBER_VERBS).join(', ')
+const VERB_NAMES = Object.keys(MEMBER_OPERATIONS).join(', ')
 
 export interface MemberChange {
   readonly verb: string
@@ -59,7 +59,7 @@ export interface MemberChange {
 export function memberChangeOf(words: readonly string[]): MemberChange {
   const [name = '', id, standBy = null, ...more] = words
   const verb = name.toLowerCase()
-  const known = Object.hasOwn(MEMBER_VERBS, verb) ? MEMBER_VERBS[verb] : undefined
+  const known = Object.hasOwn(MEMBER_OPERATIONS, verb) ? MEMBER_OPERATIONS[verb] : undefined
   if (known === undefined) {
     throw new UsageError(`members ${name} is unknown; there are ${VERB_NAMES}`)
   }
@@ -78,7 +78,7 @@ type MembersArguments = { readonly change: MemberChange; readonly options: Chang
 
 export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
   const { change, options } = given
-  const { isForGood, run } = MEMBER_VERBS[change.verb] as MemberVerb
+  const { isForGood, run } = MEMBER_OPERATIONS[change.verb] as MemberOperation
   const make = (how: ChangeOptions): Promise<ChangeResult> =>
     withHint(run(client, change, { signal: view.signal, ...how }), 'members')
   if (!isForGood || options.dryRun === true || view.confirm === null) {
@@ -132,7 +132,7 @@ export const showSettings: Action<Setting | null> = async (client, setting, view
   const config = await withHint(getConfig(client, { signal: view.signal }), 'settings')
   if (setting === null) {
     const lines = Object.entries(config.settings).map(([name, value]) => `${name} = ${value}\n`)
-    await view.print(view.json ? jsonLine(config) : harmless(lines.join(''), 'layout'))
+    await view.print(view.json ? jsonLine(config) : escapeControls(lines.join(''), 'layout'))
     return EXIT.ok
   }
   const { name, flag } = setting
@@ -168,7 +168,7 @@ async function printChange(result: ChangeResult, view: View): Promise<number> {
   const end = dryRun
     ? `This would leave ${counts}. Nothing was changed; the configuration is ${configIndex}.`
     : `Now ${counts} (configuration ${configIndex})`
-  const text = [...changes, end].map((line) => `${harmless(line)}\n`).join('')
+  const text = [...changes, end].map((line) => `${escapeControls(line)}\n`).join('')
   await view.print(view.json ? jsonLine(result) : text)
   return EXIT.ok
 }

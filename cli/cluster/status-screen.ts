@@ -1,6 +1,6 @@
 /** The screens of `status` and `top`. Every text from a node passes `harmless` before colour. */
 import colors from 'picocolors'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import {
   awaitsAdmission,
@@ -66,7 +66,12 @@ export function topScreen(status: NodeStatus, look: Look): string {
   ]
   const titles = diagnose(status).findings.map((one) => findingTitle(one, look))
   if (titles.length > 0) titles.push(`What to do: ${paint.cyan('raft-p2p status')}`)
-  return screenOf([[verdict(status, look), harmless(load)], table, legend.map(paint.dim), titles])
+  return screenOf([
+    [verdict(status, look), escapeControls(load)],
+    table,
+    legend.map(paint.dim),
+    titles,
+  ])
 }
 
 /** The leader's name, or null when there is no leader. */
@@ -91,7 +96,7 @@ function verdict(status: NodeStatus, look: Look): string {
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   const warning = isCritical ? paint.red('; see CRITICAL below') : ''
   return paint.bold(
-    `${paint[TONES[health]](health.toUpperCase().padEnd(8))} ${harmless(nextFailure)}${warning}`,
+    `${paint[TONES[health]](health.toUpperCase().padEnd(8))} ${escapeControls(nextFailure)}${warning}`,
   )
 }
 
@@ -111,7 +116,9 @@ function facts(status: NodeStatus, look: Look): string[] {
     }),
   }
   const { dim } = paintOf(look)
-  return Object.entries(rows).map(([label, text]) => `${dim(label.padEnd(8))} ${harmless(text)}`)
+  return Object.entries(rows).map(
+    ([label, text]) => `${dim(label.padEnd(8))} ${escapeControls(text)}`,
+  )
 }
 
 function timeCell(ms: number | null | undefined): string | null {
@@ -131,7 +138,7 @@ function memberTable(
     const role = isLeader ? 'leader' : member.role === 'learner' ? 'stand-by' : 'voter'
     const report = reports.find((one) => one.memberId === memberId)
     const cells = [memberId, name, role, ...cellsOf(member, report)]
-    return cells.map((cell) => harmless(String(cell ?? '-')))
+    return cells.map((cell) => escapeControls(String(cell ?? '-')))
   })
   const paint = paintOf(look)
   const atFault = diagnose(status).findings.flatMap((one) => one.members)
@@ -147,9 +154,10 @@ function memberTable(
 function findingTitle({ kind, severity, members, since }: Finding, look: Look): string {
   const paint = paintOf(look)
   const names = members.length === 0 ? '' : `: ${members.join(', ')}`
-  const time = since === null ? '' : paint.dim(harmless(`  since ${since.replace(/\.\d+Z$/, 'Z')}`))
+  const time =
+    since === null ? '' : paint.dim(escapeControls(`  since ${since.replace(/\.\d+Z$/, 'Z')}`))
   const label = paint[TONES[severity]](severity.toUpperCase().padEnd(8))
-  return `${paint.bold(`${label} ${harmless(kind + names)}`)}${time}`
+  return `${paint.bold(`${label} ${escapeControls(kind + names)}`)}${time}`
 }
 
 function findingLines(finding: Finding, look: Look): string[] {
@@ -162,7 +170,7 @@ export function stepLines(indent: string, steps: readonly Step[], look: Look): s
   return steps.flatMap(({ text, command }, at) => {
     const start = steps.length > 1 ? `${indent}${at + 1}. ` : indent
     if (command === null) return wrapped(start, `${text}.`, look)
-    const shown = paintOf(look).cyan(harmless(command))
+    const shown = paintOf(look).cyan(escapeControls(command))
     return [...wrapped(start, `${text}:`, look), `${' '.repeat(start.length + 2)}${shown}`]
   })
 }
@@ -171,7 +179,7 @@ export function stepLines(indent: string, steps: readonly Step[], look: Look): s
 export function wrapped(start: string, text: string, look: Look): string[] {
   const columns = Math.min(COLUMNS_MAX, (look.isTerminal && look.width()) || COLUMNS_MAX)
   const lines: string[] = []
-  for (const word of harmless(text).split(' ')) {
+  for (const word of escapeControls(text).split(' ')) {
     const last = lines.at(-1)
     if (last === undefined) lines.push(start + word)
     else if (last.length + 1 + word.length < columns) lines[lines.length - 1] = `${last} ${word}`

@@ -1,7 +1,7 @@
 /** status, members and leader: what the connected node knows of its cluster. */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { admitCommand, awaitsAdmission, diagnose } from '../../diagnosis/diagnosis.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
@@ -24,7 +24,7 @@ export async function showMembers(client: ShellClient, view: View): Promise<numb
   await view.print(view.json ? jsonLine(status.members) : membersText(status, view))
   if (view.json) return EXIT.ok
   for (const { name, nodeId } of status.applicants ?? []) {
-    view.remark(`Admit ${harmless(name)} if \`raft-p2p key\` on its machine prints this key:`)
+    view.remark(`Admit ${escapeControls(name)} if \`raft-p2p key\` on its machine prints this key:`)
     view.remark(`  ${admitCommand(nodeId)}`)
   }
   return EXIT.ok
@@ -47,7 +47,7 @@ export async function printLeader(status: NodeStatus, view: View): Promise<numbe
   }
   const where = leaderUrl === null ? '' : ` at ${leaderUrl}`
   const text = `${leaderName(status)} (member ${leaderId})${where}, term ${term}`
-  await view.print(`${harmless(text)}\n`)
+  await view.print(`${escapeControls(text)}\n`)
   return EXIT.ok
 }
 
@@ -79,7 +79,7 @@ function membersText({ members, applicants = [] }: NodeStatus, view: View): stri
       member.rttMs === null ? '-' : `${member.rttMs.toFixed(1)} ms`,
       member.url ?? '-',
       member.nodeId.slice(0, 12),
-    ].map((cell) => harmless(cell)),
+    ].map((cell) => escapeControls(cell)),
   )
   for (const { name, url, nodeId, ...carried } of applicants) {
     const cells = [
@@ -92,7 +92,7 @@ function membersText({ members, applicants = [] }: NodeStatus, view: View): stri
       url ?? '-',
       nodeId.slice(0, 12),
     ]
-    rows.push(cells.map((cell) => harmless(cell)))
+    rows.push(cells.map((cell) => escapeControls(cell)))
   }
   const head = ['ID', 'NAME', 'ROLE', 'LINK', 'LAG', 'RTT', 'URL', 'KEY']
   // The borders of the shell's table leave no room for the key on 80 columns.

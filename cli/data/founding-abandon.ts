@@ -3,7 +3,7 @@
  * pledge (F5), so the whole identity goes: to the other nodes this is one more lost disk.
  */
 
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { archive } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { foundersOf } from '../../node/founding/record.ts'
@@ -24,7 +24,7 @@ export const abandon: Run = (invocation) =>
     if (pledge === null) throw noPledge(path)
     const { clusterId } = pledge
     const others = foundersOf(pledge).filter(({ nodeKey }) => nodeKey !== identity.publicKey)
-    const names = harmless(others.map(({ name }) => name).join(', '))
+    const names = escapeControls(others.map(({ name }) => name).join(', '))
     await confirm(invocation, {
       word: clusterId.slice(0, 8),
       what: [

@@ -1,6 +1,6 @@
 /** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
 import { basename, dirname, resolve } from 'node:path'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { LOG_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -26,7 +26,7 @@ export const dump: Run = async (invocation) => {
     const { type, file, offset, ...fields } = line
     const shown = Object.entries(fields)
       .filter(([, value]) => value !== null)
-      .map(([name, value]) => `${name}=${harmless(String(value))}`)
+      .map(([name, value]) => `${name}=${escapeControls(String(value))}`)
     const indent = type === 'segment' ? '' : type === 'entry' ? '    ' : '  '
     const place = type === 'segment' ? file : `@${offset}`
     report(invocation, line, [`${indent}${type} ${place} ${shown.join(' ')}`])

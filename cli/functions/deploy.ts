@@ -1,6 +1,6 @@
 /** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
 import { existsSync } from 'node:fs'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { accessOf } from '../../functions/host/access.ts'
 import { type Invocation, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
@@ -46,7 +46,8 @@ export const deploy: Run = async (invocation) => {
 }
 
 export function printWarnings({ io }: Invocation, { warnings }: Project): void {
-  for (const text of warnings) io.stderr.write(`raft-p2p: warning: ${harmless(text, 'layout')}\n`)
+  for (const text of warnings)
+    io.stderr.write(`raft-p2p: warning: ${escapeControls(text, 'layout')}\n`)
 }
 
 /** The flags `--cron` and `--watch`. */

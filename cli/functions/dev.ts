@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { parseEnv } from 'node:util'
 import { failureText } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
@@ -99,7 +99,7 @@ async function startHost(
   const log = (_: string, line: string): void => {
     // Ctrl-C also reaches the function's process.
     if (!/^version \d+ is ready$|^the process ended: .*SIGINT$/.test(line))
-      io.stdout.write(`${harmless(line, 'layout')}\n`)
+      io.stdout.write(`${escapeControls(line, 'layout')}\n`)
   }
   const host = new FunctionHost({ connect, urls: target.urls, tls: {}, log, ...settings })
   closers.push(() => host.close())
@@ -122,7 +122,7 @@ async function deployAlways(session: Session, signal: AbortSignal): Promise<void
       const text = failureText(failureOf(error))
       const state =
         session.fingerprint === '' ? 'Waiting for a change.' : 'The last version runs on.'
-      if (text !== problem) stderr.write(`${harmless(text, 'layout')}${state}\n`)
+      if (text !== problem) stderr.write(`${escapeControls(text, 'layout')}${state}\n`)
       problem = text
       if (text.includes('Could not resolve')) waitMs = RETRY_MS
     }

@@ -1,6 +1,6 @@
 /** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
 
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { followLogs, type LogLine } from '../../functions/host/logs.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
@@ -25,7 +25,7 @@ export async function logs(invocation: Invocation, access: Access, name: string)
     silent.delete(node)
     if (silent.size === 0) break
   }
-  for (const node of silent) stderr.write(`${harmless(node)} did not send its lines\n`)
+  for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
   all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
   return report(invocation, all, all.map(shown))
 }
@@ -41,5 +41,5 @@ async function follow(invocation: Invocation, access: Access, name: string): Pro
 
 /** A function may print what a stranger has sent to it. */
 function shown({ at, node, text }: NodeLine): string {
-  return harmless(`${at} ${node}  ${text}`, 'layout')
+  return escapeControls(`${at} ${node}  ${text}`, 'layout')
 }

@@ -1,6 +1,6 @@
 /** Waits until the hosts serve a new version, and reports those that do not. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf, type Presence } from '../../functions/host/presence.ts'
 import { type FunctionRecord, runsOnFirstRelease } from '../../functions/store/record.ts'
@@ -91,7 +91,7 @@ export function reportVersion(
   for (const { node, reason } of nodes) {
     if (reason === null) continue
     const text = `${node} does not serve version ${record.version} as deployed: ${reason}`
-    invocation.io.stderr.write(`raft-p2p: ${harmless(text, 'layout')}\n`)
+    invocation.io.stderr.write(`raft-p2p: ${escapeControls(text, 'layout')}\n`)
   }
   return nodes.some(({ state }) => state === 'failed') ? EXIT.error : EXIT.ok
 }

@@ -1,7 +1,7 @@
 /** `raft-p2p serve`: runs the deployed functions beside a node. */
 
 import { parseDurationMs } from '../../base/duration.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import { parseHostPort } from '../../options/config.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
@@ -24,7 +24,7 @@ export const serve: Run = async (invocation) => {
   const { urls, tls = {} } = await findCluster(invocation)
   const { io } = invocation
   const log = (name: string, line: string): void => {
-    io.stdout.write(`${name}: ${harmless(line, 'layout')}\n`)
+    io.stdout.write(`${name}: ${escapeControls(line, 'layout')}\n`)
   }
   const how = { role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false } as const
   const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })

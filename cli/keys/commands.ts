@@ -3,7 +3,7 @@
  * may stand right there, and a longer one is imported when it runs.
  */
 import type { FlagSpec } from '../../options/config.ts'
-import { KV_OPERATION_TYPES, parsePlace } from '../../protocol/protocol.ts'
+import { KV_OPERATION_TYPES, parsePosition } from '../../protocol/protocol.ts'
 import { switchFlag, textFlag, UsageError } from '../command.ts'
 import { type ClientCommand, type CommandSpec, clientCommand } from '../declaration.ts'
 import { CLIENT, type Flags, flagsOf } from '../flags.ts'
@@ -342,5 +342,5 @@ function functionCommand(
 }
 
 function watchStart(text: string | null, what: string): WatchArguments['from'] {
-  return text === null || parsePlace(text) !== null ? text : wholeNumber(text, what)
+  return text === null || parsePosition(text) !== null ? text : wholeNumber(text, what)
 }

@@ -34,24 +34,24 @@ export const put: Action<WriteArguments> = async (client, { key, value, lease, t
     throw new UsageError('--lease and --ttl exclude each other')
   }
   const { revision } = await client.put(key, value, { lease, ttlMs, signal: view.signal })
-  return written(view, { key: bytesOf(key), value: bytesOf(value), revision })
+  return written(view, { key: encodeUtf8(key), value: encodeUtf8(value), revision })
 }
 
 export const append: Action<WriteArguments> = async (client, { key, value }, view) => {
   const { revision } = await client.append(key, value, { signal: view.signal })
-  const name = shown(bytesOf(key))
-  if (view.json) await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), revision }))
+  const name = shown(encodeUtf8(key))
+  if (view.json) await view.print(jsonLine({ ...bytesJson('key', encodeUtf8(key)), revision }))
   else if (view.isShell) await view.print(success(view, `Appended to "${name}"`))
   else await view.print(`OK ${name}  (revision ${revision})\n`)
   return EXIT.ok
 }
 
 export const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
-  const step = by.length === 0 ? '1' : shown(bytesOf(by), 'layout').trim()
+  const step = by.length === 0 ? '1' : shown(encodeUtf8(by), 'layout').trim()
   if (!/^[-+]?\d+$/.test(step))
-    throw new UsageError(`a counter has whole numbers, not ${wordFor(bytesOf(step))}`)
+    throw new UsageError(`a counter has whole numbers, not ${wordFor(encodeUtf8(step))}`)
   const { revision, value } = await client.increment(key, Number(step), { signal: view.signal })
-  return written(view, { key: bytesOf(key), value: bytesOf(String(value)), revision })
+  return written(view, { key: encodeUtf8(key), value: encodeUtf8(String(value)), revision })
 }
 
 export type GetArguments = ReadArguments & {
@@ -61,7 +61,8 @@ export type GetArguments = ReadArguments & {
 
 export const get: Action<GetArguments> = async (client, { key, ...options }, view) => {
   const item = await client.getItem(key, { signal: view.signal, ...options })
-  if (item === null) throw new CommandError('not-found', `there is no key ${wordFor(bytesOf(key))}`)
+  if (item === null)
+    throw new CommandError('not-found', `there is no key ${wordFor(encodeUtf8(key))}`)
   if (view.json) await view.print(jsonLine(itemJson(item)))
   else if (view.isTerminal) await view.print(`${shown(item.value, 'layout')}\n`)
   // A script gets the bytes of the value and nothing else.
@@ -72,9 +73,9 @@ export const get: Action<GetArguments> = async (client, { key, ...options }, vie
 export const ttl: Action<GetArguments> = async (client, { key, consistency }, view) => {
   const leftMs = await client.ttl(key, { signal: view.signal, consistency })
   if (leftMs === null)
-    throw new CommandError('not-found', `there is no key ${wordFor(bytesOf(key))}`)
+    throw new CommandError('not-found', `there is no key ${wordFor(encodeUtf8(key))}`)
   const remainingMs = Number.isFinite(leftMs) ? leftMs : null
-  if (view.json) await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), remainingMs }))
+  if (view.json) await view.print(jsonLine({ ...bytesJson('key', encodeUtf8(key)), remainingMs }))
   else await view.print(`${remainingMs ?? 'never'}\n`)
   return EXIT.ok
 }
@@ -82,9 +83,9 @@ export const ttl: Action<GetArguments> = async (client, { key, consistency }, vi
 export const del: Action<WriteArguments> = async (client, { key, isPrefix }, view) => {
   if (isPrefix) return deletePrefix(client, key, view)
   const { deleted, revision } = await client.delete(key, { signal: view.signal })
-  const name = shown(bytesOf(key))
+  const name = shown(encodeUtf8(key))
   if (view.json)
-    await view.print(jsonLine({ ...bytesJson('key', bytesOf(key)), deleted, revision }))
+    await view.print(jsonLine({ ...bytesJson('key', encodeUtf8(key)), deleted, revision }))
   else if (!view.isShell) await view.print(`OK ${deleted ? 1 : 0}\n`)
   else await view.print(deleted ? success(view, `Deleted "${name}"`) : `There was no "${name}"\n`)
   return EXIT.ok
@@ -110,11 +111,11 @@ export interface Exchange {
 /** A comparison that fails changes nothing and is exit code 3. */
 export const cas: Action<Exchange> = async (client, { key, expected, value }, view) => {
   const { succeeded, revision } = await client.cas(key, expected, value, { signal: view.signal })
-  if (succeeded) return written(view, { key: bytesOf(key), value: bytesOf(value), revision })
+  if (succeeded) return written(view, { key: encodeUtf8(key), value: encodeUtf8(value), revision })
   const now = revision === 0 ? 'does not exist' : `is at revision ${revision}`
   throw new CommandError(
     'compare-failed',
-    `the comparison failed, nothing was written: ${wordFor(bytesOf(key))} ${now}`,
+    `the comparison failed, nothing was written: ${wordFor(encodeUtf8(key))} ${now}`,
   )
 }
 
@@ -180,6 +181,6 @@ export function jsonLine(value: unknown): string {
   return `${JSON.stringify(value)}\n`
 }
 
-function bytesOf(value: BytesLike): Uint8Array {
+function encodeUtf8(value: BytesLike): Uint8Array {
   return typeof value === 'string' ? new TextEncoder().encode(value) : value
 }

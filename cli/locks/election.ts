@@ -1,7 +1,7 @@
 /** The command elect, of the command line and the shell: shows the elected process, or has this process elected. */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { Elected, LockOptions } from '../../client/client.ts'
 import { jsonLine, success } from '../keys/keys.ts'
 import { tellingOutages } from '../output/outages.ts'
@@ -10,9 +10,10 @@ import type { ShellClient, View } from '../output/types.ts'
 /** Prints the value of the elected process. */
 export async function showElected(client: ShellClient, name: string, view: View): Promise<number> {
   const { value: leader } = await client.elected(name, { signal: view.signal }).next()
-  if (leader === null) throw new CommandError('not-found', `"${harmless(name)}" has no leader`)
+  if (leader === null)
+    throw new CommandError('not-found', `"${escapeControls(name)}" has no leader`)
   if (view.json) await view.print(jsonLine(leader))
-  else await view.print(`${view.isTerminal ? harmless(leader.value) : leader.value}\n`)
+  else await view.print(`${view.isTerminal ? escapeControls(leader.value) : leader.value}\n`)
   return EXIT.ok
 }
 
@@ -34,7 +35,7 @@ export async function watchElected(client: ShellClient, name: string, view: View
 function changeLine(leader: Elected | null, { json }: View): string {
   if (json) return jsonLine(leader ?? { value: null, token: null })
   if (leader === null) return 'no leader\n'
-  return `leader ${harmless(leader.value)}  (token ${leader.token})\n`
+  return `leader ${escapeControls(leader.value)}  (token ${leader.token})\n`
 }
 
 /** Waits until this process is elected, says so, and stays elected until the command is cancelled. */
@@ -46,7 +47,7 @@ export async function standForElection(
   const office = await client.elect(name, value, { ...options, signal: view.signal })
   const { signal, token } = office
   const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
-  const [where, shown] = [harmless(name), harmless(value)]
+  const [where, shown] = [escapeControls(name), escapeControls(value)]
   const untilCancelled = `"${shown}" leads "${where}" until Ctrl-C`
   if (view.json) await view.print(jsonLine({ value, token }))
   else if (view.isShell) await view.print(success(view, untilCancelled))

@@ -22,14 +22,14 @@ export function processTable(): ProcessRow[] {
 
 function tableOfProc(): ProcessRow[] {
   return readdirSync('/proc').flatMap((name) => {
-    const stat = /^\d+$/.test(name) ? textOf(`/proc/${name}/stat`) : ''
+    const stat = /^\d+$/.test(name) ? readText(`/proc/${name}/stat`) : ''
     // The name of the program stands in brackets and may contain anything.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     const [state, parent, group, session, , foreground] = fields
     const [threads, start] = [fields[17], fields[19]]
     if (start === undefined || (state === 'Z' && Number(threads) <= 1)) return []
     const ids = { pid: Number(name), parent: Number(parent), session: Number(session) }
-    const environment = (): string => textOf(`/proc/${name}/environ`)
+    const environment = (): string => readText(`/proc/${name}/environ`)
     return [{ ...ids, start, isForeground: group === foreground, environment }]
   })
 }
@@ -49,7 +49,7 @@ export function tableOfPs(): ProcessRow[] {
 }
 
 /** Empty when the process has ended meanwhile, or belongs to another user. */
-function textOf(path: string): string {
+function readText(path: string): string {
   try {
     return readFileSync(path, 'latin1')
   } catch {

@@ -1,7 +1,7 @@
 /** `lock list` and `lock break`, of the command line and the shell. */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { Claimant, Queue } from '../../client/client.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { jsonLine, success } from '../keys/keys.ts'
@@ -30,7 +30,7 @@ async function list(client: ShellClient, name: string | undefined, view: View): 
 
 function rowsOf({ kind, name, holders, waiters, count }: Queue): string[][] {
   const row = (...cells: readonly unknown[]) =>
-    [kind, name, ...cells].map((one) => harmless(`${one}`))
+    [kind, name, ...cells].map((one) => escapeControls(`${one}`))
   const rowOf = (state: string) => (one: Claimant) => row(state, one.token, one.lease, one.value)
   const unseen = count - holders.length - waiters.length
   return [
@@ -51,7 +51,7 @@ async function breakLock(
   const found = queues.flatMap(({ holders, waiters }) =>
     token === null ? holders : [...holders, ...waiters].filter((one) => one.token === token),
   )
-  const shown = `"${harmless(name)}"`
+  const shown = `"${escapeControls(name)}"`
   const [claimant, ...others] = found
   if (claimant === undefined) {
     const what = token === null ? 'holder' : `caller with the token ${token}`

@@ -3,7 +3,7 @@
  * the changes of leader and members. It never drops a warning or an error.
  */
 import pc from 'picocolors'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
 
@@ -119,7 +119,7 @@ export class JoinStory {
   /** Names come from other machines, and must not control the terminal. */
   #say(sentence: string, paint = (text: string) => text): void {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
-    this.#parts.write(`${time} ${paint(harmless(sentence))}\n`)
+    this.#parts.write(`${time} ${paint(escapeControls(sentence))}\n`)
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { failureOf } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import type { ShellClient, View } from './types.ts'
 
 const PAUSE_MS = 1000
@@ -38,7 +38,8 @@ async function watchNode(
     await sleep(PAUSE_MS, undefined, { signal }).catch(() => {})
     const outage = signal.aborted ? null : await outageOf(client, signal)
     if (signal.aborted) return
-    if (outage !== null && !isTold) remark(`${harmless(outage)}. Waiting; Ctrl-C ends the command.`)
+    if (outage !== null && !isTold)
+      remark(`${escapeControls(outage)}. Waiting; Ctrl-C ends the command.`)
     if (outage === null && isTold) remark('The cluster is back, and the command goes on.')
     isTold = outage !== null
   }

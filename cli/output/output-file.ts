@@ -1,5 +1,5 @@
 /** The file that a command fills, or stdout for `-`. A file gets its name only when the command has succeeded. */
-import { Draft } from '../../base/files/atomic-file.ts'
+import { AtomicFile } from '../../base/files/atomic-file.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 import { unwritable } from './unwritable.ts'
@@ -30,10 +30,10 @@ export async function withOutput<T>(
       throw unwritable(file, error)
     }
   }
-  let draft: Draft | undefined
+  let draft: AtomicFile | undefined
   const discard = atAnyEnd(() => draft?.discard())
   try {
-    const opened = orUnwritable(() => new Draft(file, { isOutput: true }))
+    const opened = orUnwritable(() => new AtomicFile(file, { isOutput: true }))
     draft = opened
     const result = await work(async (bytes) => orUnwritable(() => opened.write(bytes)))
     orUnwritable(() => opened.commit())

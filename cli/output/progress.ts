@@ -47,20 +47,22 @@ export async function withProgress<T>(
 /** `saving [=====     ]  50%  12 MiB of 24 MiB  3 s left` */
 export function progressLine(task: Task, done: number, elapsedMs: number, columns: number): string {
   const { label, unit, total } = task
-  const textOf = (amount: number): string =>
+  const formatAmount = (amount: number): string =>
     unit === 'bytes' ? sizeText(amount) : amount.toLocaleString('en-US')
   const suffix = unit === 'bytes' ? '' : ` ${unit}`
   if (total === null) {
-    return `${label}  ${done > 0 ? `${textOf(done)}${suffix}  ` : ''}${Math.floor(elapsedMs / 1000)} s`
+    return `${label}  ${done > 0 ? `${formatAmount(done)}${suffix}  ` : ''}${Math.floor(elapsedMs / 1000)} s`
   }
   const share = total > 0 ? Math.min(1, done / total) : 1
   const isEstimated = share > 0 && share < 1 && elapsedMs >= 1000
   const left = isEstimated ? `  ${Math.ceil((elapsedMs / share - elapsedMs) / 1000)} s left` : ''
   const percent = `${Math.floor(share * 100)}%`.padStart(4)
-  const amounts = `${textOf(Math.min(done, total))} of ${textOf(total)}${suffix}`
+  const amounts = `${formatAmount(Math.min(done, total))} of ${formatAmount(total)}${suffix}`
   // By the longest that the text can be, so that the bar keeps its width.
   const room =
-    columns - `${label} [] 100%  ${textOf(total)} of ${textOf(total)}${suffix}  9999 s left `.length
+    columns -
+    `${label} [] 100%  ${formatAmount(total)} of ${formatAmount(total)}${suffix}  9999 s left `
+      .length
   const width = Math.max(BAR_COLUMNS.min, Math.min(BAR_COLUMNS.max, room))
   const filled = '='.repeat(Math.floor(share * width)).padEnd(width)
   return `${label} [${filled}] ${percent}  ${amounts}${left}`.slice(0, columns - 1)

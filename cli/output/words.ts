@@ -4,7 +4,7 @@
  */
 
 import { UsageError } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { parseWholeNumber } from '../../base/text/numbers.ts'
 
 export interface Word {
@@ -72,7 +72,7 @@ export class LineReader {
     while (!this.atEnd && !isSpace(this.#line[this.#at])) this.#at++
     const text = this.#line.slice(start, this.#at)
     if (DECEPTIVE.test(text)) {
-      const what = `${harmless(text.slice(0, 64)).replaceAll('\u00a0', '\\u{a0}')} has a no-break space or an invisible character`
+      const what = `${escapeControls(text.slice(0, 64)).replaceAll('\u00a0', '\\u{a0}')} has a no-break space or an invisible character`
       throw new UsageError(what, 'Type it again, or write the word in double quotes')
     }
     return { bytes: ENCODER.encode(text), text, quoted: false }
@@ -95,7 +95,7 @@ export class LineReader {
 
 /** For an argument that is no key or value, and so cannot be bytes. Throws UsageError. */
 export function textOfWord({ bytes }: Word): string {
-  const text = textOf(bytes)
+  const text = decodeIfUtf8(bytes)
   if (text === null) throw new UsageError(`${wordFor(bytes)} is not valid UTF-8`)
   return text
 }
@@ -157,7 +157,7 @@ function isSpace(char: string | undefined): boolean {
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Null when the bytes are not valid UTF-8. */
-export function textOf(bytes: Uint8Array): string | null {
+export function decodeIfUtf8(bytes: Uint8Array): string | null {
   try {
     return UTF8.decode(bytes)
   } catch {
@@ -167,14 +167,14 @@ export function textOf(bytes: Uint8Array): string | null {
 
 /** A word that reads back as these bytes: bare when it can be, else quoted. */
 export function wordFor(bytes: Uint8Array, quotes: 'if needed' | 'always' = 'if needed'): string {
-  const text = textOf(bytes)
+  const text = decodeIfUtf8(bytes)
   const isPlain = text !== null && text !== '' && !/[\p{C}\p{Z}"\\]/u.test(text)
   if (isPlain && quotes === 'if needed') return text
   return `"${text === null ? escapeBytes(bytes) : escapeText(text)}"`
 }
 
 function escapeText(text: string): string {
-  return harmless(text.replace(/["\\]/g, '\\$&'))
+  return escapeControls(text.replace(/["\\]/g, '\\$&'))
 }
 
 function escapeBytes(bytes: Uint8Array): string {
@@ -189,6 +189,6 @@ function escapeBytes(bytes: Uint8Array): string {
 
 /** Bytes for a terminal: as text if they are valid UTF-8, else with escapes. */
 export function shown(bytes: Uint8Array, kept: 'none' | 'layout' = 'none'): string {
-  const text = textOf(bytes)
-  return text === null ? escapeBytes(bytes) : harmless(text, kept)
+  const text = decodeIfUtf8(bytes)
+  return text === null ? escapeBytes(bytes) : escapeControls(text, kept)
 }

@@ -1,7 +1,7 @@
 /** Completion by Tab: names of commands, and keys, for which the cluster is asked with a short timeout. */
 
 import type { DotCommand, ShellClient } from '../output/types.ts'
-import { textOf, unquote, wordFor } from '../output/words.ts'
+import { decodeIfUtf8, unquote, wordFor } from '../output/words.ts'
 import { commandOf, nameOf, SHELL_COMMANDS } from './dispatch.ts'
 
 /** After a longer wait the terminal would seem to hang. */
@@ -70,7 +70,7 @@ async function keys(client: Pick<ShellClient, 'listBytes'>, rest: string): Promi
   const options = { limit: KEYS_MAX, keysOnly: true, timeoutMs: TIMEOUT_MS }
   const page = await client.listBytes(prefix, options)
   const hits = page.items
-    .map(({ key }) => wordFor(key, isQuoted && textOf(key) !== null ? 'always' : 'if needed'))
+    .map(({ key }) => wordFor(key, isQuoted && decodeIfUtf8(key) !== null ? 'always' : 'if needed'))
     // The typed text does not change, so a key that needs quotes fits only when the user began with a quote.
     .filter((hit) => hit.startsWith(rest))
   return { hits, partial: rest }

@@ -1,7 +1,7 @@
 /** Finds the command that a line of the shell names: one of the table, one of the shell's own, or a dot command. */
 import pc from 'picocolors'
 import { EXIT, UsageError } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { wrapped } from '../cluster/status-screen.ts'
 import type { ReadLine, ShellSpec } from '../declaration.ts'
 import { jsonLine } from '../keys/keys.ts'
@@ -79,7 +79,7 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   const command = commandOf(first)
   const read = command && readers.get(command)
   if (command === undefined || read === undefined)
-    throw new UsageError(`there is no command ${harmless(first)}`, hint)
+    throw new UsageError(`there is no command ${escapeControls(first)}`, hint)
   if (nameOf(command) === 'EXIT') {
     return { type: 'leave', ...(!line.atEnd && { remark: 'EXIT takes no arguments' }) }
   }
@@ -125,7 +125,7 @@ async function runDot(command: DotCommand, words: readonly string[], view: View)
   const result = await command.run(words)
   const lines = typeof result === 'string' ? [result] : (result ?? [])
   if (view.json) await view.print(jsonLine(lines))
-  else for (const one of lines) await view.print(`${harmless(one, 'layout')}\n`)
+  else for (const one of lines) await view.print(`${escapeControls(one, 'layout')}\n`)
   return EXIT.ok
 }
 

@@ -1,7 +1,7 @@
 /** Runs one line of the shell and shows its result or its failure. Never throws. */
 import pc from 'picocolors'
 import { EXIT, failureOf, failureText } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { findCommand, type LineReaders } from './dispatch.ts'
@@ -47,7 +47,7 @@ async function showFailure({ view, printError }: Session, error: unknown): Promi
   else {
     const { red, yellow } = pc.createColors(view.color)
     const text = failureText(failure).replace(OWN_COMMAND, (_, name) => name.toUpperCase())
-    const [first = '', ...more] = harmless(text, 'layout').split('\n')
+    const [first = '', ...more] = escapeControls(text, 'layout').split('\n')
     await printError([(exitCode === EXIT.absent ? yellow : red)(first), ...more].join('\n'))
   }
   return exitCode

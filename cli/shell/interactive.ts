@@ -2,7 +2,7 @@
 import { createInterface, type Interface } from 'node:readline'
 import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
-import { harmless } from '../../base/text/escape.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { leaderName } from '../cluster/status-screen.ts'
 import type { ShellOptions } from '../output/types.ts'
 import { complete } from './completion.ts'
@@ -73,7 +73,7 @@ class InteractiveShell {
 
   /** The next line is the answer, even if it was pasted as a command. */
   async #confirm(what: readonly string[]): Promise<boolean> {
-    for (const line of what) this.#options.output.write(`${harmless(line, 'layout')}\n`)
+    for (const line of what) this.#options.output.write(`${escapeControls(line, 'layout')}\n`)
     // Makes #refreshPrompt draw the usual prompt again after the question.
     this.#prompt = ''
     this.#readline.setPrompt('Type yes to go on: ')
@@ -157,14 +157,14 @@ class InteractiveShell {
   #promptText(): string {
     const { client } = this.#session
     const { bold, cyan, yellow, dim } = pc.createColors(this.#options.color)
-    const topic = bold(harmless(this.#options.topic))
+    const topic = bold(escapeControls(this.#options.topic))
     const leader = client.leader()
     if (leader === null) return `${topic}> `
     const { leaderId, term } = leader
     if (leaderId === null) return `${topic} ${yellow('no leader')}${dim(`@t${term}`)}> `
     const name = this.#names.get(leaderId)
     if (name === undefined) void this.#learnNames()
-    return `${topic} ${cyan(harmless(name ?? `#${leaderId}`))}${dim(`@t${term}`)}> `
+    return `${topic} ${cyan(escapeControls(name ?? `#${leaderId}`))}${dim(`@t${term}`)}> `
   }
 
   #learning = false

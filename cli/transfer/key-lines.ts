@@ -7,7 +7,7 @@ import { MalformedError } from '../../protocol/bytes.ts'
 import { ttlMistake } from '../../protocol/kv/expiry.ts'
 import { isMediaType } from '../../protocol/kv/items.ts'
 import { bytesJson, readFields } from '../../protocol/kv/kv-json.ts'
-import { bytesOf } from '../../protocol/kv/transaction.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
 
 export interface KeyRecord {
   readonly key: Uint8Array
@@ -54,7 +54,7 @@ export function parseKeyLine(text: string): KeyLine {
     if (fields.has('sha256')) {
       return { kind: 'trailer', count: fields.number('count'), sha256: fields.text('sha256') }
     }
-    const [key, value] = [bytesOf(fields.bytes('key')), bytesOf(fields.bytes('value'))]
+    const [key, value] = [toBytes(fields.bytes('key')), toBytes(fields.bytes('value'))]
     const [mediaType, ttlMs] = [fields.text('mediaType', ''), fields.number('ttlMs', 0)]
     // `get --json` and `list --json` print it. An imported key gets a new one.
     fields.number('revision', 0)

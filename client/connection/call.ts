@@ -2,10 +2,10 @@
 import { MalformedError } from '../../protocol/bytes.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type {
+  ClaimRequest,
   Command,
   Consistency,
   ErrorBody,
-  TurnRequest,
   WatchCursor,
 } from '../../protocol/protocol.ts'
 import type { Session } from '../../protocol/session.ts'
@@ -30,7 +30,7 @@ export type CallRequest =
   | { readonly type: 'status' }
   | { readonly type: 'watch'; readonly cursor: WatchCursor }
   | StreamRequest
-  | { readonly type: 'turn'; readonly claim: TurnRequest }
+  | { readonly type: 'turn'; readonly claim: ClaimRequest }
   | {
       readonly type: 'admin'
       readonly name: Uint8Array
@@ -84,7 +84,7 @@ export class Call {
   readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
   readonly isCleanUp: boolean
-  /** Where Deadlines keeps it. */
+  /** Where CallDeadlines keeps it. */
   slot: DeadlineSlot | null = null
   place = 0
   /** Given at the first sending and kept for every repeat: what makes it exactly once. */

@@ -11,7 +11,7 @@ import type { LeaderInfo } from '../../protocol/status.ts'
 import type { Call } from './call.ts'
 import { WINDOW_MAX } from './flow-control.ts'
 import { sizeOfRequest } from './request-size.ts'
-import { StallWatch } from './stall-monitor.ts'
+import { StallMonitor } from './stall-monitor.ts'
 
 /** The class of a browser's WebSocket, of Node's, or of the package `ws`. */
 export type WebSocketConstructor = new (
@@ -135,7 +135,7 @@ export class Connection {
   #watches = 0
   /** Calls among them that need a majority. */
   #majorityCalls = 0
-  readonly #stall = new StallWatch(this, () => this.#owner.stalled(this))
+  readonly #stall = new StallMonitor(this, () => this.#owner.stalled(this))
   #round = 0
   #timer: ReturnType<typeof setTimeout> | null
   #problem = ''

@@ -9,7 +9,7 @@ const SLOT_MS = 10
 /** A timer takes no more. It looks again then. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-export class Deadlines {
+export class CallDeadlines {
   readonly #expire: (call: Call) => void
   /**
    * Few, the newest last. It is no Map: what a busy Map held lately survives the quick garbage collections, because V8's old tables of a Map

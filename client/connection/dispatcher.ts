@@ -28,8 +28,8 @@ import { Call, type CallRequest, type CallResult, CLEAN_UP, type CleanUpOptions 
 import { CallQueue } from './call-queue.ts'
 import { askStatus, type Connection, type ConnectionFailure, notReached } from './connection.ts'
 import { Connector, type ConnectorEvents, type ConnectorOptions } from './connector.ts'
-import { Deadlines } from './deadlines.ts'
-import { SendWindow, WINDOW_MAX } from './flow-control.ts'
+import { CallDeadlines } from './deadlines.ts'
+import { RequestWindow, WINDOW_MAX } from './flow-control.ts'
 import { requireSendable, sizeOfRequest } from './request-size.ts'
 
 /**
@@ -65,12 +65,12 @@ export class Dispatcher implements ConnectorEvents {
   readonly #writes = new CallQueue()
   readonly #others = new CallQueue()
   /** Every call without an answer, wherever it is. */
-  readonly #open = new Deadlines((call) => this.#expire(call))
+  readonly #open = new CallDeadlines((call) => this.#expire(call))
   readonly #signals = new Map<
     AbortSignal,
     { readonly calls: Set<Call>; readonly stop: () => void }
   >()
-  readonly #sendWindow = new SendWindow()
+  readonly #sendWindow = new RequestWindow()
   /** How long the node took for the last write or read. */
   #answerMs = 0
   #session: Session | null = null

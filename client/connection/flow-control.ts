@@ -12,7 +12,7 @@ export const WINDOW_MAX = 2048
 /** What a round of answers adds: one request, and this share of the window. */
 const GROWTH = 1 / 16
 
-export class SendWindow {
+export class RequestWindow {
   #size = WINDOW_MAX
   /** Without an answer when the client last sent something: a client that does not fill its window learns nothing about the rest of it. */
   #used = 0

@@ -21,7 +21,7 @@ export interface StallSubject {
   readonly needsMajority: boolean
 }
 
-export class StallWatch {
+export class StallMonitor {
   readonly #subject: StallSubject
   readonly #stalled: () => void
   /**

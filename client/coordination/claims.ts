@@ -3,8 +3,13 @@
  * cluster does both. Before, the library puts the same key itself, and lists the queue.
  */
 import { RaftError } from '../../protocol/errors.ts'
-import { bytesOf } from '../../protocol/kv/transaction.ts'
-import { errorOfRefusal, PLACES_MAX, type Turn, type TurnRequest } from '../../protocol/protocol.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
+import {
+  type ClaimRequest,
+  type ClaimStatus,
+  errorOfRefusal,
+  PERMITS_MAX,
+} from '../../protocol/protocol.ts'
 import { KeptLease, revoke } from './kept-lease.ts'
 import type { LeaseClient } from './lease-client.ts'
 import { amongOldest } from './local-queues.ts'
@@ -31,7 +36,7 @@ export interface Claim {
   /** The answer that came with it said so. */
   readonly isHeld: boolean
   /** Waits until it is among the `places` oldest, or gone. Abort the signal afterwards. */
-  settled(places: number, signal: AbortSignal): Promise<Exclude<Turn, 'waiting'>>
+  settled(places: number, signal: AbortSignal): Promise<Exclude<ClaimStatus, 'waiting'>>
 }
 
 /** Null: it was not put, and the caller tries again. */
@@ -54,8 +59,8 @@ export async function putClaim(
 async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Promise<Claim> {
   const { clock } = wait
   const { prefix, ttlMs } = wanted
-  const [queue, value] = [bytesOf(prefix), bytesOf(wanted.value)]
-  const places = Math.min(wanted.places, PLACES_MAX)
+  const [queue, value] = [toBytes(prefix), toBytes(wanted.value)]
+  const places = Math.min(wanted.places, PERMITS_MAX)
   const { id, token, isHeld, elapsedMs } = await wait.retried(async () => {
     const elapsedMs = clock.measure()
     const asked = db.claim({ type: 'claim', queue, ttlMs, places, value }, wait.signal)
@@ -63,7 +68,7 @@ async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Pr
     const answer = await wait.race(asked, (late) => void revoke(db, late.lease, { clock }))
     return { ...answer, id: answer.lease, elapsedMs }
   })
-  const poll = async (request: TurnRequest, signal: AbortSignal) => {
+  const poll = async (request: ClaimRequest, signal: AbortSignal) => {
     for (;;) {
       const pollMs = clock.measure()
       const turn = await wait.retried(() => db.turn(request, signal), signal)
@@ -80,7 +85,7 @@ async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Pr
         wait.blocked()
         await amongOldest(db, { prefix, places, token }, signal)
       }
-      return poll({ queue, lease: id, token, places: Math.min(places, PLACES_MAX) }, signal)
+      return poll({ queue, lease: id, token, places: Math.min(places, PERMITS_MAX) }, signal)
     },
   }
 }
@@ -119,14 +124,14 @@ async function listUntilSettled(
   { key, prefix, token, places }: { key: string; prefix: string; token: number; places: number },
   wait: Wait,
   signal: AbortSignal,
-): Promise<Exclude<Turn, 'waiting'>> {
+): Promise<Exclude<ClaimStatus, 'waiting'>> {
   const looking = { type: 'delete', signal, clock: wait.clock } as const
   const untilGone = (key: Uint8Array, revision: number) =>
     lookUntil(db, { ...looking, target: { key } }, async () => {
       const { items } = await db.listBytes(key, { limit: 1, keysOnly: true, signal })
       return items[0]?.createRevision === revision ? null : ('gone' as const)
     })
-  if (places === 0) return untilGone(bytesOf(key), token)
+  if (places === 0) return untilGone(toBytes(key), token)
   const look = async () => {
     const claims = await listedClaims(db, prefix, { keysOnly: true, signal })
     const at = claims.findIndex(({ createRevision }) => createRevision === token)

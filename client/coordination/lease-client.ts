@@ -7,12 +7,12 @@ import type {
 } from '../../protocol/kv/transaction.ts'
 import type {
   ClaimOperation,
+  ClaimRequest,
   ClaimResult,
+  ClaimStatus,
   KvItem,
   QueuePage,
   QueuesQuery,
-  Turn,
-  TurnRequest,
 } from '../../protocol/protocol.ts'
 import type { GrantOptions, ListOptions, PutOptions, ReadOptions } from '../call-options.ts'
 import type { CallOptions } from '../connection/call.ts'
@@ -30,7 +30,7 @@ export interface LeaseClient {
   revokeLease(lease: number, options?: CallOptions): Promise<void>
   endLeaseWith(lease: number, others: readonly number[]): Promise<void>
   claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult>
-  turn(request: TurnRequest, signal: AbortSignal): Promise<Turn>
+  turn(request: ClaimRequest, signal: AbortSignal): Promise<ClaimStatus>
   queuePage(query: QueuesQuery, options: ReadOptions): Promise<QueuePage>
   put(key: BytesLike, value: BytesLike, options?: PutOptions): Promise<{ revision: number }>
   listBytes(prefix?: BytesLike, options?: ListOptions): Listing<KvItem>

@@ -4,7 +4,7 @@
  */
 import { LeaderLostError, type RaftError } from '../../protocol/errors.ts'
 import { lockNoteOf } from '../../protocol/kv/queues.ts'
-import { type Compare, textOf } from '../../protocol/kv/transaction.ts'
+import { type Compare, decodeUtf8 } from '../../protocol/kv/transaction.ts'
 import { type KvItem, LEASE_MS_DEFAULT, queueNamed } from '../../protocol/protocol.ts'
 import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
 import { type Claim, putClaim, type WantedClaim } from './claims.ts'
@@ -142,7 +142,9 @@ export async function* elected(
         first === undefined
           ? ({ target: prefix, type: 'put' } as const)
           : ({ target: { key: first.key }, type: 'delete' } as const)
-      yield first === undefined ? null : { value: textOf(first.value), token: first.createRevision }
+      yield first === undefined
+        ? null
+        : { value: decodeUtf8(first.value), token: first.createRevision }
       const look = async () => {
         const now = await oldest()
         return now.first?.createRevision === token ? null : now

@@ -6,7 +6,7 @@
 import { equalBytes } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { ONCE_TYPES } from '../../protocol/kv/once-results.ts'
-import { type Compare, type PutAttributes, textOf } from '../../protocol/kv/transaction.ts'
+import { type Compare, decodeUtf8, type PutAttributes } from '../../protocol/kv/transaction.ts'
 import {
   KEY_TTL_MS_MAX,
   type KvItem,
@@ -72,14 +72,14 @@ export async function once<T>(
   options: OnceOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<T> {
-  const begun = await beginRun(db, key, options, clock)
+  const begun = await beginBatch(db, key, options, clock)
   if (!('kept' in begun)) return decodeResult(begun) as T
   const { token, kept, runner } = begun
   try {
     const proof = [runner, 'createRevision', '=', token] as const
     const signal = kept.signalWith(options.signal)
     const result = encodeResult(await work({ token, proof, lease: kept.id, signal }))
-    await finishRun(db, { key, token, result }, options, clock)
+    await finishBatch(db, { key, token, result }, options, clock)
     return decodeResult(result) as T
   } finally {
     await kept.release()
@@ -87,7 +87,7 @@ export async function once<T>(
 }
 
 /** Waits until there is a result, or until this caller is the one to run the function. */
-export async function beginRun(
+export async function beginBatch(
   db: LeaseClient,
   key: string,
   options: OnceOptions & Delegation,
@@ -148,7 +148,7 @@ class Start {
   }
 
   isOwn(run: KvItem): boolean {
-    return this.#marks.includes(textOf(run.value))
+    return this.#marks.includes(decodeUtf8(run.value))
   }
 
   /** Null: another caller was quicker, or the lease has ended. */
@@ -223,7 +223,7 @@ class Start {
 }
 
 /** Stores the result of the run with this token. Every error says that the function has run. */
-export async function finishRun(
+export async function finishBatch(
   db: LeaseClient,
   { key, token, result }: { readonly key: string; readonly token: number; readonly result: Result },
   options: OnceOptions & Delegation,
@@ -308,7 +308,7 @@ async function readKeys(
 ): Promise<Record<keyof Keys, KvItem | undefined>> {
   const { items } = await db.listBytes(keys.run, { signal })
   const [run, runner] = [keys.run, keys.runner].map((name) =>
-    items.find(({ key }) => textOf(key) === name),
+    items.find(({ key }) => decodeUtf8(key) === name),
   )
   return { run, runner }
 }
@@ -332,6 +332,6 @@ function isSame(a: Result, b: Result): boolean {
 function unfinished(name: string, run: KvItem): RaftError {
   const message =
     `the run of "${name}" did not finish: its process ended or was cut off, or the function failed. ` +
-    `To let it run again, delete the key ${textOf(run.key)}`
+    `To let it run again, delete the key ${decodeUtf8(run.key)}`
   return new RaftError({ code: 'unfinished', message, retriable: false, maybeApplied: true })
 }

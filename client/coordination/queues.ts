@@ -1,5 +1,5 @@
 /** Reads the queues of locks and elections: from the node's index, or from the keys at a node of 0.1.0. */
-import { bytesOf, textOf } from '../../protocol/kv/transaction.ts'
+import { decodeUtf8, toBytes } from '../../protocol/kv/transaction.ts'
 import { isClaim, type KvItem, type ListedQueue, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ListOptions, ReadOptions } from '../call-options.ts'
 import type { LeaseClient } from './lease-client.ts'
@@ -15,7 +15,7 @@ export async function queuesUnder(
   try {
     for (;;) {
       const after = found.at(-1)?.queue ?? null
-      const query = { type: 'queues', prefix: bytesOf(prefix), after, limit } as const
+      const query = { type: 'queues', prefix: toBytes(prefix), after, limit } as const
       const { queues, more } = await db.queuePage(query, options)
       for (const queue of queues) found.push(queue)
       if (!more) return found
@@ -44,7 +44,7 @@ export async function listedClaims(
 function grouped(claims: readonly KvItem[], limit: number): ListedQueue[] {
   const queues = new Map<string, KvItem[]>()
   for (const claim of claims) {
-    const name = textOf(claim.key.subarray(0, queueLengthOf(claim.key)))
+    const name = decodeUtf8(claim.key.subarray(0, queueLengthOf(claim.key)))
     const all = queues.get(name) ?? []
     queues.set(name, all)
     all.push(claim)
@@ -52,7 +52,7 @@ function grouped(claims: readonly KvItem[], limit: number): ListedQueue[] {
   return [...queues]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, all]) => ({
-      queue: bytesOf(name),
+      queue: toBytes(name),
       count: all.length,
       claims: all.slice(0, limit),
     }))

@@ -3,7 +3,7 @@
 import { warnOnce } from '../../base/options/check.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../protocol/kv/once-results.ts'
-import { textOf } from '../../protocol/kv/transaction.ts'
+import { decodeUtf8 } from '../../protocol/kv/transaction.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
 
 export type Result = Pick<KvItem, 'value' | 'mediaType'>
@@ -22,7 +22,7 @@ export function encodeResult(value: unknown): Result {
 
 export function decodeResult({ value, mediaType }: Result): unknown {
   if (mediaType === ONCE_TYPES.bytes) return value
-  return value.length === 0 ? undefined : JSON.parse(textOf(value))
+  return value.length === 0 ? undefined : JSON.parse(decodeUtf8(value))
 }
 
 function jsonOf(result: unknown): string {

@@ -30,7 +30,7 @@ interface SharedLease {
   keysLeft: number
 }
 
-export class SharedLeases {
+export class TtlFallback {
   readonly #db: CacheClient
   readonly #mediaType: string | undefined
   /** Since the cluster last refused `ttlMs`. */

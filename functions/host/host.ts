@@ -6,7 +6,14 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
-import { FUNCTIONS_PREFIX, keyOf, nameIn, openRecord, sealRecord, textOf } from '../store/record.ts'
+import {
+  decodeRecordText,
+  FUNCTIONS_PREFIX,
+  keyOf,
+  nameIn,
+  openRecord,
+  sealRecord,
+} from '../store/record.ts'
 import { functionNames } from '../store/versions.ts'
 import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
@@ -176,7 +183,7 @@ export class FunctionHost {
     await Promise.all([
       this.#reportAlways(access, presence, lease, signal),
       each(client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal }), async ({ key }) => {
-        const name = nameIn(textOf(key))
+        const name = nameIn(decodeRecordText(key))
         if (name !== null) await this.#load(name, access, signal)
       }),
       each(client.watch(READERS_PREFIX, { initial: true, signal }), (event) => {
@@ -190,7 +197,7 @@ export class FunctionHost {
     const item = await access.client.getItem(keyOf(name))
     await confirmAccess(access)
     signal.throwIfAborted()
-    const record = item && openRecord(name, textOf(item.value), access.adminToken)
+    const record = item && openRecord(name, decodeRecordText(item.value), access.adminToken)
     const present = this.#functions.get(name)
     if (item === null || record === null) {
       if (item !== null) this.#parts.log(name, 'not run: no administrator has signed this version')

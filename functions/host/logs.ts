@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
-import { FUNCTIONS_PREFIX, textOf } from '../store/record.ts'
+import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
 import { type Access, grantLease, keepLease } from './access.ts'
 
 export interface LogLine {
@@ -55,11 +55,13 @@ export class FunctionLogs {
 
   /** Takes the changes below READERS_PREFIX: starts or stops sending to a reader. */
   changed(event: WatchEvent, access: Access, node: string): void {
-    const key = textOf(event.key)
+    const key = decodeRecordText(event.key)
     if (key.includes('/', READERS_PREFIX.length)) return
     this.#readers.get(key)?.abort()
     this.#readers.delete(key)
-    const request = decrypt(textOf(event.value), key, access.adminToken) as LogRequest | undefined
+    const request = decrypt(decodeRecordText(event.value), key, access.adminToken) as
+      | LogRequest
+      | undefined
     if (request === undefined) return
     const reader = new AbortController()
     this.#readers.set(key, reader)
@@ -113,7 +115,7 @@ export async function* followLogs(
   try {
     const { revision } = await client.put(key, encrypt({ name, lease }, key, adminToken), { lease })
     for await (const event of client.watch(`${key}/`, { from: revision, signal: end.signal })) {
-      const batch = decrypt(textOf(event.value), textOf(event.key), adminToken)
+      const batch = decrypt(decodeRecordText(event.value), decodeRecordText(event.key), adminToken)
       if (batch !== undefined) yield batch as LogBatch
     }
   } catch (error) {

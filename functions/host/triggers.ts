@@ -3,11 +3,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import type { FunctionEvent } from '../messages.ts'
 import {
+  decodeRecordText,
   FUNCTIONS_PREFIX,
   type FunctionRecord,
   keyOf,
   scheduleNameOf,
-  textOf,
 } from '../store/record.ts'
 
 export interface TriggerParts {
@@ -54,12 +54,12 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
           // It aborts with `signal` too.
           const until = held.signal
           for await (const event of client.watch(prefix, { from: revision, signal: until })) {
-            const key = textOf(event.key)
+            const key = decodeRecordText(event.key)
             if (event.revision === revision && skip-- > 0) continue
             done = event.revision === revision ? done + 1 : 1
             revision = event.revision
             if (key.startsWith(FUNCTIONS_PREFIX)) continue
-            const value = event.type === 'put' ? textOf(event.value) : null
+            const value = event.type === 'put' ? decodeRecordText(event.value) : null
             await run({ event: 'changed', about: { type: event.type, key, value, revision } })
             await client.put(place, `${revision} ${done}`)
           }

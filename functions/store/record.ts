@@ -171,7 +171,7 @@ function recordFrom({ cron, later, ...rest }: Stored): FunctionRecord {
   return { bundle: null, bindings: NO_BINDINGS, crons, port: null, hosts: [], ...rest, ...later }
 }
 
-export function textOf(bytes: Uint8Array): string {
+export function decodeRecordText(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes)
 }
 

@@ -95,7 +95,7 @@ export function contentOf(given: unknown, headers: Headers): Content {
   }
   if (given === undefined || given === null) return null
   if (typeof given !== 'object') return typed(`${given}`, 'text/plain;charset=UTF-8')
-  if (given instanceof ArrayBuffer || ArrayBuffer.isView(given)) return bytesOf(given).slice()
+  if (given instanceof ArrayBuffer || ArrayBuffer.isView(given)) return bodyBytes(given).slice()
   if (given instanceof ReadableStream) {
     if (isDisturbed(given)) throw new TypeError('This ReadableStream has already been read from.')
     return given
@@ -132,7 +132,7 @@ export function ofBytes(stream: ReadableStream): ReadableStream<Uint8Array> {
   return streamLengths.has(stream) ? stream : stream.pipeThrough(new IdentityTransformStream())
 }
 
-export function bytesOf(data: string | ArrayBuffer | ArrayBufferView): Uint8Array {
+export function bodyBytes(data: string | ArrayBuffer | ArrayBufferView): Uint8Array {
   if (typeof data === 'string') return new TextEncoder().encode(data)
   if (data instanceof ArrayBuffer) return new Uint8Array(data)
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
@@ -141,7 +141,7 @@ export function bytesOf(data: string | ArrayBuffer | ArrayBufferView): Uint8Arra
 
 export class IdentityTransformStream extends TransformStream<BufferSource | string, Uint8Array> {
   constructor() {
-    super({ transform: (chunk, output) => output.enqueue(bytesOf(chunk)) })
+    super({ transform: (chunk, output) => output.enqueue(bodyBytes(chunk)) })
   }
 }
 
@@ -150,7 +150,7 @@ export class FixedLengthStream extends TransformStream<BufferSource | string, Ui
     let left = Number(length)
     super({
       transform(chunk, output) {
-        const bytes = bytesOf(chunk)
+        const bytes = bodyBytes(chunk)
         left -= bytes.length
         if (left < 0) throw new TypeError('too many bytes for this FixedLengthStream')
         output.enqueue(bytes)

@@ -5,7 +5,7 @@
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import zlib from 'node:zlib'
-import { bytesOf } from './body.ts'
+import { bodyBytes } from './body.ts'
 
 const { Z_SYNC_FLUSH, BROTLI_OPERATION_FLUSH, BROTLI_PARAM_QUALITY } = zlib.constants
 /** The default of 11 is for files that are compressed once. */
@@ -61,7 +61,7 @@ export function encoded(body: ReadableStream, encoding: string): ReadableStream<
   let isPlain: boolean | undefined = decompressed.has(body) || undefined
   const compress = new TransformStream<BufferSource, Uint8Array>({
     async transform(chunk, output) {
-      const bytes = bytesOf(chunk)
+      const bytes = bodyBytes(chunk)
       if (bytes.length === 0) return
       isPlain ??= !isCompressed(bytes.subarray(0, SAMPLE_BYTES), coding)
       if (!isPlain) return output.enqueue(bytes)

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
 import { WebSocket as ClientSocket } from 'ws'
 import type { Bindings } from '../store/record.ts'
-import { bytesOf, FixedLengthStream, IdentityTransformStream } from './body.ts'
+import { bodyBytes, FixedLengthStream, IdentityTransformStream } from './body.ts'
 import { workerFetch } from './fetch.ts'
 import { WorkerHeaders } from './headers.ts'
 import { MODULE_URL } from './load.ts'
@@ -70,11 +70,12 @@ function extendCrypto(): void {
   const { subtle } = crypto
   const digest = subtle.digest.bind(subtle)
   define(subtle, {
-    timingSafeEqual: (a: BufferSource, b: BufferSource) => timingSafeEqual(bytesOf(a), bytesOf(b)),
+    timingSafeEqual: (a: BufferSource, b: BufferSource) =>
+      timingSafeEqual(bodyBytes(a), bodyBytes(b)),
     async digest(algorithm: AlgorithmIdentifier, data: BufferSource): Promise<ArrayBuffer> {
       const name = typeof algorithm === 'string' ? algorithm : algorithm?.name
       if (!/^md5$/i.test(name)) return digest(algorithm, data)
-      return new Uint8Array(createHash('md5').update(bytesOf(data)).digest()).buffer
+      return new Uint8Array(createHash('md5').update(bodyBytes(data)).digest()).buffer
     },
   })
 }

@@ -7,7 +7,7 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { WebSocketServer } from 'ws'
 import type { Handlers } from '../host-link.ts'
 import { AdapterResponse } from './adapter.ts'
-import { Body, bytesOf, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
+import { Body, bodyBytes, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
 import { encoded, isKnownEncoding } from './encoding.ts'
 import { FRAMING, isAscii, toWire, wirePairs } from './headers.ts'
 import { Arrival, WorkerRequest } from './request.ts'
@@ -116,7 +116,7 @@ function sendable(
   } else if (content instanceof ReadableStream) content = ofBytes(content)
   if (!isPlainHead) {
     // Together with a string, node:http would encode the head as UTF-8 once more.
-    if (typeof content === 'string') content = bytesOf(content)
+    if (typeof content === 'string') content = bodyBytes(content)
     if (!('Bun' in globalThis)) outgoing.flushHeaders = () => outgoing.write('', 'latin1')
   }
   outgoing.statusMessage = toWire(statusText)

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { bytesOf } from './body.ts'
+import { bodyBytes } from './body.ts'
 
 interface Address {
   readonly hostname: string
@@ -60,7 +60,7 @@ class TcpSocket {
     this.writable = new WritableStream({
       write: (chunk) =>
         new Promise((resolve, reject) => {
-          socket.write(bytesOf(chunk), (error) => (error ? reject(error) : resolve()))
+          socket.write(bodyBytes(chunk), (error) => (error ? reject(error) : resolve()))
         }),
       close: () => void socket.end(),
       abort: () => void socket.destroy(),

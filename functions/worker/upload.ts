@@ -1,7 +1,7 @@
 /** The body of a caller's request. The adapter's stream closes the connection when it is cancelled, and the response is then lost. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { finished } from 'node:stream'
-import { bytesOf, streamLengths } from './body.ts'
+import { bodyBytes, streamLengths } from './body.ts'
 
 const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 128 * 1024 })
 
@@ -9,7 +9,7 @@ const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 128 * 1024 })
 export function uploadOf(incoming: IncomingMessage, outgoing: ServerResponse): ReadableStream {
   let output: ReadableStreamDefaultController<Uint8Array>
   const take = (chunk: Buffer): void => {
-    output.enqueue(bytesOf(chunk))
+    output.enqueue(bodyBytes(chunk))
     if ((output.desiredSize as number) > 0) return
     incoming.pause()
     if (outgoing.writableFinished) giveUp()

@@ -1,7 +1,7 @@
 /** `WebSocketPair`: two ends in memory. The function keeps one, and the runtime couples the other to a connection. */
 import type { WebSocket } from 'ws'
 import type { Bindings } from '../store/record.ts'
-import { bytesOf } from './body.ts'
+import { bodyBytes } from './body.ts'
 
 /** As in workerd. */
 export const MESSAGE_BYTES_MAX = 32 * 2 ** 20
@@ -66,7 +66,7 @@ export class PairedSocket extends EventTarget {
     this.#assertAccepted()
     if (this.#state !== OPEN) throw new TypeError("Can't call WebSocket send() after close().")
     if (message instanceof ArrayBuffer || ArrayBuffer.isView(message)) {
-      this.#peer.#receive(bytesOf(message).slice())
+      this.#peer.#receive(bodyBytes(message).slice())
     } else this.#peer.#receive(message instanceof Blob ? message : `${message}`)
   }
 

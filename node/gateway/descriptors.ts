@@ -12,12 +12,12 @@ const SPARES = 1280
 /** What the strictest system that is supported gives a process. */
 const DESCRIPTORS_MIN = 256
 
-export interface ConnectionPlaces {
+export interface ConnectionSlots {
   readonly clientsMax: number
   readonly sparesMax: number
 }
 
-export function connectionPlaces(wantedClients: number, descriptors: number): ConnectionPlaces {
+export function connectionSlots(wantedClients: number, descriptors: number): ConnectionSlots {
   const connections = descriptors - Math.min(RESERVED, Math.floor(descriptors / 2))
   const sparesMax = Math.min(SPARES, Math.floor(connections / 2))
   return { clientsMax: Math.min(wantedClients, connections - sparesMax), sparesMax }

@@ -6,7 +6,7 @@ import { type NodeOptions, seedSettings } from '../../options/config.ts'
 import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
 import type { Log } from '../../options/log.ts'
 import { parseTopic } from '../../options/topic.ts'
-import { connectionPlaces, descriptorLimit } from '../gateway/descriptors.ts'
+import { connectionSlots, descriptorLimit } from '../gateway/descriptors.ts'
 import type { GatewayLimits } from '../gateway/limits.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
 
@@ -16,7 +16,7 @@ export function gatewayLimits(options: NodeOptions): Partial<GatewayLimits> {
     valueBytesMax: options.maxValueBytes,
     stepsMax: options.maxSteps,
     watchesMax: options.maxWatches,
-    ...connectionPlaces(options.maxClients, descriptorLimit()),
+    ...connectionSlots(options.maxClients, descriptorLimit()),
   }
 }
 

@@ -1,12 +1,16 @@
 /** The privileged verbs that are about this node alone. Those that change the cluster are in runtime/member-admin.ts. */
 import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'
 
-interface VerbTarget {
+interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
   readonly stop: () => Promise<void>
 }
 
-export async function runNodeVerb(node: VerbTarget, name: string, args: unknown): Promise<unknown> {
+export async function runNodeOperation(
+  node: AdminTarget,
+  name: string,
+  args: unknown,
+): Promise<unknown> {
   if (name === 'token') {
     const { role = 'write' } = (args ?? {}) as { readonly role?: keyof Tokens }
     const { tokens, epoch } = node.tokens()

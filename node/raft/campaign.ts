@@ -5,7 +5,7 @@
 
 import { mark } from '../../base/pure/marks.ts'
 import type { CoreView } from './checks.ts'
-import { type CandidateRank, FastPath, type FastPathOptions } from './fast-failover.ts'
+import { type CandidateRank, FastFailover, type FastFailoverOptions } from './fast-failover.ts'
 import type {
   PreVote,
   PreVoteResponse,
@@ -41,7 +41,7 @@ export interface Transitions {
   note(event: RaftEvent): void
 }
 
-export interface CampaignOptions extends FastPathOptions {
+export interface CampaignOptions extends FastFailoverOptions {
   /** After a silent leader too, wait as long as `random` says instead of taking turns. For tests that choose each wait. */
   readonly drawsEveryWait?: boolean
 }
@@ -52,7 +52,7 @@ export class Campaign {
   readonly #options: CampaignOptions
   readonly #votes = new Map<PeerId, boolean>()
   readonly #timer: ElectionTimer
-  readonly #fast: FastPath
+  readonly #fast: FastFailover
   /**
    * This node refused a vote because the candidate's log was behind. Example: n1 is a learner with the newest log, and n2 needs
    * its vote. Only n1 can win, so n1 may campaign. It needs the votes of the voters in its own configuration, does not count
@@ -67,7 +67,7 @@ export class Campaign {
     this.#transitions = transitions
     this.#options = options
     this.#timer = new ElectionTimer(options)
-    this.#fast = new FastPath(options)
+    this.#fast = new FastFailover(options)
   }
 
   /** Ticks since the leader was heard or the election began. */

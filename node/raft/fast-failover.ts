@@ -49,14 +49,14 @@ interface Evidence {
   readonly untilTick: number
 }
 
-export interface FastPathOptions {
+export interface FastFailoverOptions {
   readonly electionTicks: number
   readonly tickMs: number
   readonly random: Random
 }
 
-export class FastPath {
-  readonly #options: FastPathOptions
+export class FastFailover {
+  readonly #options: FastFailoverOptions
   #phase: Phase = 'idle'
   /** The reason to campaign early, until its last tick; null: none. */
   #evidence: Evidence | null = null
@@ -78,7 +78,7 @@ export class FastPath {
   #restUntilTick = 0
   #voteRounds = 0
 
-  constructor(options: FastPathOptions) {
+  constructor(options: FastFailoverOptions) {
     this.#options = options
   }
 

@@ -152,7 +152,7 @@ export function layoutsOf<Of extends Rows>(rows: Of): Readonly<Record<keyof Of, 
 
 type Values = Record<string, unknown>
 
-export function bytesOf({ fields }: Layout, value: object): number {
+export function encodedSize({ fields }: Layout, value: object): number {
   let sum = 0
   for (const [name, field] of fields) sum += field.bytes((value as Values)[name])
   return sum

@@ -7,7 +7,7 @@ import type { ForwardReply } from '../frames.ts'
 import { type ChangeAnswer, encodeChangeAnswer } from '../members/change-request.ts'
 import type { Index, PeerId } from '../raft/types.ts'
 import type { AppliedState } from '../state/applied-state.ts'
-import type { Outbox } from './replica-effects.ts'
+import type { EffectQueue } from './replica-effects.ts'
 import type { Pending, RequestTable, ServiceAnswer } from './request-table.ts'
 
 /** Where a request came from: a client of this node, or a peer that forwarded it. */
@@ -52,9 +52,9 @@ export function answerOf(
 
 export class Answers {
   readonly #requests: RequestTable
-  readonly #out: Outbox
+  readonly #out: EffectQueue
 
-  constructor(requests: RequestTable, out: Outbox) {
+  constructor(requests: RequestTable, out: EffectQueue) {
     this.#requests = requests
     this.#out = out
   }

@@ -2,7 +2,7 @@
  * The callers that wait at this node for their turn in a queue. A change of a queue wakes only those that hold now, and those whose claim
  * is gone. Pure.
  */
-import { queueLengthOf, type TurnRequest } from '../../protocol/protocol.ts'
+import { type ClaimRequest, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes, unpackBytes } from '../state/sessions/kept-reply.ts'
 
@@ -13,7 +13,7 @@ const SWEEP_MS = 1000
 const WAITS_MAX = 200_000
 
 interface Waiting {
-  readonly request: TurnRequest
+  readonly request: ClaimRequest
   readonly sinceMs: number
   readonly wake: () => void
 }
@@ -24,7 +24,7 @@ interface WaitedQueue {
   placesMax: number
 }
 
-export class TurnWaits {
+export class ClaimWaiters {
   readonly #queues = new Map<string, WaitedQueue>()
   #count = 0
   /** The changes up to it have been looked at. */
@@ -37,7 +37,7 @@ export class TurnWaits {
   }
 
   /** Calls `wake` once, when it is time to ask again. Returns a function that cancels; null: too many wait. */
-  wait(request: TurnRequest, wake: () => void): (() => void) | null {
+  wait(request: ClaimRequest, wake: () => void): (() => void) | null {
     if (this.#count >= WAITS_MAX) return null
     const name = packBytes(request.queue)
     const queue = this.#queues.get(name) ?? { byLease: new Map(), placesMax: 0 }
@@ -54,7 +54,7 @@ export class TurnWaits {
     const first = this.#revision + 1
     this.#revision = history.revision
     if (history.revision < first || this.#count === 0) return
-    const isDue = ({ request }: Waiting): boolean => history.turnOf?.(request) !== 'waiting'
+    const isDue = ({ request }: Waiting): boolean => history.claimStatusOf?.(request) !== 'waiting'
     const changes = history.changesFrom(first)
     // A snapshot has replaced the state, or the history is shorter than this turn.
     if (changes === null) return this.#wake(this.#all().filter(isDue))

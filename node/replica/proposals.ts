@@ -6,12 +6,12 @@
  * cluster would get more work for being slow.
  */
 
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import type { Command } from '../../protocol/protocol.ts'
 import type { EntryId, Index, Term } from '../raft/types.ts'
-import { bytesInRun } from '../state/command-batch.ts'
+import { bytesInBatch } from '../state/command-batch.ts'
 
 export interface Proposal<Requester> {
   readonly bytes: Uint8Array
@@ -29,11 +29,11 @@ export class Proposals<Requester> {
   #gathered: Proposal<Requester>[] = []
   #gatheredBytes = 0
   #gatheredWork = 0
-  readonly #byIndex = new PassingMap<
+  readonly #byIndex = new ChurnMap<
     Index,
     { readonly term: Term; readonly proposals: readonly Proposal<Requester>[] }
   >()
-  readonly #byKey = new PassingMap<number, Proposal<Requester>>()
+  readonly #byKey = new ChurnMap<number, Proposal<Requester>>()
   #extraWork = 0
 
   /** Of all commands that are not applied yet. */
@@ -72,7 +72,7 @@ export class Proposals<Requester> {
     this.#gathered.push(proposal)
     this.#extraWork += extraWork
     this.#gatheredWork += extraWork
-    this.#gatheredBytes += bytesInRun(bytes)
+    this.#gatheredBytes += bytesInBatch(bytes)
     if (key !== 0) this.#byKey.set(key, proposal)
   }
 

@@ -62,7 +62,7 @@ const REPLIES_BYTES_MAX = 512 * 1024
 const NO_FRAMES: ReplicaEffects['frames'] = new Map()
 
 /** What one turn has collected so far. */
-export class Outbox {
+export class EffectQueue {
   #frames = new Map<PeerId, PeerFrame[]>()
   /** Each is in a frame that leaves with this turn. */
   #replies = new Map<PeerId, { readonly replies: ForwardReply[]; bytes: number }>()

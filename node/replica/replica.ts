@@ -23,7 +23,12 @@ import {
   peerIdOf,
 } from '../raft/types.ts'
 import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
-import { bytesInRun, encodeRun, RUN_BYTES_MAX, readRun } from '../state/command-batch.ts'
+import {
+  BATCH_BYTES_MAX,
+  bytesInBatch,
+  encodeCommandBatch,
+  readCommandBatch,
+} from '../state/command-batch.ts'
 import { LogClock } from '../state/log-clock.ts'
 import type { StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
@@ -32,7 +37,7 @@ import { StateComparison } from './divergence.ts'
 import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
 import { type LeaderView, LeaderViews } from './leader-view.ts'
 import { LinearizableReads } from './linearizable-reads.ts'
-import { Outbox, type ReplicaEffects, type UrgentEffects } from './replica-effects.ts'
+import { EffectQueue, type ReplicaEffects, type UrgentEffects } from './replica-effects.ts'
 import {
   noteSent,
   type Pending,
@@ -40,7 +45,7 @@ import {
   type ServiceAnswer,
   type ServiceRequest,
 } from './request-table.ts'
-import { RoleWatch } from './role-monitor.ts'
+import { RoleMonitor } from './role-monitor.ts'
 import { Staleness } from './staleness.ts'
 import { WriteIntake } from './write-intake.ts'
 
@@ -83,13 +88,13 @@ export class Replica {
   readonly #reads: LinearizableReads
   readonly #clock: LogClock
   #tick = 0
-  readonly #roles: RoleWatch
+  readonly #roles: RoleMonitor
   readonly #views: LeaderViews
   readonly #staleness: Staleness
   readonly #memberChanges: MemberChanges<Requester>
   readonly #comparison: StateComparison
   readonly #autopilot: Autopilot
-  readonly #out = new Outbox()
+  readonly #out = new EffectQueue()
   readonly #answers = new Answers(this.#requests, this.#out)
   /** Why no leader can be elected, as the driver knows from its links. Requests then fail at once. Null: a leader may be elected. */
   quorumLost: string | null = null
@@ -155,7 +160,7 @@ export class Replica {
       autopilot: this.#autopilot,
       send: (to, frame) => this.#out.send(to, frame),
     })
-    this.#roles = new RoleWatch(this.#raft, this.#out, {
+    this.#roles = new RoleMonitor(this.#raft, this.#out, {
       memberOf: (peer) => this.memberOf(peer),
       leadershipEnded: () => this.#leadershipEnded(),
       leaderChanged: () => {
@@ -444,7 +449,7 @@ export class Replica {
   }
 
   #gather(pending: Pending): void {
-    const bytes = bytesOf(pending)
+    const bytes = requestBody(pending)
     const refused = this.#writes.gather(bytes, pending.command as Command, pending)
     if (refused === null) pending.dispatched = true
     else if (refused === 'not-leader') this.#requests.requeue(pending, this.#tick + RETRY_TICKS)
@@ -465,12 +470,12 @@ export class Replica {
       let size = 0
       let to = from
       while (to < writes.length) {
-        size += bytesInRun(bytesOf(writes[to] as Pending))
-        if (size > RUN_BYTES_MAX && to > from) break
+        size += bytesInBatch(requestBody(writes[to] as Pending))
+        if (size > BATCH_BYTES_MAX && to > from) break
         to++
       }
       const run = writes.slice(from, to)
-      this.#forward(leader, 'command', run, encodeRun(run.map(bytesOf)))
+      this.#forward(leader, 'command', run, encodeCommandBatch(run.map(requestBody)))
       from = to
     }
   }
@@ -521,7 +526,7 @@ export class Replica {
     const leads = this.#raft.role === 'leader' && !this.#comparison.quarantined
     if (!leads) mark('replica: a forwarded request reaches a follower')
     if (request === 'command') {
-      for (const [position, bytes] of readRun(body).entries()) {
+      for (const [position, bytes] of readCommandBatch(body).entries()) {
         const refused = leads
           ? this.#appendForwarded(bytes, { ...requester, position })
           : 'not-leader'
@@ -621,7 +626,7 @@ export class Replica {
   }
 }
 
-function bytesOf({ request }: Pending): Uint8Array {
+function requestBody({ request }: Pending): Uint8Array {
   return request.type === 'command' ? request.command : NOTHING
 }
 

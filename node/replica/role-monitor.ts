@@ -1,7 +1,7 @@
 /** Logs each change of a replica's role, leader and configuration, and calls the hooks. Pure. */
 import type { Raft } from '../raft/raft.ts'
 import type { Index, Member, PeerId, Role, Term } from '../raft/types.ts'
-import type { Outbox } from './replica-effects.ts'
+import type { EffectQueue } from './replica-effects.ts'
 
 export interface RoleHooks {
   readonly memberOf: (peer: PeerId) => Member | null
@@ -10,15 +10,15 @@ export interface RoleHooks {
   readonly leaderChanged: () => void
 }
 
-export class RoleWatch {
+export class RoleMonitor {
   readonly #raft: Raft
-  readonly #out: Outbox
+  readonly #out: EffectQueue
   readonly #hooks: RoleHooks
   #seen: { role: Role; leader: PeerId | null; term: Term; configurationIndex: Index }
   /** Null also when this node does not know the leader's member id yet. */
   #leaderId: number | null = null
 
-  constructor(raft: Raft, out: Outbox, hooks: RoleHooks) {
+  constructor(raft: Raft, out: EffectQueue, hooks: RoleHooks) {
     const { role, leader, term } = raft
     this.#raft = raft
     this.#out = out

@@ -4,7 +4,7 @@
  * change. Pure.
  */
 import { ByteWriter, startsWith } from '../../protocol/bytes.ts'
-import { encodeChanges, type WatchCursor, type WatchPlace } from '../../protocol/protocol.ts'
+import { encodeChanges, type WatchCursor, type WatchPosition } from '../../protocol/protocol.ts'
 import type { Change } from '../state/kv/history.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes } from '../state/sessions/kept-reply.ts'
@@ -218,7 +218,7 @@ function readChanges(
 }
 
 function found(
-  next: WatchPlace,
+  next: WatchPosition,
   events: ByteWriter,
   scannedBytes: number,
   isCurrent: boolean,

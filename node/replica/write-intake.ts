@@ -9,7 +9,12 @@ import { featureLevelOf } from '../members/feature-level.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ConfigurationRecord, EntryId } from '../raft/types.ts'
 import { type AppliedState, readCommand } from '../state/applied-state.ts'
-import { bytesInRun, COMMAND_BYTES_MAX, encodeRun, RUN_BYTES_MAX } from '../state/command-batch.ts'
+import {
+  BATCH_BYTES_MAX,
+  bytesInBatch,
+  COMMAND_BYTES_MAX,
+  encodeCommandBatch,
+} from '../state/command-batch.ts'
 import { type LogClock, STAMP_AGE_MS_MAX } from '../state/log-clock.ts'
 import { StateQuota } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
@@ -75,8 +80,8 @@ export class WriteIntake {
   gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
     const proposals = this.#proposals
     if (proposals.join(bytes, command, requester)) return null
-    const size = bytesInRun(bytes)
-    const isFull = proposals.gatheredBytes + size > RUN_BYTES_MAX
+    const size = bytesInBatch(bytes)
+    const isFull = proposals.gatheredBytes + size > BATCH_BYTES_MAX
     if (isFull || proposals.gatheredWork >= RUN_WORK_MAX) this.propose()
     const refused = this.quota.refusal(command, size, proposals.gatheredBytes)
     if (refused !== null) return refused
@@ -119,7 +124,7 @@ export class WriteIntake {
     this.#stampedUntilMs = 0
     const { gathered } = this.#proposals
     if (gathered.length === 0) return
-    const result = this.#parts.raft.propose('command', encodeRun(gathered))
+    const result = this.#parts.raft.propose('command', encodeCommandBatch(gathered))
     if (result.ok) return this.#proposals.entered(result.id)
     mark('writes: what was gathered does not enter the log')
     for (const requester of this.#proposals.giveUp()) this.#parts.retryLater(requester)

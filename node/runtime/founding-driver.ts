@@ -144,7 +144,7 @@ export class FoundingDriver {
 
   #bodyOf(message: FoundingMessage): Uint8Array {
     if (this.#lastSent === null || !isSameMessage(this.#lastSent.message, message)) {
-      this.#lastSent = { message, body: ENCODER.encode(textOf(message)) }
+      this.#lastSent = { message, body: ENCODER.encode(encodeMessage(message)) }
     }
     return this.#lastSent.body
   }
@@ -227,7 +227,7 @@ export class FoundingDriver {
 }
 
 /** Encodes a message as JSON. The records are large and change rarely, so the text of each is kept. */
-function textOf({ records, ...soft }: FoundingMessage): string {
+function encodeMessage({ records, ...soft }: FoundingMessage): string {
   const shown = records.map(({ nodeKey, storageId, record }) => {
     const text = recordTexts.get(record) ?? JSON.stringify(record)
     recordTexts.set(record, text)

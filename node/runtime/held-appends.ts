@@ -63,7 +63,7 @@ export class HeldAppends {
     const mayNoticeWait = this.#isBusy
     this.#note(next, nowMs)
     const append = this.#held === null ? next : joined(this.#held, next)
-    if (append === null || bytesOf(append) > HELD_BYTES_MAX) return this.#release(frames)
+    if (append === null || payloadBytesOf(append) > HELD_BYTES_MAX) return this.#release(frames)
     this.#held = append
     const mayWait = append.entries.length > 0 ? mayEntriesWait : mayNoticeWait
     if (mayWait) this.#wait()
@@ -133,7 +133,7 @@ function joined(first: Append, second: Append): Append | null {
   return { type: 'append', term, prevIndex, prevTerm, entries: all, commit: second.commit }
 }
 
-function bytesOf({ entries }: Append): number {
+function payloadBytesOf({ entries }: Append): number {
   return entries.reduce((sum, { payload }) => sum + payload.length, 0)
 }
 

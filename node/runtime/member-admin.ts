@@ -38,7 +38,7 @@ const ATTEMPTS_MAX = 30
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
 
-export interface MemberVerbsParts extends OwnRemovalParts {
+export interface MemberAdminParts extends OwnRemovalParts {
   readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
   /** Durable when it returns: this node has asked for its own removal, or was refused it. */
   readonly noteLeaving: (leaving: boolean) => void
@@ -46,11 +46,11 @@ export interface MemberVerbsParts extends OwnRemovalParts {
   readonly randomId: () => string
 }
 
-export class MemberVerbs {
-  readonly #parts: MemberVerbsParts
+export class MemberAdmin {
+  readonly #parts: MemberAdminParts
   readonly ownRemoval: OwnRemoval
 
-  constructor(parts: MemberVerbsParts) {
+  constructor(parts: MemberAdminParts) {
     this.#parts = parts
     this.ownRemoval = new OwnRemoval(parts)
   }

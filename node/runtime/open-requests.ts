@@ -1,6 +1,6 @@
 /** The requests that the replica has and has not answered: who waits for each answer, and since when. */
 
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
@@ -18,7 +18,7 @@ interface Asked {
 export class OpenRequests {
   readonly #meter: Meter | undefined
   /** By request id. */
-  readonly #answers = new PassingMap<number, Asked>()
+  readonly #answers = new ChurnMap<number, Asked>()
   #nextRequestId = 1
 
   constructor(meter: Meter | undefined) {

@@ -7,7 +7,7 @@ import { HeldAppends } from './held-appends.ts'
 import type { RuntimeParts } from './parts.ts'
 import type { PeerBook } from './peer-book.ts'
 
-export class Outbox {
+export class PeerSender {
   readonly #parts: RuntimeParts
   readonly #peers: PeerBook
   readonly #isClosed: () => boolean

@@ -9,11 +9,11 @@
 import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS, tickMsFor } from '../../options/config.ts'
 import {
+  type ClaimRequest,
+  type ClaimStatus,
   compacted,
   type ErrorBody,
   errorBody,
-  type Turn,
-  type TurnRequest,
   type WatchCursor,
 } from '../../protocol/protocol.ts'
 import { AUTOPILOT_ALARMS } from '../members/autopilot.ts'
@@ -27,7 +27,7 @@ import type { ClientAccess } from '../members/member-secret.ts'
 import { newestRecord } from '../raft/configuration.ts'
 import type { Save } from '../raft/ready.ts'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
-import { TurnWaits } from '../replica/claim-waiters.ts'
+import { ClaimWaiters } from '../replica/claim-waiters.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import { Replica } from '../replica/replica.ts'
 import type { UrgentEffects } from '../replica/replica-effects.ts'
@@ -35,7 +35,7 @@ import { Watches } from '../replica/watch-history.ts'
 import type {
   Alarm,
   Backup,
-  CommandRun,
+  CommandBatch,
   LeaderInfo,
   NodeStatus,
   Service,
@@ -57,19 +57,19 @@ import { FoundingDriver, type LogStart } from './founding-driver.ts'
 import { heartbeatIn } from './held-appends.ts'
 import { LeaderNews } from './leader-news.ts'
 import { LogLoader } from './log-loader.ts'
-import { MemberVerbs } from './member-admin.ts'
+import { MemberAdmin } from './member-admin.ts'
 import { Alarms } from './monitors/alarms.ts'
 import { LeaderContact } from './monitors/leader-contact.ts'
 import { describeLostQuorum, LostQuorumNews } from './monitors/lost-quorum.ts'
 import { MemberReports } from './monitors/member-reports.ts'
 import { OwnCopy } from './monitors/own-copy.ts'
-import { QuorumWatch } from './monitors/quorum-monitor.ts'
-import { ReachWatch } from './monitors/reach-monitor.ts'
+import { QuorumMonitor } from './monitors/quorum-monitor.ts'
+import { ReachMonitor } from './monitors/reach-monitor.ts'
 import { OpenRequests } from './open-requests.ts'
 import { otherMachineIn } from './other-machine.ts'
 import type { RuntimeLimits, RuntimeParts } from './parts.ts'
 import { CLOSED_BY_US, MemberMemory, PeerBook } from './peer-book.ts'
-import { Outbox } from './peer-sender.ts'
+import { PeerSender } from './peer-sender.ts'
 import { appliedOptions, replicaOptions } from './replica-options.ts'
 import { SideFiles } from './side-files.ts'
 import { buildStatus, type StatusParts, whyNotReady } from './status.ts'
@@ -86,13 +86,13 @@ export class Runtime implements Service, TransportEvents {
   #leaderView: LeaderView | null = null
   readonly #admission: Admission
   readonly #members: MemberMemory
-  readonly #verbs: MemberVerbs
+  readonly #verbs: MemberAdmin
   readonly #leaderNews: LeaderNews
-  readonly #quorum: QuorumWatch
+  readonly #quorum: QuorumMonitor
   readonly #quorumNews: LostQuorumNews
   readonly #copy: OwnCopy
   readonly #reports: MemberReports | null
-  readonly #reach: ReachWatch | null
+  readonly #reach: ReachMonitor | null
   readonly #startedMs: number
   readonly #limits: RuntimeLimits
   #replica: Replica | null = null
@@ -102,9 +102,9 @@ export class Runtime implements Service, TransportEvents {
   #contact: LeaderContact | null = null
   #snapshots: SnapshotDriver | null = null
   readonly #requests: OpenRequests
-  readonly #outbox: Outbox
+  readonly #outbox: PeerSender
   readonly #watches = new Watches()
-  readonly #turns = new TurnWaits()
+  readonly #turns = new ClaimWaiters()
   /** Of the last heartbeat that came. */
   #readRound = 0
   #isLogFull = false
@@ -120,7 +120,7 @@ export class Runtime implements Service, TransportEvents {
     this.#self = { nodeKey: publicKey, storageId }
     this.#startedMs = parts.nowMs()
     this.#peers = new PeerBook(members)
-    this.#outbox = new Outbox(parts, this.#peers, () => this.#closed)
+    this.#outbox = new PeerSender(parts, this.#peers, () => this.#closed)
     this.#requests = new OpenRequests(parts.meter)
     this.#leaderNews = new LeaderNews(this.#peers, parts.urls)
     this.#alarms = new Alarms({
@@ -130,7 +130,7 @@ export class Runtime implements Service, TransportEvents {
     this.#leaderAlarms = new Alarms({ announce: () => {}, now: parts.wallClock })
     this.sideFiles = new SideFiles(parts)
     this.#copy = new OwnCopy({ ...parts, alarms: this.#alarms, sideFiles: this.sideFiles })
-    this.#quorum = new QuorumWatch(parts, {
+    this.#quorum = new QuorumMonitor(parts, {
       alarms: this.#alarms,
       peers: this.#peers,
       describe: (replica) => describeLostQuorum(replica, this.#peers, this.#reports?.list ?? []),
@@ -143,7 +143,7 @@ export class Runtime implements Service, TransportEvents {
     this.#reports = this.#makeReports()
     const { surroundings, nowMs } = parts
     const watched = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
-    this.#reach = surroundings === undefined ? null : new ReachWatch({ ...watched, surroundings })
+    this.#reach = surroundings === undefined ? null : new ReachMonitor({ ...watched, surroundings })
     this.#founding = new FoundingDriver({
       identity,
       transport: parts.transport,
@@ -175,7 +175,7 @@ export class Runtime implements Service, TransportEvents {
       urls: parts.urls,
       sideFiles: this.sideFiles,
     })
-    this.#verbs = new MemberVerbs({
+    this.#verbs = new MemberAdmin({
       request: (request, answer) => void this.request(request, answer),
       memberId: () => identity.record.memberId,
       noteLeaving: (leaving) => identity.update({ leaving }),
@@ -381,7 +381,7 @@ export class Runtime implements Service, TransportEvents {
   }
 
   requestAll(
-    { commands, decoded, timeoutMs }: CommandRun,
+    { commands, decoded, timeoutMs }: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void {
     const requests = commands.map((command, at): ServiceRequest => {
@@ -429,15 +429,16 @@ export class Runtime implements Service, TransportEvents {
     return 'code' in history ? null : { history, revision: this.#watches.revision }
   }
 
-  readTurn(request: TurnRequest): Turn | ErrorBody {
+  readClaim(request: ClaimRequest): ClaimStatus | ErrorBody {
     const history = this.#history()
     if ('code' in history) return history
     const turn =
-      history.turnOf?.(request) ?? errorBody('bad-request', 'this state machine has no locks')
+      history.claimStatusOf?.(request) ??
+      errorBody('bad-request', 'this state machine has no locks')
     return turn === 'waiting' ? (this.#contact?.refusal ?? turn) : turn
   }
 
-  awaitTurn(request: TurnRequest, wake: () => void): (() => void) | null {
+  awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null {
     return this.#turns.wait(request, wake)
   }
 

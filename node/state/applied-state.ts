@@ -16,7 +16,7 @@ import {
 import type { StateHash } from '../../protocol/status.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import type { Entry, Index } from '../raft/types.ts'
-import { RunReader } from './command-batch.ts'
+import { CommandBatchReader } from './command-batch.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
 import { LEASES_MAX } from './kv/leases.ts'
 import { decodeLogTime } from './log-clock.ts'
@@ -245,7 +245,7 @@ export class AppliedState {
    * memory, the last ones get none either, and a repeat of such a command may get its answer. `decoded`: the commands of this entry, if the caller knows them.
    */
   apply(entry: Entry, decoded?: readonly Command[]): readonly Uint8Array[] {
-    const outcomes = entry.kind === 'command' ? this.#applyRun(entry.payload, decoded) : []
+    const outcomes = entry.kind === 'command' ? this.#applyBatch(entry.payload, decoded) : []
     if (entry.kind === 'time') this.#advance(entry)
     if (entry.kind === 'configuration') {
       const { settings, featureLevel = 1 } = decodeConfigurationRecord(entry.payload) ?? {}
@@ -396,8 +396,8 @@ export class AppliedState {
   }
 
   /** In groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
-  #applyRun(payload: Uint8Array, decoded: readonly Command[] | undefined): Uint8Array[] {
-    const run = new RunReader(payload)
+  #applyBatch(payload: Uint8Array, decoded: readonly Command[] | undefined): Uint8Array[] {
+    const run = new CommandBatchReader(payload)
     const outcomes: Uint8Array[] = []
     this.#outcomeBytes = 0
     for (;;) {

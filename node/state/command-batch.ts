@@ -10,22 +10,22 @@ import { PAYLOAD_BYTES_MAX } from '../raft/entry-codec.ts'
 
 const LENGTH_BYTES = 4
 /** A turn with more writes makes several entries. So an Append stays small, and a larger command has an entry of its own. */
-export const RUN_BYTES_MAX = 512 * 1024
+export const BATCH_BYTES_MAX = 512 * 1024
 export const COMMAND_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES
 
 /** What a command takes in an entry. */
-export function bytesInRun(command: Uint8Array): number {
+export function bytesInBatch(command: Uint8Array): number {
   return LENGTH_BYTES + command.length
 }
 
-export function encodeRun(commands: readonly Uint8Array[]): Uint8Array {
-  const writer = new ByteWriter(commands.reduce((sum, command) => sum + bytesInRun(command), 0))
+export function encodeCommandBatch(commands: readonly Uint8Array[]): Uint8Array {
+  const writer = new ByteWriter(commands.reduce((sum, command) => sum + bytesInBatch(command), 0))
   for (const command of commands) writer.bytes(command)
   return writer.finish()
 }
 
 /** Bytes behind the last whole command are none: every member leaves out the same. */
-export class RunReader {
+export class CommandBatchReader {
   readonly #reader: ByteReader
 
   constructor(payload: Uint8Array) {
@@ -56,8 +56,8 @@ export class RunReader {
 }
 
 /** Views of the payload. */
-export function readRun(payload: Uint8Array): Uint8Array[] {
-  const run = new RunReader(payload)
+export function readCommandBatch(payload: Uint8Array): Uint8Array[] {
+  const run = new CommandBatchReader(payload)
   const commands: Uint8Array[] = []
   for (let part = run.next(); part !== null; part = run.next()) commands.push(part.rest())
   return commands

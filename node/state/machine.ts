@@ -2,7 +2,7 @@
  * The contract of a replicated application. Pure and deterministic: the same commands in the same order give the same
  * state, results and hash on every member. No clock, no randomness, no I/O.
  */
-import type { Turn, TurnRequest } from '../../protocol/protocol.ts'
+import type { ClaimRequest, ClaimStatus } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history.ts'
 
 /** What watches read, and the callers that wait in a queue. Nothing may be applied while they do. */
@@ -14,7 +14,7 @@ export interface ChangeHistory {
   /** The changes from this revision on, the oldest first; null: some of them are forgotten. */
   changesFrom(revision: number): Iterable<Change> | null
   /** @internal Only the key-value machine has claims. */
-  turnOf?(request: TurnRequest): Turn
+  claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */
   etcdLeaseId?(lease: number): bigint
   /** @internal Their leases, in order. */

@@ -15,7 +15,7 @@ import { KeyDialer } from './carriers/key-dialer.ts'
 import type { KeyedNetwork, KeyedNetworkEvents, Network } from './carriers/network.ts'
 import { UnreachedNodes } from './carriers/unreached.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
-import { ExchangeTurns } from './links/handshake-limit.ts'
+import { HandshakeLimit } from './links/handshake-limit.ts'
 import { COPY_BOOT_COUNTER } from './links/known-starts.ts'
 import { LinkAddresses, type Route } from './links/link-addresses.ts'
 import { LinkTable } from './links/link-table.ts'
@@ -106,7 +106,7 @@ export class PeerTransport implements Transport {
       clock,
       acceptClient: options.acceptClient ?? ((channel) => channel.close()),
       isMember: (nodeKey) => this.#members.has(nodeKey),
-      exchanges: new ExchangeTurns(clock),
+      exchanges: new HandshakeLimit(clock),
       handshakeMs: limits.handshakeMs,
       queueBytesMax: limits.queueBytesMax,
       batchBytesMax: limits.batchBytesMax,

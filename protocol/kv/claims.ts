@@ -13,7 +13,7 @@ export type ClaimKind = (typeof CLAIM_KINDS)[number]
 /** Of the id at the end of a claim's key. */
 export const LEASE_DIGITS_MAX = 16
 /** More than there can be leases. */
-export const PLACES_MAX = 0xffff_ffff
+export const PERMITS_MAX = 0xffff_ffff
 
 const SLASH = 0x2f
 const KIND_PREFIXES = CLAIM_KINDS.map((kind) => asciiOf(`${kind}/`))
@@ -30,7 +30,7 @@ export interface ClaimOperation {
 }
 
 /** Asks whether the claim of this lease is among the `places` oldest. With 0 places it waits until the claim is gone. */
-export interface TurnRequest {
+export interface ClaimRequest {
   readonly queue: Uint8Array
   readonly lease: number
   /** Tells a node that has not applied the claim yet from one that has seen its end. */
@@ -38,8 +38,8 @@ export interface TurnRequest {
   readonly places: number
 }
 
-export const TURNS = ['waiting', 'held', 'gone'] as const
-export type Turn = (typeof TURNS)[number]
+export const CLAIM_STATUSES = ['waiting', 'held', 'gone'] as const
+export type ClaimStatus = (typeof CLAIM_STATUSES)[number]
 
 export interface QueuePage {
   /** In the order of their names. */
@@ -97,22 +97,22 @@ export function checkedQueue(queue: Uint8Array): Uint8Array {
 
 // --- encodings ------------------------------------------------------------------------------------------------------
 
-export function writeTurnRequest(writer: ByteWriter, request: TurnRequest): ByteWriter {
+export function writeClaimRequest(writer: ByteWriter, request: ClaimRequest): ByteWriter {
   return writer.u64(request.lease).u64(request.token).u32(request.places).raw(request.queue)
 }
 
 /** The queue is a copy, because the wait outlives its frame. Throws MalformedError. */
-export function readTurnRequest(reader: ByteReader): TurnRequest {
+export function readClaimRequest(reader: ByteReader): ClaimRequest {
   const [lease, token, places] = [reader.u64(), reader.u64(), reader.u32()]
   return { queue: reader.rest().slice(), lease, token, places }
 }
 
-export function encodeTurn(turn: Turn): Uint8Array {
-  return Uint8Array.of(TURNS.indexOf(turn))
+export function encodeClaimStatus(turn: ClaimStatus): Uint8Array {
+  return Uint8Array.of(CLAIM_STATUSES.indexOf(turn))
 }
 
-export function decodeTurn(bytes: Uint8Array): Turn {
-  const turn = bytes.length === 1 ? TURNS[bytes[0] as number] : undefined
+export function decodeClaimStatus(bytes: Uint8Array): ClaimStatus {
+  const turn = bytes.length === 1 ? CLAIM_STATUSES[bytes[0] as number] : undefined
   if (turn === undefined) throw new MalformedError('unknown turn')
   return turn
 }

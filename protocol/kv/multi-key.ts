@@ -28,7 +28,7 @@ import {
   writeKvOperation,
 } from './kv-operations.ts'
 import {
-  hasWideCode,
+  hasMultiKeyCode,
   isStepType,
   levelOfStep,
   OPERATION_BY_CODE,
@@ -66,11 +66,11 @@ export type LeaseOperation =
   | { readonly type: 'grantLease'; readonly ttlMs: number }
   | { readonly type: 'keepLease' | 'revokeLease'; readonly lease: number }
 
-export type WideOperation = RangeDelete | Transaction | LeaseOperation | ClaimOperation
+export type MultiKeyOperation = RangeDelete | Transaction | LeaseOperation | ClaimOperation
 
-export type Operation = KvOperation | WideOperation
+export type Operation = KvOperation | MultiKeyOperation
 
-type WideType = OperationTypeWith<{ scope: 'wide' }>
+type MultiKeyType = OperationTypeWith<{ scope: 'wide' }>
 
 export const LEASE_TTL_MS_MIN = 1000
 export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
@@ -109,11 +109,14 @@ export function partsOf(operation: Operation | KvQuery): Part[] {
   }
 }
 
-export function encodeWideOperation(operation: WideOperation): Uint8Array {
-  return writeWideOperation(new ByteWriter(256), operation).finish()
+export function encodeMultiKeyOperation(operation: MultiKeyOperation): Uint8Array {
+  return writeMultiKeyOperation(new ByteWriter(256), operation).finish()
 }
 
-export function writeWideOperation(writer: ByteWriter, operation: WideOperation): ByteWriter {
+export function writeMultiKeyOperation(
+  writer: ByteWriter,
+  operation: MultiKeyOperation,
+): ByteWriter {
   writer.u8(OPERATIONS[operation.type].code)
   switch (operation.type) {
     case 'deleteRange':
@@ -139,21 +142,24 @@ export function writeWideOperation(writer: ByteWriter, operation: WideOperation)
 }
 
 /** Keys and values are views of the input. Throws MalformedError. */
-export function decodeWideOperation(bytes: Uint8Array): WideOperation {
+export function decodeMultiKeyOperation(bytes: Uint8Array): MultiKeyOperation {
   const reader = new ByteReader(bytes)
   const code = reader.u8()
-  const type = hasWideCode(bytes) ? OPERATION_BY_CODE.get(code) : undefined
-  const operation = readWideOperation(reader, type as WideType | undefined)
+  const type = hasMultiKeyCode(bytes) ? OPERATION_BY_CODE.get(code) : undefined
+  const operation = readMultiKeyOperation(reader, type as MultiKeyType | undefined)
   reader.end()
   return operation
 }
 
 /** Of either scope. Keys and values are views of the input. Throws MalformedError. */
 export function decodeOperation(bytes: Uint8Array): Operation {
-  return hasWideCode(bytes) ? decodeWideOperation(bytes) : decodeKvOperation(bytes)
+  return hasMultiKeyCode(bytes) ? decodeMultiKeyOperation(bytes) : decodeKvOperation(bytes)
 }
 
-function readWideOperation(reader: ByteReader, type: WideType | undefined): WideOperation {
+function readMultiKeyOperation(
+  reader: ByteReader,
+  type: MultiKeyType | undefined,
+): MultiKeyOperation {
   switch (type) {
     case 'deleteRange': {
       const from = reader.bytes()
@@ -191,7 +197,7 @@ export function levelOfKvOperation(operation: Uint8Array): number {
   const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)
   if (operation[0] !== OPERATIONS.transaction.code) return level
   if (STEP_TYPES.every((type) => levelOfStep(type) <= level)) return level
-  const decoded = orNull(() => decodeWideOperation(operation))
+  const decoded = orNull(() => decodeMultiKeyOperation(operation))
   if (decoded?.type !== 'transaction') return level
   const steps = [...decoded.do, ...decoded.else]
   return steps.reduce((most, { type }) => Math.max(most, levelOfStep(type)), level)
@@ -233,7 +239,7 @@ function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
 }
 
 const OPERATION_STEP = 0
-const WIDE_STEP = 1
+const MULTI_KEY_STEP = 1
 const QUERY_STEP = 2
 const PAIRED_STEPS_MAX = 6
 
@@ -243,7 +249,7 @@ function writeStep(writer: ByteWriter, step: TransactionStep): void {
     case 'list':
       return void writer.u8(QUERY_STEP).bytes(encodeKvQuery(step))
     case 'deleteRange':
-      return void writer.u8(WIDE_STEP).bytes(encodeWideOperation(step))
+      return void writer.u8(MULTI_KEY_STEP).bytes(encodeMultiKeyOperation(step))
     default: {
       const start = writer.u8(OPERATION_STEP).u32(0).length
       writeKvOperation(writer, step)
@@ -261,7 +267,7 @@ function readStep(reader: ByteReader): TransactionStep {
     throw new MalformedError('unknown step of a transaction')
   }
   if (kind === QUERY_STEP) return decodeKvQuery(bytes) as TransactionStep
-  if (kind === WIDE_STEP) return decodeWideOperation(bytes) as TransactionStep
+  if (kind === MULTI_KEY_STEP) return decodeMultiKeyOperation(bytes) as TransactionStep
   const operation = decodeKvOperation(bytes)
   if (operation.condition.type !== 'none') {
     throw new MalformedError('a step of a transaction has a condition of its own')

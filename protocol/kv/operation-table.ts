@@ -17,7 +17,7 @@ interface Row {
 interface OperationRow extends Row {
   /** The feature level that brings it. Nodes refuse it until every member runs a version that knows it. */
   readonly level: number
-  /** `key`: on a single key, with a condition (`encodeKvOperation`). `wide`: on several keys or none (`encodeWideOperation`). */
+  /** `key`: on a single key, with a condition (`encodeKvOperation`). `wide`: on several keys or none (`encodeMultiKeyOperation`). */
   readonly scope: 'key' | 'wide'
   /** Of scope `key`, which must say it: it carries a value besides its key and condition. Its type and encoding follow from that. */
   readonly hasValue?: boolean
@@ -119,8 +119,8 @@ export function typesOfScope<Scope extends OperationRow['scope']>(
   return types as OperationTypeWith<{ scope: Scope }>[]
 }
 
-/** Whether `decodeWideOperation` reads it, and not `decodeKvOperation`. */
-export function hasWideCode(operation: Uint8Array): boolean {
+/** Whether `decodeMultiKeyOperation` reads it, and not `decodeKvOperation`. */
+export function hasMultiKeyCode(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.scope === 'wide'
 }
 

@@ -2,7 +2,7 @@
 import { decodeJsonObject } from '../../base/json.ts'
 import type { ClaimKind, ListedQueue } from './claims.ts'
 import type { KvItem } from './items.ts'
-import { textOf } from './transaction.ts'
+import { decodeUtf8 } from './transaction.ts'
 
 /** A lock, semaphore or election that has at least one caller. */
 export interface Queue {
@@ -34,7 +34,7 @@ export function lockNoteOf(places: number, caller: string | undefined): string {
 }
 
 export function describeQueue({ queue, count, claims }: ListedQueue): Queue {
-  const [kind, encoded] = textOf(queue).split('/') as [ClaimKind, string]
+  const [kind, encoded] = decodeUtf8(queue).split('/') as [ClaimKind, string]
   const holders: Claimant[] = []
   const waiters: Claimant[] = []
   for (const [position, claim] of claims.entries()) {
@@ -46,7 +46,7 @@ export function describeQueue({ queue, count, claims }: ListedQueue): Queue {
 }
 
 function noteOf(kind: ClaimKind, { value }: KvItem): { places: number; value: string } {
-  if (kind === 'election') return { places: 1, value: textOf(value) }
+  if (kind === 'election') return { places: 1, value: decodeUtf8(value) }
   const { places, caller } = decodeJsonObject(value) ?? {}
   return {
     places: typeof places === 'number' ? places : 1,

@@ -123,7 +123,7 @@ const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 /** Up to this length a loop is several times faster than the encoder. */
 const SHORT_CHARS = 64
 
-export function bytesOf(value: BytesLike): Uint8Array {
+export function toBytes(value: BytesLike): Uint8Array {
   if (value instanceof Uint8Array) return value
   if (typeof value !== 'string') throw new TypeError('keys and values are strings or Uint8Arrays')
   if (value.length > SHORT_CHARS) return ENCODER.encode(value)
@@ -136,13 +136,13 @@ export function bytesOf(value: BytesLike): Uint8Array {
   return bytes
 }
 
-export function textOf(bytes: Uint8Array): string {
+export function decodeUtf8(bytes: Uint8Array): string {
   return DECODER.decode(bytes)
 }
 
 export function toRange(range: RangeLike): KeyRange {
-  if ('prefix' in range) return rangeOf(bytesOf(range.prefix))
-  return { from: bytesOf(range.from), to: range.to === undefined ? null : bytesOf(range.to) }
+  if ('prefix' in range) return rangeOf(toBytes(range.prefix))
+  return { from: toBytes(range.from), to: range.to === undefined ? null : toBytes(range.to) }
 }
 
 export function toTransaction(
@@ -168,14 +168,14 @@ function requireFew(count: number): void {
 }
 
 function toComparison(compare: Compare): Comparison {
-  const key = bytesOf(compare[0])
+  const key = toBytes(compare[0])
   switch (compare[1]) {
     case 'exists':
       return { key, target: 'version', relation: '>', operand: 0 }
     case 'absent':
       return { key, target: 'version', relation: '=', operand: 0 }
     case 'value':
-      return { key, target: compare[1], relation: compare[2], operand: bytesOf(compare[3]) }
+      return { key, target: compare[1], relation: compare[2], operand: toBytes(compare[3]) }
     default:
       return { key, target: compare[1], relation: compare[2], operand: compare[3] }
   }
@@ -188,7 +188,7 @@ function toStep(step: Step): TransactionStep {
     case 'deleteRange':
       return { type: step[0], ...toRange(step[1]) }
     case 'get':
-      return { type: step[0], key: bytesOf(step[1]) }
+      return { type: step[0], key: toBytes(step[1]) }
     case 'list':
       return toList(step[1], step[2])
     default:
@@ -201,11 +201,11 @@ export function toOperation(step: KeyStep): KvOperation {
     case 'put':
       return toPut(step[1], step[2], step[3])
     case 'append':
-      return { type: step[0], key: bytesOf(step[1]), value: bytesOf(step[2]), condition }
+      return { type: step[0], key: toBytes(step[1]), value: toBytes(step[2]), condition }
     case 'increment':
       return toIncrement(step[1], step[2])
     case 'delete':
-      return { type: step[0], key: bytesOf(step[1]), condition }
+      return { type: step[0], key: toBytes(step[1]), condition }
   }
 }
 
@@ -218,7 +218,7 @@ export function toPut(
   if (lease !== undefined && !(Number.isSafeInteger(lease) && lease >= 0)) {
     throw new TypeError(`${lease} is not a lease`)
   }
-  const put = { type: 'put', key: bytesOf(key), value: bytesOf(value), condition } as const
+  const put = { type: 'put', key: toBytes(key), value: toBytes(value), condition } as const
   // Programs pass a listed lease as options, and its `ttlMs` is that of the lease.
   if (ttlMs !== undefined && !lease) {
     const mistake = ttlMistake(ttlMs, lease)
@@ -231,7 +231,7 @@ export function toPut(
 
 function toIncrement(key: BytesLike, by = 1): KvOperation {
   if (!Number.isSafeInteger(by)) throw new TypeError(`a counter has whole numbers, not ${by}`)
-  return { type: 'increment', key: bytesOf(key), value: bytesOfNumber(by), condition }
+  return { type: 'increment', key: toBytes(key), value: bytesOfNumber(by), condition }
 }
 
 export function toList(
@@ -241,8 +241,8 @@ export function toList(
   if (!Number.isInteger(limit) || limit < 1 || limit > U32_MAX) {
     throw new TypeError(`a list needs a limit of at least 1, not ${limit}`)
   }
-  const last = after === undefined ? null : bytesOf(after)
-  return { type: 'list', prefix: bytesOf(prefix), after: last, limit, keysOnly }
+  const last = after === undefined ? null : toBytes(after)
+  return { type: 'list', prefix: toBytes(prefix), after: last, limit, keysOnly }
 }
 
 /** The results of the steps that ran. Throws MalformedError. */

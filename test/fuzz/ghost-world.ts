@@ -50,7 +50,7 @@ export const GHOST_ACTS = [
   'hand over',
 ] as const
 
-export type Turn =
+export type ClaimStatus =
   /** Everything that is in the air arrives in order, and saves end at once, for so many rounds: peace for a moment. */
   | { readonly turn: 'settle'; readonly rounds: number }
   /** The same for the core, which is asked for a write and a read then. */
@@ -120,7 +120,7 @@ export class GhostWorld {
     })
   }
 
-  run(turn: Turn): void {
+  run(turn: ClaimStatus): void {
     if (turn.turn === 'deliver') this.#deliver(turn.which, turn.keep)
     else if (turn.turn === 'settle') for (let i = 0; i < turn.rounds; i++) this.#settle()
     else if (turn.turn === 'rule') this.#rule()

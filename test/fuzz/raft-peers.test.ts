@@ -6,12 +6,12 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { GHOST_ACTS, GhostWorld, REAL_CALLS, type Turn } from './ghost-world.ts'
+import { type ClaimStatus, GHOST_ACTS, GhostWorld, REAL_CALLS } from './ghost-world.ts'
 import { holds } from './runs.ts'
 
 const which = fc.oneof({ weight: 3, arbitrary: fc.nat(3) }, { weight: 1, arbitrary: fc.nat(79) })
 
-const turn: fc.Arbitrary<Turn> = fc.oneof(
+const turn: fc.Arbitrary<ClaimStatus> = fc.oneof(
   {
     weight: 10,
     arbitrary: fc.record({
@@ -39,7 +39,7 @@ const turn: fc.Arbitrary<Turn> = fc.oneof(
 )
 
 /** Peace and elections, so that there is something to spoil. */
-const phrase: fc.Arbitrary<Turn> = fc.oneof(
+const phrase: fc.Arbitrary<ClaimStatus> = fc.oneof(
   fc.record({ turn: fc.constant('settle' as const), rounds: fc.integer({ min: 1, max: 3 }) }),
   fc.record({ turn: fc.constant('elect' as const), which }),
   fc.record({ turn: fc.constant('rule' as const) }),

@@ -15,7 +15,7 @@ import type { Save } from '../../node/raft/ready.ts'
 import { type Entry, type PeerId, peerIdOf } from '../../node/raft/types.ts'
 import { Replica } from '../../node/replica/replica.ts'
 import type { Pending, ServiceRequest } from '../../node/replica/request-table.ts'
-import { encodeRun } from '../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../node/state/command-batch.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeBatch, encodeBatch } from '../../node/transport/links/codec.ts'
 import {
@@ -235,7 +235,7 @@ class World {
     if (what === 'heartbeat')
       message({ type: 'heartbeat', term: raise, commit: prevIndex, readRound: which })
     else if (what === 'append') {
-      const payload = encodeRun([COMMANDS[which % COMMANDS.length] as Uint8Array])
+      const payload = encodeCommandBatch([COMMANDS[which % COMMANDS.length] as Uint8Array])
       const entry: Entry = { term: raise, index: prevIndex + 1, kind: 'command', payload }
       message({
         type: 'append',
@@ -259,10 +259,10 @@ class World {
       )
       this.#receive(from, { type: 'leaderView', term, body })
     } else if (what === 'forward') {
-      const body = encodeRun([COMMANDS[which] ?? bytesOf('?')])
+      const body = encodeCommandBatch([COMMANDS[which] ?? bytesOf('?')])
       this.#receive(from, { type: 'forward', requestId: which, request: 'command', body })
     } else if (frame.type === 'forward' && which < 4) {
-      this.#receive(from, { ...frame, body: encodeRun(COMMANDS.slice(which)) })
+      this.#receive(from, { ...frame, body: encodeCommandBatch(COMMANDS.slice(which)) })
     } else if (frame.type === 'stateHash') this.#receive(from, { ...frame, index: which })
     else if (frame.type !== 'raft') this.#receive(from, frame)
   }

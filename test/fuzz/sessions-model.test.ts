@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { RaftLog } from '../../node/raft/log.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { AppliedState } from '../../node/state/applied-state.ts'
-import { encodeRun } from '../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../node/state/command-batch.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Sessions } from '../../node/state/sessions/sessions.ts'
 import {
@@ -283,7 +283,7 @@ function entriesOf(payloads: readonly (Uint8Array | null)[]): Entry[] {
     term: 1,
     index: at + 1,
     kind: one === null ? 'noop' : 'command',
-    payload: one === null ? NOTHING : encodeRun([one]),
+    payload: one === null ? NOTHING : encodeCommandBatch([one]),
   }))
 }
 
@@ -379,14 +379,14 @@ state('an outcome is that of the machine, and a repeat is the outcome of the fir
             firstOutstanding: 1,
             operation: body,
           })
-          const payload = encodeRun([made])
+          const payload = encodeCommandBatch([made])
           return one.apply({ term: 1, index, kind: 'command', payload })[0] as Uint8Array
         }
         one.apply({
           term: 1,
           index: 1,
           kind: 'command',
-          payload: encodeRun([encodeCommand(command('openSession', 0, 0, 0))]),
+          payload: encodeCommandBatch([encodeCommand(command('openSession', 0, 0, 0))]),
         })
         const outcomes = all.map((operated, at) => {
           const outcome = write(at + 2, at + 1)

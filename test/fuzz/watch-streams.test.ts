@@ -7,7 +7,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
-import { ReadTurns } from '../../node/gateway/requests/read-scheduler.ts'
+import { ReadScheduler } from '../../node/gateway/requests/read-scheduler.ts'
 import { KEY_VALUE_CHECKS } from '../../node/gateway/requests/request-checks.ts'
 import { pushWithin } from '../../node/gateway/requests/watch-answers.ts'
 import { type ClientSocket, Clients } from '../../node/gateway/ws/clients.ts'
@@ -65,7 +65,7 @@ streams('stay within their credit, and leave nothing behind', async () => {
   let pushes = 0
   const property = fc.asyncProperty(steps, async (all) => {
     const service = new LocalService()
-    const reads = new ReadTurns({ ...GATEWAY_LIMITS, turnBytesMax: Infinity }, () => 0)
+    const reads = new ReadScheduler({ ...GATEWAY_LIMITS, turnBytesMax: Infinity }, () => 0)
     const clients = new Clients(service, GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
     const socket = new Socket()
     const admitted = { role: 'read', epoch: undefined, origin: '127.0.0.1' } as const

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { Random } from '../../node/raft/random.ts'
 import { Replica } from '../../node/replica/replica.ts'
 import type { ServiceAnswer } from '../../node/replica/request-table.ts'
-import { encodeRun } from '../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../node/state/command-batch.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { decodeKvResult, decodeOutcome } from '../../protocol/protocol.ts'
 import { Cluster } from '../support/raft/raft-cluster.ts'
@@ -58,7 +58,7 @@ writes(
       frame.type === 'forward' ? [frame.request, frame.body] : [],
     )
     assert.equal(bodies, [
-      ['command', encodeRun(write.type === 'command' ? [write.command] : [])],
+      ['command', encodeCommandBatch(write.type === 'command' ? [write.command] : [])],
       ['readIndex', new Uint8Array(0)],
     ])
     assert.is(follower.replica.raft.log.lastIndex, lastIndex)

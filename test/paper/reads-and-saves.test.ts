@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../node/frames.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
-import { encodeRun } from '../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../node/state/command-batch.ts'
 import {
   append,
   entriesOf,
@@ -168,7 +168,7 @@ reads('29: a node that does not lead says so, and never forwards a forwarded req
   const { cluster, leader, follower, other, session } = start()
   assert.is(follower.replica.raft.leader, leader.peer)
   const write = put({ session, sequence: 1 }, 'k', 'v')
-  const body = encodeRun(write.type === 'command' ? [write.command] : [])
+  const body = encodeCommandBatch(write.type === 'command' ? [write.command] : [])
   const { lastIndex } = follower.replica.raft.log
   for (const operation of ['command', 'readIndex'] as const) {
     const frame: PeerFrame = { type: 'forward', requestId: 77, request: operation, body }

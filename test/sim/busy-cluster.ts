@@ -13,7 +13,7 @@ import {
   decodeSessionId,
   encodeCommand,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
 } from '../../protocol/protocol.ts'
 import { SESSION_KEY } from '../support/session-key.ts'
 import type { AppHost } from './apps/app.ts'
@@ -47,10 +47,10 @@ const PUT = { type: 'put', ...WRITE } as const
 const OPERATIONS = [
   encodeKvOperation(PUT),
   encodeKvOperation({ type: 'append', ...WRITE }),
-  encodeWideOperation({ type: 'transaction', if: [], do: [PUT], else: [] }),
-  encodeWideOperation({ type: 'deleteRange', from: KEY, to: null }),
-  encodeWideOperation({ type: 'grantLease', ttlMs: 1000 }),
-  encodeWideOperation({ type: 'keepLease', lease: 1 }),
+  encodeMultiKeyOperation({ type: 'transaction', if: [], do: [PUT], else: [] }),
+  encodeMultiKeyOperation({ type: 'deleteRange', from: KEY, to: null }),
+  encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 1000 }),
+  encodeMultiKeyOperation({ type: 'keepLease', lease: 1 }),
 ]
 
 export class BusyCluster {

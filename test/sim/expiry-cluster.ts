@@ -11,7 +11,7 @@ import {
   decodeLeaseResult,
   decodeOutcome,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
 } from '../../protocol/protocol.ts'
 import type { BusyWorld } from './busy-cluster.ts'
 import { SimFailure, wrong } from './failure.ts'
@@ -115,13 +115,13 @@ export class ExpiryCluster {
     const askedMs = timeline.nowMs
     let attributes: PutAttributes = { ttlMs }
     if (dice.below(2) === 0) {
-      const granted = await this.#write(encodeWideOperation({ type: 'grantLease', ttlMs }))
+      const granted = await this.#write(encodeMultiKeyOperation({ type: 'grantLease', ttlMs }))
       if (granted === null) return
       attributes = { lease: decodeLeaseResult(decodeOutcome(granted.body).body).lease }
     }
     const operation = dice.pick([
       encodeKvOperation(toPut('k', '', attributes)),
-      encodeWideOperation(toTransaction({ do: [['put', 'k', '', attributes]] })),
+      encodeMultiKeyOperation(toTransaction({ do: [['put', 'k', '', attributes]] })),
     ])
     const put = await this.#write(operation)
     this.#life = put && { ttlMs, askedMs, index: put.index }

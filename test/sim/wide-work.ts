@@ -11,7 +11,7 @@ import {
   decodeLeaseResult,
   decodeTransactionResult,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   type KvOperation,
   rangeOf,
   type TransactionStep,
@@ -58,7 +58,7 @@ export function unary(value: string | null): string | null {
 
 /** Its last step cannot run, so that nothing of it does. */
 const DOOMED: Work = {
-  operation: encodeWideOperation({
+  operation: encodeMultiKeyOperation({
     type: 'transaction',
     if: [],
     do: [put('p0a', 'half'), put('doomed', '', Number.MAX_SAFE_INTEGER)],
@@ -125,7 +125,7 @@ export class WideWork {
       operand: 0,
     }
     const isConditional = this.#dice.below(2) === 0
-    const operation = encodeWideOperation({
+    const operation = encodeMultiKeyOperation({
       type: 'transaction',
       if: isConditional ? [absent] : [],
       do: [put(first, value), put(second, value), get(first)],
@@ -151,7 +151,7 @@ export class WideWork {
     const told: Work['told'] = (result) => {
       return result === null ? [] : this.#sawPair(keys, decodeTransactionResult(result).results)
     }
-    return { operation: encodeWideOperation(parts), told }
+    return { operation: encodeMultiKeyOperation(parts), told }
   }
 
   #sawPair(keys: readonly [string, string], results: readonly Uint8Array[]): Note[] {
@@ -175,12 +175,12 @@ export class WideWork {
         ...{ op: 'delete', key, value: null, expected: null, status, output: null },
       }))
     }
-    return { operation: encodeWideOperation({ type: 'deleteRange', ...range }), told }
+    return { operation: encodeMultiKeyOperation({ type: 'deleteRange', ...range }), told }
   }
 
   #grant(ttlMs: number): Work {
     return {
-      operation: encodeWideOperation({ type: 'grantLease', ttlMs }),
+      operation: encodeMultiKeyOperation({ type: 'grantLease', ttlMs }),
       told: (result, { callUs }) => {
         if (result === null) return []
         const { lease } = decodeLeaseResult(result)
@@ -192,7 +192,7 @@ export class WideWork {
 
   #keep(lease: Lease): Work {
     return {
-      operation: encodeWideOperation({ type: 'keepLease', lease: lease.id }),
+      operation: encodeMultiKeyOperation({ type: 'keepLease', lease: lease.id }),
       told: (result, { callUs, nowUs }) => {
         if (result === null || this.#lease?.id !== lease.id) return []
         if (decodeLeaseResult(result).refused !== undefined) this.#ended(nowUs)
@@ -217,7 +217,7 @@ export class WideWork {
   #revoke(lease: Lease): Work {
     this.#lease = null
     return {
-      operation: encodeWideOperation({ type: 'revokeLease', lease: lease.id }),
+      operation: encodeMultiKeyOperation({ type: 'revokeLease', lease: lease.id }),
       told: () => [],
     }
   }

@@ -8,10 +8,12 @@ import {
   type StepType,
 } from '../../protocol/kv/operation-table.ts'
 import {
+  CLAIM_STATUSES,
   COMPARE_TARGETS,
   type Comparison,
   type Condition,
   decodeClaimResult,
+  decodeClaimStatus,
   decodeKvEvent,
   decodeKvGot,
   decodeKvList,
@@ -21,14 +23,14 @@ import {
   decodeKvTtl,
   decodeLeaseList,
   decodeLeaseResult,
+  decodeMultiKeyOperation,
   decodeOperation,
   decodeQueuePage,
   decodeRangeDeleteResult,
   decodeRangePage,
   decodeTransactionResult,
-  decodeTurn,
-  decodeWideOperation,
   encodeClaimResult,
+  encodeClaimStatus,
   encodeKvEvent,
   encodeKvGot,
   encodeKvList,
@@ -38,26 +40,24 @@ import {
   encodeKvTtl,
   encodeLeaseList,
   encodeLeaseResult,
+  encodeMultiKeyOperation,
   encodeQueuePage,
   encodeRangeDeleteResult,
   encodeRangePage,
   encodeTransactionResult,
-  encodeTurn,
-  encodeWideOperation,
   type ItemQuery,
   KEY_TTL_MS_MAX,
   KV_OPERATION_TYPES,
   type KvItem,
   type KvOperation,
   type KvQuery,
+  type MultiKeyOperation,
   OPERATIONS,
   type Operation,
   RELATIONS,
   RESULTS,
   type ResultRefusal,
   type TransactionStep,
-  TURNS,
-  type WideOperation,
 } from '../../protocol/protocol.ts'
 import { type Changes, encodeChanges } from '../../protocol/watch-protocol.ts'
 
@@ -150,7 +150,7 @@ function stepsAmong(arbitraries: object): fc.Arbitrary<TransactionStep>[] {
 /** On several keys or none, of every type in the table. Steps that write one key twice are left out, because they are malformed. */
 export function wideOperations(
   parts: Omit<OperationParts, 'condition'>,
-): fc.Arbitrary<WideOperation> {
+): fc.Arbitrary<MultiKeyOperation> {
   const { key, value, lease = fc.integer({ min: 1, max: 9 }) } = parts
   const { ttlMs = fc.integer({ min: 1000, max: 86_400_000 }) } = parts
   const none = fc.constant<Condition>({ type: 'none' })
@@ -204,13 +204,13 @@ export function wideOperations(
 export function encodedOperations(parts: OperationParts): fc.Arbitrary<Uint8Array> {
   return fc.oneof(
     kvOperations(parts).map(encodeKvOperation),
-    wideOperations(parts).map(encodeWideOperation),
+    wideOperations(parts).map(encodeMultiKeyOperation),
   )
 }
 
-function isWellFormed(operation: WideOperation): boolean {
+function isWellFormed(operation: MultiKeyOperation): boolean {
   try {
-    decodeWideOperation(encodeWideOperation(operation))
+    decodeMultiKeyOperation(encodeMultiKeyOperation(operation))
     return true
   } catch {
     return false
@@ -291,10 +291,14 @@ const kvEvent = fc.record({
 /** Every codec of protocol/kv/, by the name of its decoder. */
 export const KV_CODECS: readonly Codec<never>[] = [
   codec(decodeKvOperation, encodeKvOperation, kvOperation),
-  codec(decodeWideOperation, encodeWideOperation, wideOperations({ key: bytes, value: bytes })),
+  codec(
+    decodeMultiKeyOperation,
+    encodeMultiKeyOperation,
+    wideOperations({ key: bytes, value: bytes }),
+  ),
   codec(
     decodeOperation,
-    (one) => ('condition' in one ? encodeKvOperation(one) : encodeWideOperation(one)),
+    (one) => ('condition' in one ? encodeKvOperation(one) : encodeMultiKeyOperation(one)),
     fc.oneof(kvOperation, wideOperations({ key: bytes, value: bytes })),
   ),
   codec(decodeKvQuery, encodeKvQuery, kvQuery),
@@ -346,7 +350,7 @@ export const KV_CODECS: readonly Codec<never>[] = [
       { lease: 0, token: 0, isHeld: false },
     ),
   ),
-  codec(decodeTurn, encodeTurn, fc.constantFrom(...TURNS)),
+  codec(decodeClaimStatus, encodeClaimStatus, fc.constantFrom(...CLAIM_STATUSES)),
   codec(
     decodeQueuePage,
     encodeQueuePage,

@@ -5,11 +5,13 @@
 import { decodeEtcdRequest } from '../../protocol/etcd/requests.ts'
 import {
   type ClaimOperation,
+  type ClaimRequest,
+  type ClaimStatus,
   type Comparison,
   type Condition,
   decodeKvOperation,
   decodeLeaseResult,
-  decodeWideOperation,
+  decodeMultiKeyOperation,
   ETCD_CODE,
   encodeClaimResult,
   encodeKvGot,
@@ -18,7 +20,7 @@ import {
   encodeLeaseResult,
   encodeRangeDeleteResult,
   encodeTransactionResult,
-  hasWideCode,
+  hasMultiKeyCode,
   type ItemQuery,
   type KeyRange,
   type KvEvent,
@@ -32,8 +34,6 @@ import {
   type ResultRefusal,
   type Transaction,
   type TransactionStep,
-  type Turn,
-  type TurnRequest,
 } from '../../protocol/protocol.ts'
 import { EtcdModel } from './etcd-model.ts'
 
@@ -91,8 +91,8 @@ export class KvModel {
     try {
       if (operation[0] === ETCD_CODE && this.level >= 2)
         return this.etcd.apply(decodeEtcdRequest(operation))
-      if (!hasWideCode(operation)) return this.#one(decodeKvOperation(operation))
-      const wide = decodeWideOperation(operation)
+      if (!hasMultiKeyCode(operation)) return this.#one(decodeKvOperation(operation))
+      const wide = decodeMultiKeyOperation(operation)
       if (wide.type === 'deleteRange') return this.#deleteRange(wide, this.revision + 1)
       if (wide.type === 'claim') return this.#claim(wide)
       return wide.type === 'transaction' ? this.#transact(wide) : this.#lease(wide)
@@ -151,7 +151,7 @@ export class KvModel {
       .sort((a, b) => a.createRevision - b.createRevision || a.lease - b.lease)
   }
 
-  turnOf({ queue, lease, token, places }: TurnRequest): Turn {
+  claimStatusOf({ queue, lease, token, places }: ClaimRequest): ClaimStatus {
     if (this.revision < token) return 'waiting'
     const claims = this.claimsIn(wordOf(queue))
     const at = claims.findIndex((one) => one.lease === lease && one.createRevision === token)
@@ -196,7 +196,7 @@ export class KvModel {
     return encodeClaimResult({
       lease,
       token,
-      isHeld: this.turnOf({ queue, lease, token, places }) === 'held',
+      isHeld: this.claimStatusOf({ queue, lease, token, places }) === 'held',
     })
   }
 

@@ -3,11 +3,11 @@
  * meet (no leader, slow answers) is set by hand.
  */
 
-import { TurnWaits } from '../../node/replica/claim-waiters.ts'
+import { ClaimWaiters } from '../../node/replica/claim-waiters.ts'
 import { Watches } from '../../node/replica/watch-history.ts'
 import type {
   Backup,
-  CommandRun,
+  CommandBatch,
   LeaderInfo,
   NodeStatus,
   Service,
@@ -20,12 +20,12 @@ import { KvMachine } from '../../node/state/kv/kv.ts'
 import { IdempotencyKeys } from '../../node/state/sessions/idempotency-keys.ts'
 import { Sessions } from '../../node/state/sessions/sessions.ts'
 import {
+  type ClaimRequest,
+  type ClaimStatus,
   compacted,
   decodeCommand,
   type ErrorBody,
   errorBody,
-  type Turn,
-  type TurnRequest,
   type WatchCursor,
 } from '../../protocol/protocol.ts'
 
@@ -34,7 +34,7 @@ export class LocalService implements Service {
   sessions = new Sessions()
   readonly keys = new IdempotencyKeys()
   readonly watches = new Watches()
-  readonly turns = new TurnWaits()
+  readonly turns = new ClaimWaiters()
   moves = 0
   index = 0
   /** Every request that was not cancelled before it ran. */
@@ -77,7 +77,7 @@ export class LocalService implements Service {
   }
 
   requestAll(
-    { commands, timeoutMs }: CommandRun,
+    { commands, timeoutMs }: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void {
     const cancels: (() => void)[] = []
@@ -151,11 +151,11 @@ export class LocalService implements Service {
     return { history: this.machine, revision: this.watches.revision }
   }
 
-  readTurn(request: TurnRequest): Turn | ErrorBody {
-    return this.failure ?? this.machine.turnOf(request)
+  readClaim(request: ClaimRequest): ClaimStatus | ErrorBody {
+    return this.failure ?? this.machine.claimStatusOf(request)
   }
 
-  awaitTurn(request: TurnRequest, wake: () => void): (() => void) | null {
+  awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null {
     return this.turns.wait(request, wake)
   }
 

@@ -10,27 +10,27 @@ import type { WatchEvent, WatchOptions, WatchTarget } from '../../client/watch.t
 import { encodeBriefly } from '../../protocol/bytes.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import {
-  bytesOf,
   resultsFrom,
+  toBytes,
   toList,
   toPut,
   toTransaction,
 } from '../../protocol/kv/transaction.ts'
 import {
   type ClaimOperation,
+  type ClaimRequest,
   decodeClaimResult,
   decodeKvList,
   decodeKvResult,
   decodeLeaseResult,
   decodeOperation,
   decodeTransactionResult,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   errorBody,
   errorOfRefusal,
   type LeaseOperation,
   levelOfKvOperation,
   type QueuesQuery,
-  type TurnRequest,
   writeKvOperation,
 } from '../../protocol/protocol.ts'
 import { KvModel, wordOf } from './kv-model.ts'
@@ -129,7 +129,7 @@ export class SimulatedProcess implements Clock {
         return { revision: result.revision }
       },
       txn: async (parts: Parameters<typeof toTransaction>[0], options: CallOptions = {}) => {
-        const operation = encodeWideOperation(toTransaction(parts))
+        const operation = encodeMultiKeyOperation(toTransaction(parts))
         const result = decodeTransactionResult(await this.#apply(operation, options))
         if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
         return resultsFrom(parts, result)
@@ -151,16 +151,16 @@ export class SimulatedProcess implements Clock {
       endLeaseWith: async () => {},
       claim: async (operation: ClaimOperation, signal: AbortSignal) => {
         const result = decodeClaimResult(
-          await this.#apply(encodeWideOperation(operation), { signal }),
+          await this.#apply(encodeMultiKeyOperation(operation), { signal }),
         )
         if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
         return result
       },
-      turn: async (request: TurnRequest, signal: AbortSignal) => {
+      turn: async (request: ClaimRequest, signal: AbortSignal) => {
         this.reads++
         for (;;) {
           await this.#reach({ signal })
-          const turn = world.model.turnOf(request)
+          const turn = world.model.claimStatusOf(request)
           if (turn !== 'waiting') return turn
           await this.#woken(signal)
         }
@@ -205,7 +205,7 @@ export class SimulatedProcess implements Clock {
   }
 
   async #lease(operation: LeaseOperation, options: CallOptions = {}) {
-    const result = decodeLeaseResult(await this.#apply(encodeWideOperation(operation), options))
+    const result = decodeLeaseResult(await this.#apply(encodeMultiKeyOperation(operation), options))
     if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
     return result
   }
@@ -257,7 +257,7 @@ export class SimulatedProcess implements Clock {
     { from, initial = false, signal, onStart }: WatchOptions,
   ): AsyncGenerator<WatchEvent> {
     const isKey = typeof target === 'object' && 'key' in target
-    const word = wordOf(bytesOf(isKey ? target.key : target))
+    const word = wordOf(toBytes(isKey ? target.key : target))
     const matches = (key: Uint8Array) =>
       isKey ? wordOf(key) === word : wordOf(key).startsWith(word)
     await this.#reach({ signal })

@@ -5,7 +5,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Client, ReadOptions } from '../../client/client.ts'
-import { bytesOf } from '../../protocol/kv/transaction.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
 import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 
@@ -86,7 +86,7 @@ async function readAll(client: Client, known: Map<string, Deployed>, options: Re
     if (!/^[a-z0-9][a-z0-9-]*$/.test(name)) continue
     let deployed = known.get(name)
     if (deployed?.revision !== revision) {
-      const sealed = (await client.getBytes(key, options)) ?? bytesOf('')
+      const sealed = (await client.getBytes(key, options)) ?? toBytes('')
       const stored = decodeJsonObject(sealed.subarray(sealed.indexOf(LINE_FEED) + 1))
       // With `later`, the outer fields are for hosts of 0.1.0.
       const record = stored && { ...stored, ...(stored.later as object) }

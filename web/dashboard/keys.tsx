@@ -1,7 +1,7 @@
 /** The keys as a tree, with a slash between folders. Only open folders are read. */
 import { useState } from 'preact/hooks'
 import { compareBytes } from '../../protocol/bytes.ts'
-import { bytesOf } from '../../protocol/kv/transaction.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
 import { Card, Problem } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import { KeyPanel } from './key-panel.tsx'
@@ -24,7 +24,7 @@ export function Keys({ store }: { store: Store }) {
   const [writes, setWrites] = useState(0)
   const open = (event: Event): void => {
     event.preventDefault()
-    select(bytesOf(prefix))
+    select(toBytes(prefix))
   }
   return (
     <div class="columns keys">
@@ -45,7 +45,7 @@ export function Keys({ store }: { store: Store }) {
           <Level
             key={prefix}
             tree={{ store, selected, select, writes }}
-            prefix={bytesOf(prefix)}
+            prefix={toBytes(prefix)}
             isTop
           />
         </div>

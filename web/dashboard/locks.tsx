@@ -1,6 +1,6 @@
 /** Locks, semaphores and elections with their queues (client/coordination/locks.ts), and the leases. */
 import type { Claimant, Queue } from '../../client/client.ts'
-import { bytesOf } from '../../protocol/kv/transaction.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
 import { Card, Command, numberText, Problem, Table } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import { labelOf, previewOf } from './values.ts'
@@ -52,13 +52,13 @@ function Queues(props: {
   const queues = reading.value?.filter((queue) => queue.kind === kind)
   const rows = queues?.slice(0, LIMIT).flatMap((queue) => {
     const { holders, waiters, count } = queue
-    const name = <code key="name">{labelOf(bytesOf(queue.name))}</code>
+    const name = <code key="name">{labelOf(toBytes(queue.name))}</code>
     const rowOf = (state: 'holds' | 'waits') => (claimant: Claimant) => [
       name,
       <span key="state" class={state === 'holds' ? 'tag good' : 'tag muted'}>
         {state}
       </span>,
-      previewOf(bytesOf(claimant.value || '–')),
+      previewOf(toBytes(claimant.value || '–')),
       claimant.token,
       claimant.lease,
     ]

@@ -3,7 +3,7 @@ import { signal } from '@preact/signals'
 import { unreachable } from '../../base/pure/assert.ts'
 import { decodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { Entry } from '../../node/raft/types.ts'
-import { readRun } from '../../node/state/command-batch.ts'
+import { readCommandBatch } from '../../node/state/command-batch.ts'
 import type { StageNode } from '../../node/testing/scenario/stage-node.ts'
 import { decodeCommand } from '../../protocol/protocol.ts'
 import type { Props } from './player.ts'
@@ -127,7 +127,7 @@ function contentOf({ kind, payload }: Entry): [short: string, long: string] {
       return [`C${votersOutgoing.length},${voters.length}`, 'a joint configuration']
     }
     case 'command': {
-      const adds = readRun(payload).filter(
+      const adds = readCommandBatch(payload).filter(
         (bytes) => decodeCommand(bytes).kind === 'operation',
       ).length
       return adds === 0

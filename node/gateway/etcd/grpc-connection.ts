@@ -1,6 +1,6 @@
 /** One HTTP/2 connection of a gRPC client: who calls, how many calls it may have, and when it is closed. */
 import type { Socket } from 'node:net'
-import { PassingMap } from '../../../base/churn-map.ts'
+import { ChurnMap } from '../../../base/churn-map.ts'
 import { type Caller, isExpired } from '../access/access.ts'
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import { callerOf } from './callers.ts'
@@ -34,7 +34,7 @@ export class GrpcConnection {
   readonly #parts: CallParts
   readonly #session: Http2Session
   /** With what each was admitted as. */
-  readonly #calls = new PassingMap<GrpcCall, Kind | null>()
+  readonly #calls = new ChurnMap<GrpcCall, Kind | null>()
   /** The last headers that were judged, and the result. Most clients send the same with every call. */
   #known: Judged | null = null
   /** Calls that were admitted and are open. */

@@ -12,7 +12,7 @@ import {
 import { isReadOnly } from '../../../protocol/etcd/requests.ts'
 import { inPages, mayBeLong, PAGE_KEYS } from './long-range.ts'
 import { type Rpc, requireRole, type Unary, type UnaryRpc } from './rpc.ts'
-import { bigintOf, bytesOf, keyValueOf, NO_BYTES, numberOf, type Requests } from './schema.ts'
+import { bigintOf, fieldBytes, keyValueOf, NO_BYTES, numberOf, type Requests } from './schema.ts'
 import { KEY_NOT_FOUND, TOO_MANY_OPS } from './status.ts'
 
 /** Each takes two levels of a message, and protobuf libraries stop at 100. */
@@ -67,8 +67,8 @@ async function longRange(rpc: UnaryRpc, request: RangeRequest): Promise<Uint8Arr
 function rangeOf(given: Requests['RangeRequest']): RangeRequest {
   return {
     type: 'range',
-    key: bytesOf(given.key),
-    rangeEnd: bytesOf(given.rangeEnd),
+    key: fieldBytes(given.key),
+    rangeEnd: fieldBytes(given.rangeEnd),
     limit: numberOf(given.limit),
     revision: numberOf(given.revision),
     sortOrder: given.sortOrder,
@@ -85,13 +85,17 @@ function rangeOf(given: Requests['RangeRequest']): RangeRequest {
 
 function putOf(given: Requests['PutRequest']): PutRequest {
   const { prevKv, ignoreValue, ignoreLease } = given
-  const [key, value, lease] = [bytesOf(given.key), bytesOf(given.value), bigintOf(given.lease)]
+  const [key, value, lease] = [
+    fieldBytes(given.key),
+    fieldBytes(given.value),
+    bigintOf(given.lease),
+  ]
   return { type: 'put', key, value, lease, prevKv, ignoreValue, ignoreLease }
 }
 
 function deleteRangeOf(given: Requests['DeleteRangeRequest']): DeleteRangeRequest {
   const { key, rangeEnd, prevKv } = given
-  return { type: 'deleteRange', key: bytesOf(key), rangeEnd: bytesOf(rangeEnd), prevKv }
+  return { type: 'deleteRange', key: fieldBytes(key), rangeEnd: fieldBytes(rangeEnd), prevKv }
 }
 
 function txnOf(given: Requests['TxnRequest'], depth: number): TxnRequest {
@@ -110,11 +114,11 @@ function compareOf(given: Requests['Compare']): Compare {
   const field = OPERANDS[target]
   const isValue = target === COMPARE_TARGET.value && operand === 'value'
   return {
-    key: bytesOf(given.key),
-    rangeEnd: bytesOf(given.rangeEnd),
+    key: fieldBytes(given.key),
+    rangeEnd: fieldBytes(given.rangeEnd),
     result,
     target,
-    value: isValue ? bytesOf(given.value) : NO_BYTES,
+    value: isValue ? fieldBytes(given.value) : NO_BYTES,
     number: field && field === operand ? bigintOf(given[field]) : 0n,
   }
 }

@@ -22,7 +22,7 @@ import { Refusal } from '../requests/refusal.ts'
 import { detached, type Rpc, type Streaming, type StreamRpc, type Unary } from './rpc.ts'
 import {
   bigintOf,
-  bytesOf,
+  fieldBytes,
   int64Of,
   keyValueOf,
   NO_BYTES,
@@ -52,10 +52,10 @@ export const lock: Unary<Requests['CampaignRequest']> = async (rpc, request) => 
 }
 
 export const unlock: Unary<Requests['UnlockRequest']> = async (rpc, { key }) =>
-  headerOf(rpc, await transact(rpc, [], [deletionOf(bytesOf(key))]))
+  headerOf(rpc, await transact(rpc, [], [deletionOf(fieldBytes(key))]))
 
 export const campaign: Unary<Requests['CampaignRequest']> = async (rpc, request) => {
-  const held = await acquire(rpc, request, bytesOf(request.value))
+  const held = await acquire(rpc, request, fieldBytes(request.value))
   const { key, createRevision: rev, lease } = held
   const leader = { name: request.name, key, rev, lease: int64Of(lease) }
   return rpc.encode({ header: rpc.backend.header(held.revision), leader })
@@ -63,8 +63,8 @@ export const campaign: Unary<Requests['CampaignRequest']> = async (rpc, request)
 
 export const proclaim: Unary<Requests['ProclaimRequest']> = async (rpc, { leader, value }) => {
   if (leader === null) throw NO_LEADER_KEY
-  const claim = { key: bytesOf(leader.key), createRevision: numberOf(leader.rev) }
-  const put = putOf(claim.key, bytesOf(value), bigintOf(leader.lease))
+  const claim = { key: fieldBytes(leader.key), createRevision: numberOf(leader.rev) }
+  const put = putOf(claim.key, fieldBytes(value), bigintOf(leader.lease))
   const result = await transact(rpc, [stands(claim)], [put])
   if (!result.succeeded) throw NOT_LEADER
   return headerOf(rpc, result)
@@ -72,19 +72,19 @@ export const proclaim: Unary<Requests['ProclaimRequest']> = async (rpc, { leader
 
 export const resign: Unary<Requests['ProclaimRequest']> = async (rpc, { leader }) => {
   if (leader === null) throw NO_LEADER_KEY
-  const claim = { key: bytesOf(leader.key), createRevision: numberOf(leader.rev) }
+  const claim = { key: fieldBytes(leader.key), createRevision: numberOf(leader.rev) }
   return headerOf(rpc, await transact(rpc, [stands(claim)], [deletionOf(claim.key)]))
 }
 
 export const leader: Unary<Requests['LeaderRequest']> = (rpc, { name }) =>
-  rpc.backend.store.etcd.kv(rpc.call, oldestOf(bytesOf(name)), ({ kvs: [kv], revision }) => {
+  rpc.backend.store.etcd.kv(rpc.call, oldestOf(fieldBytes(name)), ({ kvs: [kv], revision }) => {
     if (kv === undefined) throw NO_LEADER
     return rpc.encode({ header: rpc.backend.header(revision), kv: keyValueOf(kv) })
   })
 
 export const observe: Streaming<Requests['LeaderRequest']> = async (rpc, requests) => {
   for await (const { name } of requests) {
-    for (;;) await observeLeader(rpc, oldestOf(bytesOf(name)))
+    for (;;) await observeLeader(rpc, oldestOf(fieldBytes(name)))
   }
 }
 
@@ -112,7 +112,7 @@ async function acquire(
   value: Uint8Array,
 ): Promise<Claim & { readonly lease: bigint; readonly revision: number }> {
   const { etcd } = rpc.backend.store
-  const name = bytesOf(request.name)
+  const name = fieldBytes(request.name)
   const lease =
     bigintOf(request.lease) || (await etcd.grant(rpc.call, { id: 0n, ttl: DEFAULT_TTL_SECONDS })).id
   const key = Buffer.concat([name, Buffer.from(`/${lease.toString(16)}`)])

@@ -89,7 +89,7 @@ export function messageType(name: string): Type {
   return root.lookupType(name)
 }
 
-/** An absent field of bytes is an empty array: `bytesOf` makes it bytes. */
+/** An absent field of bytes is an empty array: `fieldBytes` makes it bytes. */
 export type Bytes = Uint8Array | readonly never[]
 
 interface Span {
@@ -154,7 +154,7 @@ export interface Requests {
 
 export const NO_BYTES = new Uint8Array(0)
 
-export function bytesOf(field: Bytes): Uint8Array {
+export function fieldBytes(field: Bytes): Uint8Array {
   return field.length === 0 ? NO_BYTES : (field as Uint8Array)
 }
 

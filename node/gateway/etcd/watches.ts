@@ -4,7 +4,7 @@ import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { EtcdWatch } from '../requests/etcd/etcd-watch.ts'
 import { Refusal } from '../requests/refusal.ts'
 import type { Streaming, StreamRpc } from './rpc.ts'
-import { bigintOf, bytesOf, int64Of, keyValueOf, numberOf, type Requests } from './schema.ts'
+import { bigintOf, fieldBytes, int64Of, keyValueOf, numberOf, type Requests } from './schema.ts'
 import { Status } from './status.ts'
 
 /** Of a response that is about no watch, or about all. */
@@ -110,8 +110,8 @@ class Watchers {
     const rpc = this.#rpc
     try {
       return await rpc.backend.store.etcd.watch(rpc.call, {
-        key: bytesOf(request.key),
-        rangeEnd: bytesOf(request.rangeEnd),
+        key: fieldBytes(request.key),
+        rangeEnd: fieldBytes(request.rangeEnd),
         startRevision: numberOf(request.startRevision),
         prevKv: request.prevKv,
         noPut: request.filters.includes(FILTER.noPut),

@@ -12,10 +12,10 @@ import { requireDeclared, requireEmptyBody } from './openapi/declared-inputs.ts'
 import { openApiOf, operationsWith, type RouteRow } from './openapi/openapi.ts'
 import type { Operation } from './openapi/openapi-parts.ts'
 import {
-  ADMIN_VERBS,
+  ADMIN_OPERATIONS,
+  type AdminOperation,
   type AdminParts,
-  type AdminVerb,
-  pathOfVerb,
+  pathOfAdminOperation,
   runVerb,
   showConfig,
 } from './routes/admin.ts'
@@ -123,12 +123,12 @@ export function createDispatch(parts: RouteParts): Dispatch {
     const run: Route['run'] = (exchange) => sendTicket(parts, exchange)
     add(['POST'], TICKET_PATH, { role: 'read', isData: true, run })
   }
-  const verb = (name: AdminVerb): Route => ({
+  const verb = (name: AdminOperation): Route => ({
     role: 'admin',
     run: (exchange) => runVerb(parts, exchange, name),
   })
-  for (const name of ADMIN_VERBS) {
-    if (name !== 'config.set') add(['POST'], pathOfVerb(name), verb(name))
+  for (const name of ADMIN_OPERATIONS) {
+    if (name !== 'config.set') add(['POST'], pathOfAdminOperation(name), verb(name))
   }
   // The settings hold no secret, so the role that reads the status may read them.
   show('/v1/config', 'read', (exchange) => showConfig(parts, exchange))

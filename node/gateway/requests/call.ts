@@ -3,7 +3,7 @@
  * thing at a time, and each wait rejects with a Refusal when the call is given up.
  */
 import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
-import type { Reader, ReadTurns } from './read-scheduler.ts'
+import type { Reader, ReadScheduler } from './read-scheduler.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
 
 const CROWDED = 'too many reads wait for their answers'
@@ -32,7 +32,7 @@ export class Call {
   /** Ends what the call waits for, with this error. */
   #abandon: ((refusal: Refusal) => void) | null = null
 
-  constructor(reads: ReadTurns, { cutOff, reader, idempotencyKey, traced }: CallOptions) {
+  constructor(reads: ReadScheduler, { cutOff, reader, idempotencyKey, traced }: CallOptions) {
     this.reader = reader ?? reads.open(cutOff)
     this.#ownsReader = reader === undefined
     this.idempotencyKey = idempotencyKey

@@ -38,7 +38,7 @@ interface Waiting {
 /** Each step is a slice of about a millisecond, and yields the bytes that it has made. It must not throw. */
 export type Slices = Iterator<number, void>
 
-export class ReadTurns {
+export class ReadScheduler {
   readonly limits: ReadLimits
   readonly #now: () => number
   readonly #readers = new Chain<Reader>()
@@ -213,9 +213,9 @@ export class ReadTurns {
 
 /** The account of one client: what it asks for, and what it has not taken. */
 export class Reader {
-  readonly #turns: ReadTurns
+  readonly #turns: ReadScheduler
   readonly cutOff: () => void
-  /** Of ReadTurns. */
+  /** Of ReadScheduler. */
   readonly waiting: Waiting[] = []
   link: Link<Reader> | null = null
   waitingBytes = 0
@@ -225,7 +225,7 @@ export class Reader {
   #ended = false
   readonly #now: () => number
 
-  constructor(turns: ReadTurns, cutOff: () => void, now: () => number) {
+  constructor(turns: ReadScheduler, cutOff: () => void, now: () => number) {
     this.#turns = turns
     this.cutOff = cutOff
     this.#now = now

@@ -38,7 +38,7 @@ export async function writeKeyAt(
   // Not a `get`, whose value may be too large for the result of a transaction.
   const look: TransactionStep = { type: 'list', prefix: key, after: null, limit: 1, keysOnly: true }
   const [atNone, atOne] = type === 'noneOf' ? [operation, look] : [look, operation]
-  const { succeeded, results } = await store.writeWide(
+  const { succeeded, results } = await store.writeMultiKey(
     call,
     { type: 'transaction', if: isAtNone, do: [atNone], else: [atOne] },
     decodeTransactionResult,

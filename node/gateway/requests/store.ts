@@ -18,7 +18,7 @@ import {
   decodeRangeDeleteResult,
   decodeRangePage,
   decodeTransactionResult,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   errorOfRefusal,
   type KeyRange,
   type KvItem,
@@ -30,6 +30,7 @@ import {
   type LeaseList,
   type LeaseResult,
   type ListBounds,
+  type MultiKeyOperation,
   type QueuePage,
   type RangeDeleteResult,
   type ResultRefusal,
@@ -38,7 +39,6 @@ import {
   revisionMistake,
   type Transaction,
   type TransactionResult,
-  type WideOperation,
   writeKvOperation,
   writeKvQuery,
 } from '../../../protocol/protocol.ts'
@@ -47,7 +47,7 @@ import type { GatewayLimits } from '../limits.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
-import { ReadTurns } from './read-scheduler.ts'
+import { ReadScheduler } from './read-scheduler.ts'
 import { conditionFailed, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
@@ -83,7 +83,7 @@ interface Refusable {
 export class Store {
   readonly limits: GatewayLimits
   /** The read budget of the node, over all front ends. */
-  readonly reads: ReadTurns
+  readonly reads: ReadScheduler
   /** The same keys and leases, with etcd's semantics. */
   readonly etcd: EtcdStore
   readonly #service: Service
@@ -91,7 +91,7 @@ export class Store {
 
   constructor(service: Service, limits: GatewayLimits) {
     this.limits = limits
-    this.reads = new ReadTurns(limits)
+    this.reads = new ReadScheduler(limits)
     this.#service = service
     this.#writer = new SessionWriter(service, {
       pendingMax: limits.pendingWritesMax,
@@ -126,35 +126,35 @@ export class Store {
   }
 
   /** Any operation on several keys or none, with the decoder of its result. */
-  async writeWide<Result extends Refusable>(
+  async writeMultiKey<Result extends Refusable>(
     call: Call,
-    operation: WideOperation,
+    operation: MultiKeyOperation,
     decode: (body: Uint8Array) => Result,
   ): Promise<Result> {
-    return accepted(decode(await this.#write(call, this.#encodeWide(operation))))
+    return accepted(decode(await this.#write(call, this.#encodeMultiKey(operation))))
   }
 
   deleteRange(call: Call, { from, to }: KeyRange): Promise<RangeDeleteResult> {
-    return this.writeWide(call, { type: 'deleteRange', from, to }, decodeRangeDeleteResult)
+    return this.writeMultiKey(call, { type: 'deleteRange', from, to }, decodeRangeDeleteResult)
   }
 
   grantLease(call: Call, wantedMs: number): Promise<LeaseResult> {
     // The encoding has no room for every number, and the check behind it must still see one that is too large.
     const ttlMs = Math.min(wantedMs, LEASE_TTL_MS_MAX + 1)
-    return this.writeWide(call, { type: 'grantLease', ttlMs }, decodeLeaseResult)
+    return this.writeMultiKey(call, { type: 'grantLease', ttlMs }, decodeLeaseResult)
   }
 
   keepLease(call: Call, lease: number): Promise<LeaseResult> {
-    return this.writeWide(call, { type: 'keepLease', lease }, decodeLeaseResult)
+    return this.writeMultiKey(call, { type: 'keepLease', lease }, decodeLeaseResult)
   }
 
   revokeLease(call: Call, lease: number): Promise<LeaseResult> {
-    return this.writeWide(call, { type: 'revokeLease', lease }, decodeLeaseResult)
+    return this.writeMultiKey(call, { type: 'revokeLease', lease }, decodeLeaseResult)
   }
 
   /** A step of its own, because its cost grows with the transaction: a front end runs it in the same `Call.convert` as its parser. */
   checkTransaction(transaction: Transaction): CheckedTransaction {
-    return { encoded: this.#encodeWide(transaction) }
+    return { encoded: this.#encodeMultiKey(transaction) }
   }
 
   async transact<Printed>(
@@ -253,8 +253,8 @@ export class Store {
     return beginWatch(parts, call, request, print)
   }
 
-  #encodeWide(operation: WideOperation): Uint8Array {
-    return checkedOperation(() => encodeWideOperation(operation), this.limits)
+  #encodeMultiKey(operation: MultiKeyOperation): Uint8Array {
+    return checkedOperation(() => encodeMultiKeyOperation(operation), this.limits)
   }
 
   /** Returns the machine's result. */

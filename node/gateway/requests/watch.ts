@@ -4,7 +4,7 @@ import {
   decodeChanges,
   type ErrorBody,
   type WatchCursor,
-  type WatchPlace,
+  type WatchPosition,
 } from '../../../protocol/protocol.ts'
 import type { Call } from './call.ts'
 import { Refusal } from './refusal.ts'
@@ -46,7 +46,7 @@ export async function beginWatch(
 }
 
 /** At most EVENTS_MAX of the changes that were read from `start`. The next read finds the others again. */
-function firstOf(changes: Changes, start: WatchPlace): Changes {
+function firstOf(changes: Changes, start: WatchPosition): Changes {
   const from = changes.events[EVENTS_MAX]?.item.revision
   if (from === undefined) return changes
   const events = changes.events.slice(0, EVENTS_MAX)

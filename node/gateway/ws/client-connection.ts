@@ -8,7 +8,7 @@ import { MalformedError } from '../../../protocol/bytes.ts'
 import {
   type Answer,
   type ErrorBody,
-  encodeTurn,
+  encodeClaimStatus,
   HOLD_LEASES,
   HOLDS_CHANGES,
   type Request,
@@ -21,18 +21,18 @@ import { refusalWithout, TOKEN_EXPIRED, withoutAdmin } from '../access/access.ts
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { answerTurn } from '../requests/claim-poll.ts'
+import { answerClaimPoll } from '../requests/claim-poll.ts'
 import { hasTooManyRequests } from '../requests/item-counts.ts'
 import { requireBoundedJson } from '../requests/json-bounds.ts'
-import type { Reader, ReadTurns } from '../requests/read-scheduler.ts'
+import type { Reader, ReadScheduler } from '../requests/read-scheduler.ts'
 import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
 import { type Checks, refusalOf, requireBound, requireSize } from '../requests/request-checks.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
 import { answerWatch, type Push, pushWithin } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
-import { type ClientSocket, Outbox } from './client-writer.ts'
-import { type Asked, CROWDED, Runs } from './request-batches.ts'
+import { type ClientSocket, ClientWriter } from './client-writer.ts'
+import { type Asked, CROWDED, RequestBatches } from './request-batches.ts'
 
 /** The last is HTTP's 401 in the range that is free for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
@@ -60,7 +60,7 @@ interface ClientParts {
   readonly service: Service
   readonly limits: GatewayLimits
   readonly checks: Checks
-  readonly reads: ReadTurns
+  readonly reads: ReadScheduler
   readonly shares: RequestShares
   readonly reportJson: (report: Report) => Uint8Array
   readonly ended: () => void
@@ -80,8 +80,8 @@ export class ClientConnection {
   readonly #leaseHolder: LeaseHolder | undefined
   readonly #parts: ClientParts
   readonly #reader: Reader
-  readonly #outbox: Outbox
-  readonly #runs: Runs
+  readonly #outbox: ClientWriter
+  readonly #runs: RequestBatches
   readonly #openings: SessionOpenings
   readonly #pending = new Set<Pending>()
   /** Those of `#pending` that watch or wait for a turn, by their ids. */
@@ -101,8 +101,8 @@ export class ClientConnection {
     this.#parts = parts
     this.#backup = new ClientBackup(parts.service)
     this.#reader = parts.reads.open(() => this.terminate())
-    this.#outbox = new Outbox(socket, this.#reader, parts.limits.queueBytesMax)
-    this.#runs = new Runs({
+    this.#outbox = new ClientWriter(socket, this.#reader, parts.limits.queueBytesMax)
+    this.#runs = new RequestBatches({
       service: parts.service,
       shares: parts.shares,
       reader: this.#reader,
@@ -298,8 +298,8 @@ export class ClientConnection {
     const mayWait = this.#turns.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
     this.#poll(requestId, (answer) => {
       this.#turns.add(requestId)
-      return answerTurn(service, { request: claim, mayWait }, (given) =>
-        answer(typeof given === 'string' ? { body: encodeTurn(given) } : given),
+      return answerClaimPoll(service, { request: claim, mayWait }, (given) =>
+        answer(typeof given === 'string' ? { body: encodeClaimStatus(given) } : given),
       )
     })
   }

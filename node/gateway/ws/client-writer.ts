@@ -27,7 +27,7 @@ export interface ClientSocket {
   terminate(): void
 }
 
-export class Outbox {
+export class ClientWriter {
   readonly #socket: ClientSocket
   readonly #reader: Reader
   readonly #queueBytesMax: number

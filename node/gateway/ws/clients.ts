@@ -4,7 +4,7 @@ import type { Answer } from '../../../protocol/protocol.ts'
 import type { LeaderInfo, Service } from '../../service.ts'
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import type { GatewayLimits } from '../limits.ts'
-import type { ReadTurns } from '../requests/read-scheduler.ts'
+import type { ReadScheduler } from '../requests/read-scheduler.ts'
 import type { Checks } from '../requests/request-checks.ts'
 import { RequestShares } from '../requests/request-shares.ts'
 import { type AdmittedClient, ClientConnection, type Report } from './client-connection.ts'
@@ -16,7 +16,7 @@ export class Clients {
   readonly #service: Service
   readonly #limits: GatewayLimits
   readonly #checks: Checks
-  readonly #reads: ReadTurns
+  readonly #reads: ReadScheduler
   /** gRPC connections take theirs from the same room. */
   readonly shares: RequestShares
   readonly #clients = new Set<ClientConnection>()
@@ -27,7 +27,7 @@ export class Clients {
   /** The reports of this turn: computed once, however many ask. */
   readonly #reports = new Map<Report, Uint8Array>()
 
-  constructor(service: Service, limits: GatewayLimits, checks: Checks, reads: ReadTurns) {
+  constructor(service: Service, limits: GatewayLimits, checks: Checks, reads: ReadScheduler) {
     this.#service = service
     this.#limits = limits
     this.#checks = checks

@@ -49,11 +49,11 @@ interface Run {
 
 const ANSWERED = -1
 /** A larger request goes alone: one that waits keeps the memory of its whole run. */
-const RUN_BYTES_MAX = 8 * 1024
+const BATCH_BYTES_MAX = 8 * 1024
 /** The data of more reads would push each other out of the CPU's cache. */
 const PREFETCHED = 32
 
-function newRun(type: Run['type'], timeoutMs: number): Run {
+function newBatch(type: Run['type'], timeoutMs: number): Run {
   return {
     type,
     requestIds: [],
@@ -74,12 +74,12 @@ function copiesIn(bytes: Uint8Array, views: readonly Uint8Array[]): Uint8Array[]
 
 function nothing(): void {}
 
-export class Runs {
+export class RequestBatches {
   readonly #parts: RunParts
   /** The oldest first. No Set, for the reason in base/churn-map.ts. */
   #runs: Run[] = []
   /** Requests of all runs that have no answer. */
-  #openInRuns = 0
+  #openInBatches = 0
   /** Those of them that wait for the service. Only they take a share: a read may wait for its own client without a time limit. */
   #inService = 0
   /** The run that is being read. */
@@ -91,7 +91,7 @@ export class Runs {
 
   /** Requests that have no answer. */
   get open(): number {
-    return this.#openInRuns
+    return this.#openInBatches
   }
 
   /** Whether the client's share of the node has room for another request. */
@@ -122,23 +122,23 @@ export class Runs {
     for (const run of this.#runs) run.left = 0
     this.#runs = []
     this.#run = null
-    this.#openInRuns = 0
+    this.#openInBatches = 0
     this.#countInService(-this.#inService)
   }
 
   /** Adds a request to the run that is being read, or to a new one. */
   #gather(type: Run['type'], request: Gathered): Run {
     const { length } = request.bytes
-    const isFull = (this.#run?.sizeBytes ?? 0) + length > RUN_BYTES_MAX
+    const isFull = (this.#run?.sizeBytes ?? 0) + length > BATCH_BYTES_MAX
     // A read comes to the service behind the writes that stand before it.
     const isOther = this.#run?.type !== type || this.#run.timeoutMs !== request.timeoutMs
     if (isFull || isOther) this.submit()
-    this.#run ??= newRun(type, request.timeoutMs)
+    this.#run ??= newBatch(type, request.timeoutMs)
     this.#run.requestIds.push(request.requestId)
     this.#run.views.push(request.bytes)
     this.#run.sizeBytes += length
     this.#run.left++
-    this.#openInRuns++
+    this.#openInBatches++
     this.#countInService(1)
     return this.#run
   }
@@ -196,7 +196,7 @@ export class Runs {
     if (run.left === 0) return
     const requestId = run.requestIds[position] as number
     run.requestIds[position] = ANSWERED
-    this.#openInRuns--
+    this.#openInBatches--
     if (run.type === 'command') this.#countInService(-1)
     if (--run.left === 0) this.#runs.splice(this.#runs.indexOf(run), 1)
     this.#parts.answer({ requestId, isWrite: run.type === 'command' }, answer)

@@ -15,7 +15,7 @@ import type { RuntimeParts } from '../parts.ts'
 import type { PeerBook } from '../peer-book.ts'
 import type { Alarms } from './alarms.ts'
 
-export type QuorumWatchOptions = Pick<
+export type QuorumMonitorOptions = Pick<
   RuntimeParts,
   'electionMs' | 'heartbeatMs' | 'wallClock' | 'log'
 >
@@ -43,19 +43,19 @@ const ELECTION_EVENTS: ReadonlySet<string> = new Set([
   'role.changed',
 ])
 
-export interface QuorumWatchParts {
+export interface QuorumMonitorParts {
   readonly alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
   readonly peers: Pick<PeerBook, 'linkTo'>
   readonly describe: (replica: Replica) => LostQuorum
 }
 
-export class QuorumWatch {
+export class QuorumMonitor {
   /** Null while this node reaches a majority, or may soon. */
   lost: LostQuorum | null = null
-  readonly #options: QuorumWatchOptions
+  readonly #options: QuorumMonitorOptions
   readonly #alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
   readonly #peers: Pick<PeerBook, 'linkTo'>
-  readonly #describeLost: QuorumWatchParts['describe']
+  readonly #describeLost: QuorumMonitorParts['describe']
   readonly #startedAt: Date
   /** When the last link to a peer ended. */
   readonly #lastSeen = new Map<PeerId, Date>()
@@ -69,7 +69,7 @@ export class QuorumWatch {
   #ticksLeaderless = 0
   #raised: { readonly kind: 'no-quorum' | 'no-leader'; readonly since: Date } | null = null
 
-  constructor(options: QuorumWatchOptions, shown: QuorumWatchParts) {
+  constructor(options: QuorumMonitorOptions, shown: QuorumMonitorParts) {
     this.#options = options
     this.#alarms = shown.alarms
     this.#peers = shown.peers

@@ -35,7 +35,7 @@ export interface Surroundings {
   listener(): Pick<NetworkStatus, 'port' | 'localAddress'>
 }
 
-export interface ReachWatchParts {
+export interface ReachMonitorParts {
   readonly name: string
   readonly surroundings: Surroundings
   readonly peers: Pick<PeerBook, 'identityOfKey'>
@@ -49,15 +49,15 @@ interface Unlinked {
   answersSinceMs: number | null
 }
 
-export class ReachWatch {
-  readonly #parts: ReachWatchParts
+export class ReachMonitor {
+  readonly #parts: ReachMonitorParts
   #unlinked = new Map<string, Unlinked>()
   /** When each node was last refused, or refused this one. */
   readonly #refusedMs = new Map<string, number>()
   #unreached: readonly UnreachedStatus[] = []
   #dueMs = 0
 
-  constructor(parts: ReachWatchParts) {
+  constructor(parts: ReachMonitorParts) {
     this.#parts = parts
   }
 

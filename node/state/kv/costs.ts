@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { extraWorkOfKey, growthOfKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
-import { extraWorkOfWide, growthOfWide } from './multi-key.ts'
+import { extraWorkOfMultiKey, growthOfMultiKey } from './multi-key.ts'
 
 /** Items that a list in a transaction may answer, and how many of them take as long as one write. */
 const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES
@@ -20,7 +20,7 @@ const LISTED_PER_WRITE = 8
 export function growthOf(keyspace: Keyspace, operation: Operation | TransactionStep): number {
   if (!mayGrow(operation)) return 0
   if ('condition' in operation) return growthOfKey(keyspace, operation)
-  if (operation.type !== 'transaction') return growthOfWide(keyspace, operation)
+  if (operation.type !== 'transaction') return growthOfMultiKey(keyspace, operation)
   const growths = [operation.do, operation.else].map((steps) => {
     return steps.reduce((sum, step) => sum + growthOf(keyspace, step), 0)
   })
@@ -43,7 +43,7 @@ export function extraWorkOf(keyspace: Keyspace, operation: Operation | Transacti
       )
     }
     default:
-      return extraWorkOfWide(keyspace, operation)
+      return extraWorkOfMultiKey(keyspace, operation)
   }
 }
 

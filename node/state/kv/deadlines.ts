@@ -38,13 +38,13 @@ export class Deadlines {
 
   /** The key has no deadline yet. */
   add(deadlineMs: number, key: Uint8Array): void {
-    this.#keys.set(textOf(deadlineMs, key), undefined)
+    this.#keys.set(deadlineKey(deadlineMs, key), undefined)
     this.#counts.set(deadlineMs, this.countAt(deadlineMs) + 1)
   }
 
   /** The key has this deadline. */
   remove(deadlineMs: number, key: Uint8Array): void {
-    this.#keys.delete(textOf(deadlineMs, key))
+    this.#keys.delete(deadlineKey(deadlineMs, key))
     const left = this.countAt(deadlineMs) - 1
     if (left > 0) this.#counts.set(deadlineMs, left)
     else this.#counts.delete(deadlineMs)
@@ -54,7 +54,7 @@ export class Deadlines {
   keysAt(deadlineMs: number, countMax: number): Uint8Array[] {
     const count = Math.min(countMax, this.countAt(deadlineMs))
     const keys: Uint8Array[] = []
-    for (const text of this.#keys.keys(textOf(deadlineMs, new Uint8Array(0)))) {
+    for (const text of this.#keys.keys(deadlineKey(deadlineMs, new Uint8Array(0)))) {
       if (keys.length >= count) break
       keys.push(unpackBytes(text.slice(DEADLINE_BYTES)))
     }
@@ -63,7 +63,7 @@ export class Deadlines {
 }
 
 /** Made in one piece: a concatenation would keep both its halves. */
-function textOf(deadlineMs: number, key: Uint8Array): string {
+function deadlineKey(deadlineMs: number, key: Uint8Array): string {
   const bytes = new Uint8Array(DEADLINE_BYTES + key.length)
   for (let at = DEADLINE_BYTES - 1, rest = deadlineMs; at >= 0; at--) {
     bytes[at] = rest % 256

@@ -11,7 +11,7 @@ const BUCKETS_MAX = 2 ** 20
 const KEYS_PER_BUCKET = 4
 const NONE = new Int32Array(0)
 
-export class KeyPlaces {
+export class KeyLocations {
   /** The number of its buckets is a power of two. */
   #table = new Int32Array(BUCKET_WORDS)
   /** The table before this one. Each `note` moves one of its buckets: all at once would take too long for one turn of the event loop. */

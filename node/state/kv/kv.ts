@@ -12,11 +12,13 @@ import {
   type EtcdRequest,
 } from '../../../protocol/etcd/requests.ts'
 import {
+  type ClaimRequest,
+  type ClaimStatus,
   DELETED_KEYS_MAX,
   decodeKvOperation,
   decodeKvQuery,
+  decodeMultiKeyOperation,
   decodeOperation,
-  decodeWideOperation,
   ETCD_CODE,
   ETCD_LEVEL,
   encodeKvResult,
@@ -24,15 +26,13 @@ import {
   encodeLeaseList,
   encodeQueuePage,
   encodeRangePage,
-  hasWideCode,
+  hasMultiKeyCode,
   levelOfKvOperation,
   MALFORMED_RESULT,
   mayTakeLong,
   needsLogTime,
   OPERATIONS,
   QUERIES,
-  type Turn,
-  type TurnRequest,
 } from '../../../protocol/protocol.ts'
 import { hashBytes, hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, StateMachine } from '../machine.ts'
@@ -42,9 +42,9 @@ import { applyEtcd, queryEtcd } from './etcd/requests.ts'
 import type { Change } from './history.ts'
 import { ITEM_OVERHEAD_BYTES, runOnKey } from './key-operations.ts'
 import { Keyspace } from './keyspace.ts'
-import { runWide } from './multi-key.ts'
+import { runMultiKey } from './multi-key.ts'
 import { answer, rangePageOf } from './queries.ts'
-import { queuesOf, turnOf } from './queues.ts'
+import { claimStatusOf, queuesOf } from './queues.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
 
@@ -97,8 +97,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.leaseIds.shown(lease)
   }
 
-  turnOf(request: TurnRequest): Turn {
-    return turnOf(this.#keyspace, request)
+  claimStatusOf(request: ClaimRequest): ClaimStatus {
+    return claimStatusOf(this.#keyspace, request)
   }
 
   oldestClaims(queue: Uint8Array, countMax: number): number[] {
@@ -144,11 +144,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
     const keyspace = this.#keyspace
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return applyEtcd(keyspace, request)
-    if (hasWideCode(operation)) {
-      const decoded = orNull(() => decodeWideOperation(operation))
+    if (hasMultiKeyCode(operation)) {
+      const decoded = orNull(() => decodeMultiKeyOperation(operation))
       if (decoded === null) return MALFORMED_RESULT
       if (decoded.type === 'transaction') return transact(keyspace, decoded)
-      return runWide(keyspace, decoded, keyspace.revision + 1)
+      return runMultiKey(keyspace, decoded, keyspace.revision + 1)
     }
     const decoded = orNull(() => decodeKvOperation(operation))
     return decoded === null ? MALFORMED_RESULT : encodeKvResult(runOnKey(keyspace, decoded))

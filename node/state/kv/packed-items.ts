@@ -15,7 +15,7 @@ import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { BLOCK_BYTES_MAX, Block, DIRECTORY_ENTRY_BYTES, spare } from './block.ts'
 import { Clones } from './clones.ts'
-import { KeyPlaces } from './key-locations.ts'
+import { KeyLocations } from './key-locations.ts'
 import {
   type Encoded,
   keyOfEncoded,
@@ -32,7 +32,7 @@ const BLOCK_BYTES_MIN = BLOCK_BYTES_MAX / 4
 const ROOM_TIMES_MAX = 2
 const LOWEST = ''
 const NOTHING = new Uint8Array(0)
-/** Of a place in `KeyPlaces`: the place in the block. The other bits are the number of the block. */
+/** Of a place in `KeyLocations`: the place in the block. The other bits are the number of the block. */
 const PLACE_BITS = 10
 const PLACE_MASK = (1 << PLACE_BITS) - 1
 const NO_BLOCK = new Block({})
@@ -57,7 +57,7 @@ export class PackedItems {
   /** Numbers that blocks have given back. */
   readonly #free: number[]
   /** Of this map alone: a clone finds its keys in order until it has seen them. */
-  readonly #places = new KeyPlaces()
+  readonly #places = new KeyLocations()
   readonly #hash: MultisetHash
   readonly #clones: Clones
   /** Of the changes since its last clone was made, and the owner of the blocks that no clone shares. */

@@ -2,7 +2,9 @@
 import { compareBytes, equalBytes, startsWith } from '../../../protocol/bytes.ts'
 import {
   type ClaimOperation,
+  type ClaimRequest,
   type ClaimResult,
+  type ClaimStatus,
   claimKeyOf,
   ITEM_HEADER_BYTES,
   isClaim,
@@ -11,8 +13,6 @@ import {
   LEASE_DIGITS_MAX,
   type ListedQueue,
   type QueuePage,
-  type Turn,
-  type TurnRequest,
 } from '../../../protocol/protocol.ts'
 import { ITEM_OVERHEAD_BYTES } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
@@ -42,7 +42,7 @@ export function growthOfClaim({ queue, value }: ClaimOperation): number {
 }
 
 /** Once a claim is held it stays so until it is gone. So a node that lags behind is late, but never wrong. */
-export function turnOf(keyspace: Keyspace, request: TurnRequest): Turn {
+export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimStatus {
   const { queue, lease, token } = request
   if (keyspace.revision < token) return 'waiting'
   const { item } = keyspace.items.find(claimKeyOf(queue, lease))

@@ -14,7 +14,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { valueAfter, writeKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
-import { deletableIn, runWide } from './multi-key.ts'
+import { deletableIn, runMultiKey } from './multi-key.ts'
 import { answer, listOf } from './queries.ts'
 
 /** Finds out what each step would do before the first one runs, so that a refused step leaves no half of a transaction behind. */
@@ -54,7 +54,7 @@ function planOf(
       return isTooLong(list.items[0]) ? 'too-long' : encodeKvList(list)
     }
     case 'deleteRange':
-      return () => runWide(keyspace, step, revision)
+      return () => runMultiKey(keyspace, step, revision)
     default: {
       const after = valueAfter(keyspace, step, keyspace.items.find(step.key).item, attached)
       if (typeof after === 'string') return after

@@ -22,10 +22,10 @@ export function bytesOfReply(kept: KeptReply): Uint8Array {
 const CHUNK_BYTES = 4096
 
 export function packBytes(bytes: Uint8Array): string {
-  if (bytes.length <= CHUNK_BYTES) return textOf(bytes)
+  if (bytes.length <= CHUNK_BYTES) return toLatin1(bytes)
   let text = ''
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-    text += textOf(bytes.subarray(at, at + CHUNK_BYTES))
+    text += toLatin1(bytes.subarray(at, at + CHUNK_BYTES))
   }
   return text
 }
@@ -36,6 +36,6 @@ export function unpackBytes(text: string): Uint8Array {
   return bytes
 }
 
-function textOf(bytes: Uint8Array): string {
+function toLatin1(bytes: Uint8Array): string {
   return String.fromCharCode.apply(null, bytes as unknown as number[])
 }

@@ -10,7 +10,7 @@ import type { EntriesRead, LogRange } from '../storage.ts'
 import { decodeRecord } from './segment.ts'
 
 /** One batch with entries, or several that lie side by side and continue each other. */
-export interface BatchPlace {
+export interface BatchLocation {
   readonly path: string
   /** Of the checksums in this segment. */
   readonly seed: number
@@ -24,12 +24,12 @@ export interface BatchPlace {
 /** Batches share a place up to this size: one read fetches them all, and a log of many small batches has few places. */
 const PLACE_BYTES = 2 * 1024 * 1024
 
-export class BatchPlaces {
+export class BatchLocations {
   /** In the order of their indexes, without gaps. */
-  #places: BatchPlace[] = []
+  #places: BatchLocation[] = []
 
   /** The batch is durable. */
-  add(batch: BatchPlace): void {
+  add(batch: BatchLocation): void {
     const places = this.#places
     const newest = places.at(-1)
     if (newest !== undefined && continues(newest, batch)) {
@@ -72,14 +72,14 @@ export class BatchPlaces {
   }
 }
 
-function continues(place: BatchPlace, batch: BatchPlace): boolean {
+function continues(place: BatchLocation, batch: BatchLocation): boolean {
   const isNext = batch.path === place.path && batch.firstIndex === place.lastIndex + 1
   return isNext && batch.end - place.at <= PLACE_BYTES
 }
 
 function entriesIn(
   bytes: Uint8Array,
-  { path, seed, at: start }: BatchPlace,
+  { path, seed, at: start }: BatchLocation,
   { from, to }: LogRange,
 ): Entry[] | StorageError {
   const entries: Entry[] = []

@@ -8,7 +8,7 @@ import type { Disk } from '../../../directory/disk.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, Index } from '../../raft/types.ts'
 import type { Recovered } from '../storage.ts'
-import type { BatchPlaces } from './batch-locations.ts'
+import type { BatchLocations } from './batch-locations.ts'
 import { corrupt, Replay } from './replay.ts'
 import {
   decodeRecordHeader,
@@ -23,7 +23,7 @@ import {
   segmentNumber,
 } from './segment.ts'
 
-export interface SegmentPlace {
+export interface SegmentLocation {
   readonly path: string
   readonly number: number
   /** The file's size; more than what was preallocated when one batch was larger than a segment. */
@@ -34,17 +34,17 @@ export interface SegmentPlace {
 
 export interface RecoveredLog extends Recovered {
   readonly entries: Entry[]
-  readonly batches: BatchPlaces
+  readonly batches: BatchLocations
   /** The number of the last batch. */
   readonly sequence: number
   /** The checksum of the last one. */
   readonly previous: number
   /** Full segments, the oldest first: they go when all their entries are compacted. */
-  readonly old: readonly SegmentPlace[]
+  readonly old: readonly SegmentLocation[]
   /** The segment the next batch goes to, and where in it; null when there is no batch yet. */
-  readonly active: (SegmentPlace & { readonly position: number }) | null
+  readonly active: (SegmentLocation & { readonly position: number }) | null
   /** Preallocated segments behind it, holding no batch. */
-  readonly spares: readonly SegmentPlace[]
+  readonly spares: readonly SegmentLocation[]
 }
 
 interface Tail {
@@ -102,8 +102,8 @@ function readSegments(
   directory: string,
   storageId: string,
   replay: Replay,
-): { places: SegmentPlace[]; tail: Tail | null; repairs: Repair[] } {
-  const places: SegmentPlace[] = []
+): { places: SegmentLocation[]; tail: Tail | null; repairs: Repair[] } {
+  const places: SegmentLocation[] = []
   let tail: Tail | null = null
   let repairs: Repair[] = []
   for (const [position, { path, number }] of listSegments(disk, directory).entries()) {
@@ -136,7 +136,7 @@ function readSegments(
 }
 
 /** Of the full segments, how much of each is still needed: nothing of those before a base. */
-function needed(old: readonly SegmentPlace[], replay: Replay): SegmentPlace[] {
+function needed(old: readonly SegmentLocation[], replay: Replay): SegmentLocation[] {
   const base = old.findIndex(({ path }) => path === replay.baseIn)
   const forgotten = base === -1 && replay.baseIn !== null ? old.length : base
   return old.map((place, position) => (position < forgotten ? { ...place, lastIndex: 0 } : place))

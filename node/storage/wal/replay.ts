@@ -6,7 +6,7 @@
 import { mark } from '../../../base/pure/marks.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../../raft/types.ts'
-import { BatchPlaces } from './batch-locations.ts'
+import { BatchLocations } from './batch-locations.ts'
 import {
   decodeRecord,
   type LogRecord,
@@ -27,7 +27,7 @@ export interface SegmentRead {
 
 export class Replay {
   hardState: HardState | null = null
-  readonly places = new BatchPlaces()
+  readonly places = new BatchLocations()
   sequence = 0
   previous: number
   #base: EntryId = { term: 0, index: 0 }

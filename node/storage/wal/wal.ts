@@ -16,8 +16,8 @@ import {
   type Recovered,
   type Save,
 } from '../storage.ts'
-import type { BatchPlaces } from './batch-locations.ts'
-import { type RecoveredLog, recoverLog, type SegmentPlace } from './recovery.ts'
+import type { BatchLocations } from './batch-locations.ts'
+import { type RecoveredLog, recoverLog, type SegmentLocation } from './recovery.ts'
 import {
   encodeRecord,
   encodeSegmentHeader,
@@ -71,7 +71,7 @@ export function createWal(options: WalOptions): LogStorage {
   return openWal({ ...options, create: true })
 }
 
-interface Segment extends SegmentPlace {
+interface Segment extends SegmentLocation {
   readonly file: DiskFile
   /** Where the next batch goes. */
   position: number
@@ -91,7 +91,7 @@ interface PendingSave {
 
 class Wal implements LogStorage {
   readonly recovered: Recovered & { readonly entries: Entry[] }
-  readonly #batches: BatchPlaces
+  readonly #batches: BatchLocations
   readonly #disk: Disk
   readonly #directory: string
   readonly #storageId: string
@@ -101,7 +101,7 @@ class Wal implements LogStorage {
   #seed = { number: 0, seed: 0 }
 
   /** Full segments, the oldest first. */
-  readonly #old: SegmentPlace[]
+  readonly #old: SegmentLocation[]
   #active: Segment | null
   /** They hold no batch yet, the next one first. */
   readonly #spares: Segment[]
@@ -290,7 +290,7 @@ class Wal implements LogStorage {
    * The oldest segment becomes the next one. It leaves its old name for good before its new header is written, and has its new name
    * only with that header. Its old records stay, but their checksums do not fit its new number. False: it is of no use.
    */
-  #reuse(oldest: SegmentPlace): boolean {
+  #reuse(oldest: SegmentLocation): boolean {
     const { sizeBytes } = oldest
     if (sizeBytes < this.#segmentBytes || sizeBytes >= 2 * this.#segmentBytes) return false
     let file: DiskFile
@@ -329,7 +329,7 @@ class Wal implements LogStorage {
   }
 
   /** The oldest first, each of them for good before the next, so that a crash leaves no hole. */
-  #remove(oldest: SegmentPlace): void {
+  #remove(oldest: SegmentLocation): void {
     mark('wal: a segment is removed')
     this.#isTending = true
     this.#disk.discard(oldest.path, (error) => {
@@ -351,7 +351,7 @@ class Wal implements LogStorage {
     })
   }
 
-  #addSpare(place: SegmentPlace, file: DiskFile): void {
+  #addSpare(place: SegmentLocation, file: DiskFile): void {
     this.#newest = place.number
     this.#spares.push({ ...place, file, position: SEGMENT_HEADER_BYTES })
   }
@@ -485,7 +485,7 @@ class Wal implements LogStorage {
     for (const segment of files) segment.file.close(closedOne)
   }
 
-  #opened(place: SegmentPlace, position: number): Segment {
+  #opened(place: SegmentLocation, position: number): Segment {
     const { path, number, sizeBytes, lastIndex } = place
     const file = this.#disk.open(path)
     return { path, number, sizeBytes, file, position, lastIndex }

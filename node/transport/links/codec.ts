@@ -12,7 +12,7 @@ import type { Channel } from '../../../protocol/secure/channel.ts'
 import { PEER_FRAMES, type PeerFrame } from '../../frames.ts'
 import {
   Body,
-  bytesOf,
+  encodedSize,
   type FrameOf,
   flag,
   type Layout,
@@ -72,7 +72,7 @@ function layoutOf(frame: WireFrame): Layout {
 /** Bytes of the frame with its header. */
 export function frameBytes(frame: WireFrame): number {
   const value = frame.type === 'raft' ? frame.message : frame
-  return FRAME_HEADER_BYTES + bytesOf(layoutOf(frame), value)
+  return FRAME_HEADER_BYTES + encodedSize(layoutOf(frame), value)
 }
 
 /** One batch in one buffer. `clusterId` is 32 hex digits, null while blank. */

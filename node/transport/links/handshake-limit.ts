@@ -10,7 +10,7 @@ const EXCHANGES_PER_SECOND = 200
 /** All clients of a node that has just died may come at once. */
 const EXCHANGES_AT_ONCE = 200
 
-export class ExchangeTurns {
+export class HandshakeLimit {
   readonly #clock: Clock
   /** Exchanges that may start now. */
   #left = EXCHANGES_AT_ONCE

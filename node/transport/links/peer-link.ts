@@ -24,7 +24,7 @@ import {
   type WireFrame,
 } from './codec.ts'
 import { PARTS_LEVEL, PartJoiner } from './frame-parts.ts'
-import type { ExchangeTurns } from './handshake-limit.ts'
+import type { HandshakeLimit } from './handshake-limit.ts'
 import { decodeHello, encodeHello } from './hello.ts'
 import { LinkExit, type OrderedLane } from './link-exit.ts'
 import { SendQueue, WAITING_FRAME_BYTES } from './send-queue.ts'
@@ -40,7 +40,7 @@ export interface LinkOptions {
   /** Whether the cluster has a member with this key, as far as this node knows. */
   readonly isMember: (nodeKey: string) => boolean
   /** Shared by all links: what strangers may cost. */
-  readonly exchanges: ExchangeTurns
+  readonly exchanges: HandshakeLimit
   readonly acceptClient: AcceptClient
   readonly handshakeMs: number
   /** Bytes that wait to be handed to the system; beyond it `send` refuses. */

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../base/command-error.ts'
 import { encodeJson } from '../../../base/json.ts'
-import { LineReader, textOf, unquote, wordFor } from '../../../cli/output/words.ts'
+import { decodeIfUtf8, LineReader, unquote, wordFor } from '../../../cli/output/words.ts'
 import { findCommand, loadLineReaders } from '../../../cli/shell/dispatch.ts'
 import { Addresses, clientUrl } from '../../../client/connection/addresses.ts'
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../../protocol/bytes.ts'
@@ -19,13 +19,13 @@ import {
   encodeCommand,
   encodeOutcome,
   encodeSessionId,
-  parsePlace,
+  formatPosition,
+  parsePosition,
   type Request,
   readAnswers,
   readRequests,
   SEQUENCE_MAX,
-  textOfPlace,
-  type WatchPlace,
+  type WatchPosition,
   writeAnswer,
   writeRequest,
 } from '../../../protocol/protocol.ts'
@@ -99,7 +99,7 @@ const WIRE: readonly AnyRow[] = [
     covers: [
       `${PROTOCOL}#readRequests`,
       'protocol/watch-protocol.ts#readWatchCursor',
-      'protocol/kv/claims.ts#readTurnRequest',
+      'protocol/kv/claims.ts#readClaimRequest',
     ],
     kind: 'bytes',
     values: fc.array(request, { maxLength: 6 }),
@@ -107,17 +107,17 @@ const WIRE: readonly AnyRow[] = [
     decode: throwing(readRequests, MalformedError),
     again: 'bytes',
   }),
-  row<string, WatchPlace>({
+  row<string, WatchPosition>({
     name: 'the cursor of a watch',
-    covers: ['protocol/watch-protocol.ts#parsePlace'],
+    covers: ['protocol/watch-protocol.ts#parsePosition'],
     kind: 'text',
     values: fc.record({
       from: fc.integer({ min: 1, max: 10 ** 15 - 1 }),
       skip: fc.nat(10 ** 9 - 1),
     }),
-    encode: textOfPlace,
-    decode: orNull(parsePlace),
-    shown: textOfPlace,
+    encode: formatPosition,
+    decode: orNull(parsePosition),
+    shown: formatPosition,
   }),
   row<Uint8Array, Answer[]>({
     name: 'answers',
@@ -331,11 +331,11 @@ const TEXT: readonly AnyRow[] = [
   }),
   row<Uint8Array, string>({
     name: 'text of bytes',
-    covers: ['cli/output/words.ts#textOf'],
+    covers: ['cli/output/words.ts#decodeIfUtf8'],
     kind: 'bytes',
     values: fc.string({ unit: codePoint }),
     encode: (text) => ENCODER.encode(text),
-    decode: orNull(textOf),
+    decode: orNull(decodeIfUtf8),
     sound: (text, input) => assert.ok(equalBytes(ENCODER.encode(text), input)),
     again: 'bytes',
   }),

@@ -15,7 +15,7 @@ import {
   wordOf,
 } from '../../../node/gateway/http/wire/request-target.ts'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
-import { ReadTurns } from '../../../node/gateway/requests/read-scheduler.ts'
+import { ReadScheduler } from '../../../node/gateway/requests/read-scheduler.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import {
   checkCommand,
@@ -35,7 +35,7 @@ import {
   encodeCommand,
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   type KvOperation,
   type KvQuery,
   RESULTS,
@@ -304,7 +304,7 @@ class SilentService extends LocalService {
 
 /** Returns the answers of one turn; a frame that is none closes the socket. */
 function served(frame: Uint8Array) {
-  const reads = new ReadTurns(GATEWAY_LIMITS, () => 0)
+  const reads = new ReadScheduler(GATEWAY_LIMITS, () => 0)
   const clients = new Clients(new SilentService(), GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
   const socket = new TakingSocket()
   const admitted = { role: 'write', epoch: undefined, origin: '127.0.0.1' } as const
@@ -346,7 +346,7 @@ const CLIENTS: readonly AnyRow[] = [
     encode: (json) => json,
     // What it accepts must have an encoding.
     decode: throwing((json) => {
-      encodeWideOperation(toTransaction(parseTransaction(json)))
+      encodeMultiKeyOperation(toTransaction(parseTransaction(json)))
       return json
     }, MalformedError),
   }),

@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
 import { AppliedState } from '../../../node/state/applied-state.ts'
-import { encodeRun, readRun } from '../../../node/state/command-batch.ts'
+import { encodeCommandBatch, readCommandBatch } from '../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { decodeLogTime, encodeLogTime } from '../../../node/state/log-clock.ts'
 import type { StateMachine } from '../../../node/state/machine.ts'
@@ -48,7 +48,7 @@ const state = fc.array(step, { maxLength: 12 }).map((steps) => {
   for (const [at, one] of [opened, opened, ...steps].entries()) {
     const id = { term: 1, index: at + 1 }
     if (typeof one === 'number') made.apply({ ...id, kind: 'time', payload: encodeLogTime(one) })
-    else made.apply({ ...id, kind: 'command', payload: encodeRun([encodeCommand(one)]) })
+    else made.apply({ ...id, kind: 'command', payload: encodeCommandBatch([encodeCommand(one)]) })
   }
   return made
 })
@@ -165,10 +165,13 @@ export const STATE_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, Uint8Array[]>({
     name: 'the commands of one entry',
-    covers: ['node/state/command-batch.ts#readRun', 'node/state/command-batch.ts#RunReader'],
+    covers: [
+      'node/state/command-batch.ts#readCommandBatch',
+      'node/state/command-batch.ts#CommandBatchReader',
+    ],
     kind: 'bytes',
     values: fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 6 }),
-    encode: encodeRun,
-    decode: always(readRun),
+    encode: encodeCommandBatch,
+    decode: always(readCommandBatch),
   }),
 ]

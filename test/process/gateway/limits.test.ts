@@ -10,7 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client, RaftError } from '../../../client/client.ts'
 import { ByteWriter } from '../../../protocol/bytes.ts'
-import { encodeCommand, encodeWideOperation, writeRequest } from '../../../protocol/protocol.ts'
+import { encodeCommand, encodeMultiKeyOperation, writeRequest } from '../../../protocol/protocol.ts'
 import { bytes, http, TestClient } from '../../support/gateway-lab.ts'
 import { SESSION_KEY } from '../../support/session-key.ts'
 import { cleanUp, LIBRARY, NodeProcess, raft, temporaryDirectory } from '../harness.ts'
@@ -113,7 +113,7 @@ limits('HTTP refuses before it parses or inflates', async () => {
 limits('the WebSocket protocol refuses before it decodes', async () => {
   const client = await new TestClient({ port }, { headers: { authorization } }).open()
   const steps = Array(65_535).fill({ type: 'delete', key: bytes('a'), condition: { type: 'none' } })
-  const operation = encodeWideOperation({ type: 'transaction', if: [], do: steps, else: steps })
+  const operation = encodeMultiKeyOperation({ type: 'transaction', if: [], do: steps, else: steps })
   const session = { session: 1, sessionKey: SESSION_KEY, sequence: 1, firstOutstanding: 0 }
   const command = encodeCommand({ kind: 'operation', ...session, operation })
   const ids = client.send(

@@ -4,7 +4,7 @@
  */
 import type { WebSocketConstructor } from '../../../client/connection/connection.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../../../node/gateway/limits.ts'
-import { ReadTurns } from '../../../node/gateway/requests/read-scheduler.ts'
+import { ReadScheduler } from '../../../node/gateway/requests/read-scheduler.ts'
 import { KEY_VALUE_CHECKS } from '../../../node/gateway/requests/request-checks.ts'
 import { type ClientSocket, Clients } from '../../../node/gateway/ws/clients.ts'
 import type { Service } from '../../../node/service.ts'
@@ -245,7 +245,7 @@ class Gateway {
     const surroundings = surroundingsOf(process, () => this.#enter())
     this.#enter = () => globals.enter(surroundings)
     this.#enter()
-    const reads = new ReadTurns(limits)
+    const reads = new ReadScheduler(limits)
     const service = serviceOf(process, this.#enter)
     this.#clients = new Clients(service, limits, KEY_VALUE_CHECKS, reads)
   }
@@ -296,8 +296,8 @@ export function serviceOf({ runtime }: SimProcess, enter: () => void): Service {
     readChanges: (cursor) => runtime.readChanges(cursor),
     awaitChange: (cursor, wake) => runtime.awaitChange(cursor, entered(wake)),
     watched: () => runtime.watched(),
-    readTurn: (request) => runtime.readTurn(request),
-    awaitTurn: (request, wake) => runtime.awaitTurn(request, entered(wake)),
+    readClaim: (request) => runtime.readClaim(request),
+    awaitClaim: (request, wake) => runtime.awaitClaim(request, entered(wake)),
     status: () => runtime.status(),
     revision: () => runtime.revision(),
     metrics: () => runtime.metrics(),

@@ -3,7 +3,7 @@ import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../base/command-error.ts'
-import { harmless } from '../../../base/text/escape.ts'
+import { escapeControls } from '../../../base/text/escape.ts'
 import { LineReader, shown, wordFor } from '../../../cli/output/words.ts'
 import { linesOf } from '../../../cli/shell/script-lines.ts'
 import { codePoint } from '../../support/code-point.ts'
@@ -57,8 +57,8 @@ words('any bytes read back from how they are written', () => {
 })
 
 words('nothing shown drives the terminal', () => {
-  assert.is(harmless('a\u001b[31mb\u009b\u202e\r'), 'a\\x1b[31mb\\u{9b}\\u{202e}\\r')
-  assert.is(harmless('a\n\tb\u0007', 'layout'), 'a\n\tb\\x07')
+  assert.is(escapeControls('a\u001b[31mb\u009b\u202e\r'), 'a\\x1b[31mb\\u{9b}\\u{202e}\\r')
+  assert.is(escapeControls('a\n\tb\u0007', 'layout'), 'a\n\tb\\x07')
   assert.is(shown(new Uint8Array([0x61, 0xff, 0x1b])), 'a\\xff\\x1b')
 })
 

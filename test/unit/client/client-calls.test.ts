@@ -8,7 +8,7 @@ import {
   PutManyError,
   RaftError,
 } from '../../../client/node.ts'
-import { encodeWideOperation } from '../../../protocol/protocol.ts'
+import { encodeMultiKeyOperation } from '../../../protocol/protocol.ts'
 import { patience } from '../../support/patience.ts'
 import { failure, plain, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
 
@@ -395,7 +395,7 @@ calls('a range delete keeps its revision when others delete the rest', () =>
     let asked = 0
     cluster.node(1).judge = () => {
       const rest = { type: 'deleteRange', from: new Uint8Array(0), to: null } as const
-      if (++asked === 2) cluster.machine.apply(encodeWideOperation(rest))
+      if (++asked === 2) cluster.machine.apply(encodeMultiKeyOperation(rest))
       return 'serve'
     }
     const revision = (written.at(-1)?.revision ?? 0) + 1

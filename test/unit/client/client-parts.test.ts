@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call } from '../../../client/connection/call.ts'
-import { Deadlines } from '../../../client/connection/deadlines.ts'
-import { SendWindow, WINDOW_MAX } from '../../../client/connection/flow-control.ts'
+import { CallDeadlines } from '../../../client/connection/deadlines.ts'
+import { RequestWindow, WINDOW_MAX } from '../../../client/connection/flow-control.ts'
 import { Session } from '../../../protocol/session.ts'
 import { SESSION_KEY } from '../../support/session-key.ts'
 import { until } from '../../support/stand-in-cluster.ts'
@@ -13,7 +13,7 @@ const deadlines = suite('deadlines of calls')
 /** Calls that end as they expire; `timeoutsMs` in the order in which they are made. */
 function open(timeoutsMs: readonly number[]) {
   const expired: number[] = []
-  const table = new Deadlines((call) => {
+  const table = new CallDeadlines((call) => {
     expired.push(call.order)
     call.fail('timeout', 'late', { retriable: true })
   })
@@ -101,7 +101,7 @@ session.run()
 const sending = suite('send window')
 
 sending('halves once for all requests that had left, and grows until the next refusal', () => {
-  const window = new SendWindow()
+  const window = new RequestWindow()
   assert.is(window.size, WINDOW_MAX)
   // 1,000 requests, and the node takes 400 of them.
   window.sent(1000)
@@ -120,7 +120,7 @@ sending('halves once for all requests that had left, and grows until the next re
 
 sending('clients that share a node come to fair shares of what it takes', () => {
   const takes = 1000
-  const windows = Array.from({ length: 20 }, () => new SendWindow())
+  const windows = Array.from({ length: 20 }, () => new RequestWindow())
   let [answered, refused] = [0, 0]
   for (let round = 0; round < 400; round++) {
     // Each client sends what it may, and the node takes requests in turns.

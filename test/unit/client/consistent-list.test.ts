@@ -3,13 +3,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect, type KvItem } from '../../../client/node.ts'
 import { Dice } from '../../../node/testing/dice.ts'
-import { textOf } from '../../../protocol/kv/transaction.ts'
+import { decodeUtf8 } from '../../../protocol/kv/transaction.ts'
 import { bytes, closeLabs, openLab } from '../../support/gateway-lab.ts'
 
 const KEYS = 2200
 
 function shown({ key, value, revision }: KvItem): string {
-  return `${textOf(key)}=${textOf(value)}@${revision}`
+  return `${decodeUtf8(key)}=${decodeUtf8(value)}@${revision}`
 }
 
 const consistent = suite('a consistent list')

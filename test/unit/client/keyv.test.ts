@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type KeyvStore, keyvStore } from '../../../client/keyv.ts'
 import { type Client, connect } from '../../../client/node.ts'
-import { textOf } from '../../../protocol/kv/transaction.ts'
+import { decodeUtf8 } from '../../../protocol/kv/transaction.ts'
 import { isSharedLease } from '../../../protocol/protocol.ts'
 import { closeLabs, openLab } from '../../support/gateway-lab.ts'
 import { vitestWords } from '../../support/vitest-words.ts'
@@ -44,7 +44,7 @@ own('a value with a time to live is a key that expires, without a lease of its o
   for (const [key, ttlMs] of Object.entries(times)) assert.ok(await keyv.set(key, 1, ttlMs))
   const { items } = await db.listBytes('cache/')
   assert.equal(
-    items.filter(({ lease }) => isSharedLease(lease)).map(({ key }) => textOf(key)),
+    items.filter(({ lease }) => isSharedLease(lease)).map(({ key }) => decodeUtf8(key)),
     ['cache/a:day', 'cache/a:part', 'cache/a:past'],
   )
   assert.equal((await db.leases()).leases, [])

@@ -1,13 +1,13 @@
-/** A PassingMap holds what a Map holds, however often it renews its table. */
+/** A ChurnMap holds what a Map holds, however often it renews its table. */
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PassingMap } from '../../../base/churn-map.ts'
+import { ChurnMap } from '../../../base/churn-map.ts'
 
 test('keeps values and their order like a Map', () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(12)), { minLength: 200, maxLength: 400 })
   const property = fc.property(steps, (all) => {
-    const [passing, plain] = [new PassingMap<number, number>(), new Map<number, number>()]
+    const [passing, plain] = [new ChurnMap<number, number>(), new Map<number, number>()]
     for (const [value, [isSet, key]] of all.entries()) {
       for (const map of [passing, plain]) {
         if (isSet) map.set(key, value)

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { bytesInRun } from '../../../node/state/command-batch.ts'
+import { bytesInBatch } from '../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { orNull } from '../../../protocol/bytes.ts'
 import { decodeEtcdRequest } from '../../../protocol/etcd/requests.ts'
@@ -14,7 +14,7 @@ import {
   type Condition,
   decodeCommand,
   decodeOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   GROWTH_PER_BYTE,
   growthOfOperation,
   levelOfCommand,
@@ -146,9 +146,9 @@ table('what is no step is malformed inside a transaction, however deep', () => {
     length.writeUInt32BE(inner.length)
     return Buffer.concat([Buffer.from(head), length, inner, Buffer.alloc(2)])
   }
-  const range = encodeWideOperation({ type: 'deleteRange', from: Uint8Array.of(1), to: null })
+  const range = encodeMultiKeyOperation({ type: 'deleteRange', from: Uint8Array.of(1), to: null })
   assert.equal(stepsOf(wrapped(range)), ['deleteRange'])
-  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 1000 })
+  const grant = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 1000 })
   for (const inner of [grant, wrapped(range)]) {
     assert.throws(() => decodeOperation(wrapped(inner)), /unknown step/)
   }
@@ -175,7 +175,7 @@ table('no operation grows the state by more than the quota has counted for it', 
       const [before, announced] = [machine.bytes, machine.growth(bytes)]
       machine.apply(bytes)
       const grown = machine.bytes - before
-      const logBytes = COMMAND_HEADER_BYTES + bytesInRun(bytes)
+      const logBytes = COMMAND_HEADER_BYTES + bytesInBatch(bytes)
       assert.ok(grown <= announced, `${type} grew the state by ${grown}, not ${announced}`)
       const counted = GROWTH_PER_BYTE[growthOfOperation(bytes)] * logBytes
       assert.ok(grown <= counted, `${type} grew the state by ${grown}; its row allows ${counted}`)

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Exposition } from '../../../node/metrics/exposition.ts'
 import { Histogram } from '../../../node/metrics/histogram.ts'
-import { bytesOf } from '../../../protocol/kv/transaction.ts'
+import { toBytes } from '../../../protocol/kv/transaction.ts'
 import type { NodeStatus } from '../../../protocol/status.ts'
 import { Rates } from '../../../web/dashboard/rates.ts'
 import { bestInformed } from '../../../web/dashboard/statuses.ts'
@@ -55,18 +55,18 @@ dashboard('text and hex give back the same bytes, and JSON the same document', (
       const text = formatValue(bytes, format)
       if (text !== null) assert.equal(parseValue(text, format), bytes)
     }
-    assert.is(JSON.stringify(JSON.parse(formatValue(bytesOf(json), 'JSON') ?? '')), json)
+    assert.is(JSON.stringify(JSON.parse(formatValue(toBytes(json), 'JSON') ?? '')), json)
   })
   fc.assert(property, { seed: 1 })
-  assert.is(formatValue(bytesOf('[9007199254740993]'), 'JSON'), '[\n  9007199254740993\n]')
-  assert.is(bestFormat(bytesOf('a\r\nb')), 'Hex')
+  assert.is(formatValue(toBytes('[9007199254740993]'), 'JSON'), '[\n  9007199254740993\n]')
+  assert.is(bestFormat(toBytes('a\r\nb')), 'Hex')
   assert.equal([parseValue('0', 'Hex'), parseValue('{', 'JSON')], [null, null])
 })
 
 dashboard('labels show invisible characters, and previews end between characters', () => {
-  assert.is(labelOf(bytesOf('a\u202eb')), 'a\\u{202e}b')
+  assert.is(labelOf(toBytes('a\u202eb')), 'a\\u{202e}b')
   assert.is(labelOf(Uint8Array.of(0xff, 0)), '0xff00')
-  assert.match(previewOf(bytesOf('€'.repeat(99))), /^€+…$/)
+  assert.match(previewOf(toBytes('€'.repeat(99))), /^€+…$/)
 })
 
 dashboard.run()

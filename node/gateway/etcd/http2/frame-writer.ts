@@ -1,6 +1,6 @@
 /** What an HTTP/2 connection sends: the frames of a turn leave in one write, and streams share the client's window in turns. */
 import type { Socket } from 'node:net'
-import { PassingMap } from '../../../../base/churn-map.ts'
+import { ChurnMap } from '../../../../base/churn-map.ts'
 import { FLAG, FRAME_HEAD_BYTES, PAYLOAD_BYTES_MAX, TYPE, WINDOW_DEFAULT } from './frames.ts'
 import { NO_TABLE } from './hpack.ts'
 
@@ -26,13 +26,13 @@ interface Unsent {
   readonly taken: Taken | null
 }
 
-export class Outbox {
+export class Http2Writer {
   /** What the client accepts on all streams together. */
   window = WINDOW_DEFAULT
   /** What it accepts on a new stream. */
   streamWindow = WINDOW_DEFAULT
   /** The streams that have data to send, by their ids. The first is next. */
-  readonly senders = new PassingMap<number, Sender>()
+  readonly senders = new ChurnMap<number, Sender>()
   readonly #socket: Socket
   readonly #written: () => void
   #frames: Unsent[] = []
@@ -95,7 +95,7 @@ export class Outbox {
     this.#frames = []
     this.#isScheduled = false
     if (!this.#socket.writable) return
-    if (frames.length > 0) this.#socket.write(bytesOf(frames), () => this.#left(frames))
+    if (frames.length > 0) this.#socket.write(joinFrames(frames), () => this.#left(frames))
     if (this.#isEnding) this.#socket.end()
   }
 
@@ -125,7 +125,7 @@ export class Outbox {
   }
 }
 
-function bytesOf(frames: readonly Unsent[]): Buffer {
+function joinFrames(frames: readonly Unsent[]): Buffer {
   let length = 0
   for (const { payload } of frames) length += FRAME_HEAD_BYTES + payload.length
   const bytes = Buffer.allocUnsafe(length)

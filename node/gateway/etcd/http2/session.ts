@@ -3,9 +3,9 @@
  * because its stream objects alone cost more CPU time than etcd needs for a whole read (docs/internals/decisions.md).
  */
 import type { Socket } from 'node:net'
-import { PassingMap } from '../../../../base/churn-map.ts'
+import { ChurnMap } from '../../../../base/churn-map.ts'
 import { FrameReader } from './frame-reader.ts'
-import { Outbox } from './frame-writer.ts'
+import { Http2Writer } from './frame-writer.ts'
 import {
   ConnectionError,
   ERROR,
@@ -51,10 +51,10 @@ interface OpenBlock {
 export class Http2Session {
   readonly #events: SessionEvents
   readonly #streamsMax: number
-  readonly #outbox: Outbox
+  readonly #outbox: Http2Writer
   readonly #reader: FrameReader
   readonly #decoder = new HeaderDecoder()
-  readonly #streams = new PassingMap<number, Http2Stream>()
+  readonly #streams = new ChurnMap<number, Http2Stream>()
   #openBlock: OpenBlock | null = null
   #lastStreamId = 0
   /** Since the connection's window was last renewed. */
@@ -69,7 +69,7 @@ export class Http2Session {
   constructor(socket: Socket, streamsMax: number, events: SessionEvents) {
     this.#events = events
     this.#streamsMax = streamsMax
-    this.#outbox = new Outbox(socket, () => this.#reader.resume())
+    this.#outbox = new Http2Writer(socket, () => this.#reader.resume())
     const settings = [
       ...[Buffer.of(0, SETTING.maxConcurrentStreams), uint32Bytes(streamsMax)],
       ...[Buffer.of(0, SETTING.maxHeaderListSize), uint32Bytes(HEADER_LIST_BYTES_MAX)],

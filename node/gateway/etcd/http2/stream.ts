@@ -1,6 +1,6 @@
 /** One request of an HTTP/2 connection and its response, with the flow control of both. */
 
-import type { Outbox, Sender, Taken } from './frame-writer.ts'
+import type { Http2Writer, Sender, Taken } from './frame-writer.ts'
 import { ERROR, type ErrorName, TYPE, uint32Bytes, WINDOW_DEFAULT, WINDOW_MAX } from './frames.ts'
 import type { RequestHeaders } from './request-headers.ts'
 
@@ -17,7 +17,7 @@ export class Http2Stream implements Sender {
   readonly id: number
   readonly headers: RequestHeaders
   listener: StreamListener | null = null
-  readonly #outbox: Outbox
+  readonly #outbox: Http2Writer
   readonly #forget: (stream: Http2Stream) => void
   readonly #unsent: { bytes: Uint8Array; readonly taken: Taken }[] = []
   #trailers: Buffer | null = null
@@ -31,7 +31,7 @@ export class Http2Stream implements Sender {
   constructor(
     id: number,
     headers: RequestHeaders,
-    outbox: Outbox,
+    outbox: Http2Writer,
     forget: (stream: Http2Stream) => void,
   ) {
     this.id = id

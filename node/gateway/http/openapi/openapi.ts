@@ -11,10 +11,10 @@ import type { LostQuorum, NetworkStatus } from '../../../../protocol/status.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import {
-  ADMIN_VERBS,
-  type AdminVerb,
+  ADMIN_OPERATIONS,
+  type AdminOperation,
   type Field,
-  pathOfVerb,
+  pathOfAdminOperation,
   REQUIRED,
   VERBS,
 } from '../routes/admin.ts'
@@ -251,7 +251,7 @@ const FIELDS: Readonly<Record<Field, Json>> = {
 }
 
 const CHANGE = ref('Change')
-const VERB_ANSWERS: Readonly<Record<AdminVerb, readonly [summary: string, answer: Json]>> = {
+const VERB_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, answer: Json]>> = {
   'members.add': ['admit a node that waits, as a stand-by', CHANGE],
   'members.remove': ['a member leaves for good', CHANGE],
   'members.promote': ['a stand-by becomes a voter', CHANGE],
@@ -265,7 +265,7 @@ const VERB_ANSWERS: Readonly<Record<AdminVerb, readonly [summary: string, answer
 }
 
 const VERB_OPERATIONS = Object.fromEntries(
-  ADMIN_VERBS.map((verb): [string, Operation] => {
+  ADMIN_OPERATIONS.map((verb): [string, Operation] => {
     const [summary, answer] = VERB_ANSWERS[verb]
     const fields: readonly Field[] = VERBS[verb]
     const [needed = {}, optional = {}] = [true, false].map((isNeeded) =>
@@ -282,7 +282,10 @@ const VERB_OPERATIONS = Object.fromEntries(
       answer: json(answer),
       errors: ['not-found', 'unsafe', 'too-large', 'disk-full'],
     }
-    return [verb === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfVerb(verb)}`, operation]
+    return [
+      verb === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfAdminOperation(verb)}`,
+      operation,
+    ]
   }),
 )
 

@@ -55,17 +55,17 @@ export const VERBS = {
   'config.set': ['settings', 'dryRun', 'ifConfig'],
 } as const satisfies Record<string, readonly Field[]>
 
-export type AdminVerb = keyof typeof VERBS
-export const ADMIN_VERBS = Object.keys(VERBS) as AdminVerb[]
+export type AdminOperation = keyof typeof VERBS
+export const ADMIN_OPERATIONS = Object.keys(VERBS) as AdminOperation[]
 
-export function pathOfVerb(verb: AdminVerb): string {
+export function pathOfAdminOperation(verb: AdminOperation): string {
   return `/v1/${verb.replace('.', '/')}`
 }
 
 export async function runVerb(
   parts: AdminParts,
   exchange: Exchange,
-  name: AdminVerb,
+  name: AdminOperation,
 ): Promise<void> {
   const bytes = await exchange.body('a request of this kind', BODY_BYTES_MAX)
   requireBoundedJson(bytes, parts.limits)
@@ -77,7 +77,7 @@ export async function showConfig(parts: AdminParts, exchange: Exchange): Promise
 }
 
 /** No body is no arguments. Throws a Refusal. */
-export function parseArguments(name: AdminVerb, bytes: Uint8Array): Record<string, unknown> {
+export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<string, unknown> {
   const fields: readonly Field[] = VERBS[name]
   const body = bytes.length === 0 ? {} : decodeJsonObject(bytes)
   if (body === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
@@ -104,7 +104,7 @@ type Outcome = { readonly ok: true; readonly result: unknown } | { readonly erro
 async function ask(
   { service, limits }: AdminParts,
   exchange: Exchange,
-  name: AdminVerb | 'config.get',
+  name: AdminOperation | 'config.get',
   args: object = {},
 ): Promise<unknown> {
   const effect = name === 'config.get' ? 'read' : 'write'

@@ -5,7 +5,7 @@ import type { Delegate } from '../../../../client/coordination/delegate.ts'
 import { RaftError } from '../../../../protocol/errors.ts'
 import { ONCE_TYPES, RESULT_BYTES_MAX } from '../../../../protocol/kv/once-results.ts'
 import { describeQueue } from '../../../../protocol/kv/queues.ts'
-import { bytesOf, textOf } from '../../../../protocol/kv/transaction.ts'
+import { decodeUtf8, toBytes } from '../../../../protocol/kv/transaction.ts'
 import {
   type ClaimKind,
   errorBodyIn,
@@ -57,8 +57,8 @@ export async function campaign(
 
 export function listQueues(store: Store, exchange: Exchange, kind: ClaimKind): Promise<void> {
   const { name, after } = queryOf(exchange)
-  const prefix = bytesOf(name === undefined ? `${kind}/` : queueNamed(kind, name))
-  const last = after === undefined ? null : bytesOf(queueNamed(kind, after))
+  const prefix = toBytes(name === undefined ? `${kind}/` : queueNamed(kind, name))
+  const last = after === undefined ? null : toBytes(queueNamed(kind, after))
   const print = printPage(exchange, pageJson)
   return store.listQueues(exchange.call, { prefix, after: last, ...pageOf(exchange) }, print)
 }
@@ -87,7 +87,7 @@ export async function beginOnce(
   }
   if (decodeJson(value) === undefined) return exchange.json({ run: false })
   // As it was stored: JavaScript would round a large whole number.
-  const text = `{"run":false,"result":${textOf(value)}}\n`
+  const text = `{"run":false,"result":${decodeUtf8(value)}}\n`
   exchange.reply({ status: 200, headers: { 'content-type': ONCE_TYPES.json }, body: text })
 }
 
@@ -146,7 +146,7 @@ function queryOf({ target }: Exchange): Readonly<Record<string, string>> {
 }
 
 function utf8Of(name: string, bytes: Uint8Array): string {
-  if (isUtf8(bytes)) return textOf(bytes)
+  if (isUtf8(bytes)) return decodeUtf8(bytes)
   throw refuse('bad-request', `${name} is not UTF-8`)
 }
 

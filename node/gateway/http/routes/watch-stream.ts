@@ -3,10 +3,10 @@ import { itemJson } from '../../../../protocol/kv/kv-json.ts'
 import {
   type Changes,
   type ErrorBody,
-  parsePlace,
-  placeAfter,
-  textOfPlace,
-  type WatchPlace,
+  formatPosition,
+  parsePosition,
+  positionAfter,
+  type WatchPosition,
 } from '../../../../protocol/protocol.ts'
 import { RENEWAL_MARK } from '../../access/tickets.ts'
 import { refuse } from '../../requests/refusal.ts'
@@ -24,9 +24,9 @@ const NOTHING = new Uint8Array(0)
 
 export async function watchKeys(store: Store, exchange: Exchange): Promise<void> {
   const request = requestOf(exchange)
-  const textOf = printerFrom(request, flagOf(exchange.target, 'cursors'))
+  const formatEvent = printerFrom(request, flagOf(exchange.target, 'cursors'))
   const idSuffix = exchange.caller?.idSuffix ?? (() => '')
-  const print = (changes: Changes): Uint8Array => Buffer.from(textOf(changes, idSuffix()))
+  const print = (changes: Changes): Uint8Array => Buffer.from(formatEvent(changes, idSuffix()))
   exchange.stream(new WatchStream(await store.watch(exchange.call, request, print)))
 }
 
@@ -46,11 +46,11 @@ function requestOf(exchange: Exchange): WatchRequest {
 }
 
 /** The browser sends the id of the last event when it asks again, with the same address as before. */
-function startOf({ target, request }: Exchange): WatchPlace {
+function startOf({ target, request }: Exchange): WatchPosition {
   const last = request.headers['last-event-id'] || undefined
   const [word = ''] = String(last ?? wordOf(target, 'from') ?? '0').split(RENEWAL_MARK)
   if (/^\d{1,15}$/.test(word)) return { from: Number(word) + (last === undefined ? 0 : 1), skip: 0 }
-  const place = parsePlace(word)
+  const place = parsePosition(word)
   if (place !== null) return place
   throw refuse('bad-request', 'from and Last-Event-ID are revisions, or cursors such as 17:2')
 }
@@ -74,7 +74,7 @@ class WatchStream implements StreamSource {
     if (this.#isOver) return give(NOTHING)
     this.#take = (given) => {
       this.#take = null
-      give(this.#textOf(given))
+      give(this.#formatEvent(given))
     }
     const ready = this.#ready
     this.#ready = null
@@ -95,7 +95,7 @@ class WatchStream implements StreamSource {
     this.#cancel()
   }
 
-  #textOf(given: Given): Uint8Array {
+  #formatEvent(given: Given): Uint8Array {
     if ('code' in given) {
       this.#isOver = true
       return Buffer.from(errorEvent(given))
@@ -109,12 +109,12 @@ class WatchStream implements StreamSource {
  * goes on behind it gets each revision whole. Without events the id alone moves on, which no browser shows to the page.
  */
 function printerFrom(
-  start: WatchPlace,
+  start: WatchPosition,
   hasCursors: boolean,
 ): (changes: Changes, idSuffix: string) => string {
   let place = start
-  const idLine = (at: WatchPlace, suffix: string): string => {
-    if (hasCursors) return `id: ${textOfPlace(at)}${suffix}\n`
+  const idLine = (at: WatchPosition, suffix: string): string => {
+    if (hasCursors) return `id: ${formatPosition(at)}${suffix}\n`
     return at.skip === 0 ? `id: ${at.from - 1}${suffix}\n` : ''
   }
   return (changes, idSuffix) => {
@@ -123,7 +123,7 @@ function printerFrom(
     const texts = events.map(({ type, item, previous }, at) => {
       const { revision } = item
       const isLast = revision < from && events[at + 1]?.item.revision !== revision
-      place = placeAfter(place, revision, isLast)
+      place = positionAfter(place, revision, isLast)
       const before = previous === null ? {} : { previous: itemJson(previous) }
       const data = JSON.stringify({ type, ...itemJson(item), ...before })
       return `${idLine(place, idSuffix)}data: ${data}\n\n`

@@ -5,7 +5,7 @@ import { connect as connectTls } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Connections, originOf } from '../../../../node/gateway/connections.ts'
-import { connectionPlaces, descriptorLimit } from '../../../../node/gateway/descriptors.ts'
+import { connectionSlots, descriptorLimit } from '../../../../node/gateway/descriptors.ts'
 import { PEER_PATH } from '../../../../protocol/protocol.ts'
 import {
   closeLabs,
@@ -203,12 +203,12 @@ connections('one machine has one origin, however many addresses its network give
 connections('the system keeps descriptors for everything else', () => {
   assert.ok(descriptorLimit() >= 256)
   for (const descriptors of [256, 1024, 4096, 1_048_576]) {
-    const { clientsMax, sparesMax } = connectionPlaces(10_000, descriptors)
+    const { clientsMax, sparesMax } = connectionSlots(10_000, descriptors)
     assert.ok(clientsMax + sparesMax <= descriptors - 128, `${descriptors}`)
     assert.ok(clientsMax >= 64 && sparesMax >= 64, `${descriptors}`)
   }
-  assert.is(connectionPlaces(10_000, 1_048_576).clientsMax, 10_000)
-  assert.is(connectionPlaces(5, 4096).clientsMax, 5)
+  assert.is(connectionSlots(10_000, 1_048_576).clientsMax, 10_000)
+  assert.is(connectionSlots(5, 4096).clientsMax, 5)
 })
 
 connections.run()

@@ -11,7 +11,7 @@ import {
   encodeKvList,
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   rangeOf,
 } from '../../../../protocol/protocol.ts'
 import {
@@ -161,7 +161,7 @@ turns('lists over WebSocket', async () => {
 
 turns('lists of leases', async () => {
   const lab = await openLab()
-  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 60_000 })
+  const grant = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 60_000 })
   for (let i = 0; i < 3000; i++) lab.service.machine.apply(grant)
   for (const { json } of await getTogether(lab, '/v1/leases?limit=2999')) {
     assert.equal([json.leases.length, json.more], [2999, true])
@@ -203,7 +203,9 @@ turns('large bodies are read over several turns, and whole', async () => {
 turns('watches that replay, also through one large revision', async () => {
   const lab = await openLab()
   const keys = fill(lab, bytes('v'), 5000)
-  lab.service.machine.apply(encodeWideOperation({ type: 'deleteRange', ...rangeOf(bytes('k')) }))
+  lab.service.machine.apply(
+    encodeMultiKeyOperation({ type: 'deleteRange', ...rangeOf(bytes('k')) }),
+  )
   const wires = Array.from({ length: 3 }, () => new Wire(lab.port))
   await withoutStall(lab, async () => {
     // HTTP/1.0 has no chunks.

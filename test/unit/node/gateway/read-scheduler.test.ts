@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call } from '../../../../node/gateway/requests/call.ts'
-import { type Reader, ReadTurns } from '../../../../node/gateway/requests/read-scheduler.ts'
+import { type Reader, ReadScheduler } from '../../../../node/gateway/requests/read-scheduler.ts'
 
 const LIMITS = {
   turnBytesMax: 10_000,
@@ -18,7 +18,7 @@ const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(reso
 /** Clients whose every answer has 3,000 bytes, and that take them only when they are told to. */
 class Lab {
   nowMs = 0
-  readonly turns = new ReadTurns(LIMITS, () => this.nowMs)
+  readonly turns = new ReadScheduler(LIMITS, () => this.nowMs)
   readonly served: string[] = []
   readonly cutOff: string[] = []
 
@@ -97,7 +97,7 @@ turns('a call gets its answer wherever the time of the turn runs out', async () 
   // Each look at the clock takes 1 ms, so the limits put the turn's end between any two looks.
   for (let turnMsMax = 1; turnMsMax <= 6; turnMsMax++) {
     let nowMs = 0
-    const reads = new ReadTurns({ ...LIMITS, turnMsMax }, () => nowMs++)
+    const reads = new ReadScheduler({ ...LIMITS, turnMsMax }, () => nowMs++)
     const answers = [1, 2, 3, 4, 5, 6].map((answer) =>
       new Call(reads, { cutOff() {} }).whenRoom(
         'read',

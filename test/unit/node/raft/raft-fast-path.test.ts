@@ -55,15 +55,15 @@ function rounds(voters: number): number {
   return count
 }
 
-const fastPath = suite('campaigning early when the leader is gone')
+const fastFailover = suite('campaigning early when the leader is gone')
 
-fastPath('one of three campaigns at once, and again while no node answers', () => {
+fastFailover('one of three campaigns at once, and again while no node answers', () => {
   const count = rounds(3)
   assert.ok(count >= 10 && count <= 40, `${count} rounds`)
 })
 
-fastPath('one of two cannot win, and waits for the election timeout', () => {
+fastFailover('one of two cannot win, and waits for the election timeout', () => {
   assert.ok(rounds(2) <= 1, `${rounds(2)} rounds`)
 })
 
-fastPath.run()
+fastFailover.run()

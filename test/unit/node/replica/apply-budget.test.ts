@@ -7,7 +7,7 @@ import { LIMITS } from '../../../../options/config.ts'
 import {
   encodeCommand,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
 import { start } from '../../../support/raft/raft-replicas.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
@@ -19,11 +19,11 @@ const PUT = { type: 'put', ...WRITE } as const
 const CHEAP = {
   put: encodeKvOperation(PUT),
   append: encodeKvOperation({ type: 'append', ...WRITE }),
-  transaction: encodeWideOperation({ type: 'transaction', if: [], do: [PUT], else: [] }),
-  'range delete': encodeWideOperation({ type: 'deleteRange', from: KEY, to: null }),
-  grant: encodeWideOperation({ type: 'grantLease', ttlMs: 60_000 }),
-  'keep-alive': encodeWideOperation({ type: 'keepLease', lease: 1 }),
-  revocation: encodeWideOperation({ type: 'revokeLease', lease: 1 }),
+  transaction: encodeMultiKeyOperation({ type: 'transaction', if: [], do: [PUT], else: [] }),
+  'range delete': encodeMultiKeyOperation({ type: 'deleteRange', from: KEY, to: null }),
+  grant: encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 60_000 }),
+  'keep-alive': encodeMultiKeyOperation({ type: 'keepLease', lease: 1 }),
+  revocation: encodeMultiKeyOperation({ type: 'revokeLease', lease: 1 }),
 }
 const WRITES = 20
 
@@ -63,7 +63,7 @@ budget('transactions with lists that come in one turn make several entries', () 
     for (const { machine } of [leader, follower, other]) machine.apply(put)
   }
   const list = { type: 'list', prefix: KEY, after: null, limit: 1000, keysOnly: false } as const
-  const operation = encodeWideOperation({ type: 'transaction', if: [], do: [list], else: [] })
+  const operation = encodeMultiKeyOperation({ type: 'transaction', if: [], do: [list], else: [] })
   const { log } = leader.replica.raft
   const before = log.lastIndex
   for (let sequence = 1; sequence <= 100; sequence++) {

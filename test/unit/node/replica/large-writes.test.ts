@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/frames.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { COMMAND_HEADER_BYTES, encodeCommand } from '../../../../protocol/protocol.ts'
 import {
   errorOf,
@@ -48,7 +48,7 @@ large('a forwarded write that no Append can carry is refused, and writes go on',
     type: 'forward',
     requestId: 78,
     request: 'command',
-    body: encodeRun([large]),
+    body: encodeCommandBatch([large]),
   }
   leader.replica.receive(follower.peer, frame)
   const { frames } = leader.replica.drain()

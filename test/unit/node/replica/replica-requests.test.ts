@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/frames.ts'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { OPERATIONS } from '../../../../protocol/protocol.ts'
 import {
   del,
@@ -86,7 +86,9 @@ forwarding('a node that does not lead says so and never forwards a forwarded req
   const { cluster, follower, other, session } = start()
   const command = put({ session, sequence: 1 }, 'k', 'v')
   assert.ok(command.type === 'command')
-  const body = encodeRun([command.type === 'command' ? command.command : new Uint8Array(0)])
+  const body = encodeCommandBatch([
+    command.type === 'command' ? command.command : new Uint8Array(0),
+  ])
   const frame: PeerFrame = { type: 'forward', requestId: 77, request: 'command', body }
   follower.replica.receive(other.peer, frame)
   const { frames } = follower.replica.drain()
@@ -107,7 +109,7 @@ forwarding('malformed forwarded commands never enter the log, and are answered',
     [1, 7, ...new Array(24).fill(0)],
   ]
   for (const [at, body] of bodies.entries()) {
-    const run = encodeRun([new Uint8Array(body)])
+    const run = encodeCommandBatch([new Uint8Array(body)])
     const frame = { requestId: 500 + at, request: 'command', body: run } as const
     leader.replica.receive(follower.peer, { type: 'forward', ...frame })
   }

@@ -3,8 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Raft } from '../../../../node/raft/raft.ts'
 import type { Member } from '../../../../node/raft/types.ts'
-import type { Outbox } from '../../../../node/replica/replica-effects.ts'
-import { RoleWatch } from '../../../../node/replica/role-monitor.ts'
+import type { EffectQueue } from '../../../../node/replica/replica-effects.ts'
+import { RoleMonitor } from '../../../../node/replica/role-monitor.ts'
 
 const watching = suite('role watch')
 
@@ -21,9 +21,9 @@ function lab() {
   const said: string[] = []
   const event = (name: string, _level: string, fields: Readonly<Record<string, unknown>>) =>
     said.push(`${name} ${JSON.stringify(fields)}`)
-  const watch = new RoleWatch(
+  const watch = new RoleMonitor(
     Object.assign(raft, { log }) as unknown as Raft,
-    { event } as unknown as Outbox,
+    { event } as unknown as EffectQueue,
     {
       memberOf: (peer) => {
         const memberId = members.get(peer)

@@ -7,7 +7,7 @@ import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import {
   decodeChanges,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   type KvEvent,
   type WatchCursor,
 } from '../../../../protocol/protocol.ts'
@@ -37,7 +37,7 @@ function putAll(machine: KvMachine, keys: readonly string[], value: Uint8Array):
     value,
     condition: NONE,
   }))
-  machine.apply(encodeWideOperation({ type: 'transaction', if: [], do: steps, else: [] }))
+  machine.apply(encodeMultiKeyOperation({ type: 'transaction', if: [], do: steps, else: [] }))
 }
 
 function cursorAt(target: string, from: number, more: Partial<WatchCursor> = {}): WatchCursor {

@@ -1,7 +1,7 @@
 /** When the writes of several turns share an entry. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readRun } from '../../../../node/state/command-batch.ts'
+import { readCommandBatch } from '../../../../node/state/command-batch.ts'
 import { put, start } from '../../../support/raft/raft-replicas.ts'
 
 /** The leader has proposed one write, and has taken two more in later turns. */
@@ -17,7 +17,7 @@ function busyLeader() {
   assert.is(log.lastIndex, first)
   const writesProposed = (): number => {
     replica.drain()
-    return readRun(log.entryAt(log.lastIndex)?.payload ?? new Uint8Array()).length
+    return readCommandBatch(log.entryAt(log.lastIndex)?.payload ?? new Uint8Array()).length
   }
   return { replica, first, writesProposed }
 }

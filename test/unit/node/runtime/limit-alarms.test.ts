@@ -4,9 +4,9 @@ import * as assert from 'uvu/assert'
 import type { Replica } from '../../../../node/replica/replica.ts'
 import { Alarms } from '../../../../node/runtime/monitors/alarms.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import { encodeCommand, encodeWideOperation } from '../../../../protocol/protocol.ts'
+import { encodeCommand, encodeMultiKeyOperation } from '../../../../protocol/protocol.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
 
 function alarmLab() {
@@ -50,7 +50,7 @@ test('each limit has its alarm, and a full state has only the alarm quota', () =
 test('the applied state tells its shares', () => {
   const machine = new KvMachine()
   const state = new AppliedState({ machine, hashEveryEntries: 1024, hashesKept: 1 })
-  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 1000 })
+  const grant = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 1000 })
   const numbers = { session: 0, sequence: 0, firstOutstanding: 0, sessionKey: SESSION_KEY }
   const commands = [
     encodeCommand({ kind: 'openSession', ...numbers, operation: new Uint8Array(0) }),
@@ -60,7 +60,7 @@ test('the applied state tells its shares', () => {
       operation: Uint8Array.of(...new Uint8Array(64), ...grant),
     }),
   ]
-  state.apply({ index: 1, term: 1, kind: 'command', payload: encodeRun(commands) })
+  state.apply({ index: 1, term: 1, kind: 'command', payload: encodeCommandBatch(commands) })
   const { state: bytes, leases, sessions, idempotencyKeys } = state.usedShares
   assert.equal([bytes, leases, sessions], [768 / state.size.bytesMax, 1 / 131_072, 1 / 16_384])
   assert.ok(idempotencyKeys >= 1 / 262_144 && idempotencyKeys < 2 / 262_144)

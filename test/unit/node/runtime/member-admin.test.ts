@@ -6,7 +6,7 @@ import {
   decodeChangeRequest,
   encodeChangeRequest,
 } from '../../../../node/members/change-request.ts'
-import { MemberVerbs } from '../../../../node/runtime/member-admin.ts'
+import { MemberAdmin } from '../../../../node/runtime/member-admin.ts'
 import type { ChangeResult } from '../../../../protocol/status.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 import { errorOf, ReplicaCluster, type ReplicaNode } from '../../../support/raft/raft-replicas.ts'
@@ -21,9 +21,9 @@ const RECORD = {
 }
 
 /** Verbs whose requests are answered with what was asked. */
-function echoing(): { verbs: MemberVerbs; asked: (ChangeRequest | null)[] } {
+function echoing(): { verbs: MemberAdmin; asked: (ChangeRequest | null)[] } {
   const asked: (ChangeRequest | null)[] = []
-  const made = new MemberVerbs({
+  const made = new MemberAdmin({
     request: (request, answer) => {
       asked.push(request.type === 'change' ? decodeChangeRequest(request.body) : null)
       answer({ ok: true, index: 1, body: new TextEncoder().encode('{}') })

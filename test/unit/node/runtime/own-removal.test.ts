@@ -3,14 +3,14 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
-import { MemberVerbs } from '../../../../node/runtime/member-admin.ts'
+import { MemberAdmin } from '../../../../node/runtime/member-admin.ts'
 import type { ServiceAnswer } from '../../../../node/service.ts'
-import { encodeCommand, encodeWideOperation, errorBody } from '../../../../protocol/protocol.ts'
+import { encodeCommand, encodeMultiKeyOperation, errorBody } from '../../../../protocol/protocol.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 import { errorOf, start } from '../../../support/raft/raft-replicas.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
 
-const TRANSACTION = encodeWideOperation({ type: 'transaction', if: [], do: [], else: [] })
+const TRANSACTION = encodeMultiKeyOperation({ type: 'transaction', if: [], do: [], else: [] })
 const SETTINGS = { clusterId: '0'.repeat(32), foundingSet: [], settings: {} }
 const AT = { index: 7, record: { ...SETTINGS, configuration: configurationOf(3) } }
 const IN_DOUBT = { ok: false, error: errorBody('timeout', 'the leader changed', true) } as const
@@ -81,7 +81,7 @@ function asking(name: string, args: object) {
   const timers = new Set<() => void>()
   let answer = (_given: ServiceAnswer): void => {}
   let outcome: unknown = 'waits'
-  const verbs = new MemberVerbs({
+  const verbs = new MemberAdmin({
     request: (_request, answered) => {
       answer = answered
     },

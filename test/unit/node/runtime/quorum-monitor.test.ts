@@ -6,8 +6,8 @@ import type { Member } from '../../../../node/raft/types.ts'
 import type { Replica } from '../../../../node/replica/replica.ts'
 import { Alarms } from '../../../../node/runtime/monitors/alarms.ts'
 import {
-  QuorumWatch,
-  type QuorumWatchOptions,
+  QuorumMonitor,
+  type QuorumMonitorOptions,
 } from '../../../../node/runtime/monitors/quorum-monitor.ts'
 import type { PeerBook } from '../../../../node/runtime/peer-book.ts'
 
@@ -19,7 +19,7 @@ class Bench {
   readonly log: string[] = []
   readonly reached = new Set<string>()
   readonly alarms: Alarms
-  readonly watch: QuorumWatch
+  readonly watch: QuorumMonitor
   readonly replica: Replica
   leader: string | null = null
   nowMs = Date.parse('2026-01-01T00:00:00Z')
@@ -63,14 +63,14 @@ class Bench {
       this.log.push(`${event} ${(fields as { kind: string }).kind}`)
     }
     this.alarms = new Alarms({ announce: (one) => note('alarm.raised', one), now: wallClock })
-    const options: QuorumWatchOptions = {
+    const options: QuorumMonitorOptions = {
       electionMs: ELECTION_MS,
       heartbeatMs: TICK_MS,
       wallClock,
       log: (_level, event, fields) => note(event, fields),
     }
     const peers = { linkTo: (peer: string) => (this.reached.has(peer) ? {} : null) }
-    this.watch = new QuorumWatch(options, {
+    this.watch = new QuorumMonitor(options, {
       alarms: this.alarms,
       peers: peers as unknown as PeerBook,
       describe: () => ({ lostDisks: [], missing: [], waiting: [], isFinal: false, survivor: null }),

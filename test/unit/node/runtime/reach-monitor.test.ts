@@ -3,7 +3,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Member } from '../../../../node/raft/types.ts'
 import { Alarms } from '../../../../node/runtime/monitors/alarms.ts'
-import { ReachWatch } from '../../../../node/runtime/monitors/reach-monitor.ts'
+import { ReachMonitor } from '../../../../node/runtime/monitors/reach-monitor.ts'
 import type { Hello } from '../../../../node/transport/links/hello.ts'
 
 const KEY = 'ab'.repeat(32)
@@ -16,7 +16,7 @@ class Home {
   answeredMs: number | null = null
   address = '10.0.0.2'
   nowMs = 0
-  readonly watch = new ReachWatch({
+  readonly watch = new ReachMonitor({
     name: 'n1',
     nowMs: () => this.nowMs,
     peers: { identityOfKey: () => (this.isLinked ? ({} as Hello) : null) },

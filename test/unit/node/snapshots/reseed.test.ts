@@ -12,7 +12,7 @@ import {
   writeCluster,
 } from '../../../../node/snapshots/reseed.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import type { SnapshotInfo } from '../../../../node/storage/snapshots/snapshots.ts'
 import { encodeCommand, encodeKvOperation, encodeKvQuery } from '../../../../protocol/protocol.ts'
@@ -43,7 +43,7 @@ function put(index: number, term: number, key: string): Entry {
     firstOutstanding: index,
     operation,
   })
-  return { index, term, kind: 'command', payload: encodeRun([payload]) }
+  return { index, term, kind: 'command', payload: encodeCommandBatch([payload]) }
 }
 
 function entries(): Entry[] {
@@ -66,7 +66,7 @@ function entries(): Entry[] {
   } as const
   return [
     { index: 1, term: 1, kind: 'configuration', payload: configuration },
-    { index: 2, term: 2, kind: 'command', payload: encodeRun([encodeCommand(opening)]) },
+    { index: 2, term: 2, kind: 'command', payload: encodeCommandBatch([encodeCommand(opening)]) },
     put(3, 2, 'x'),
     put(4, 3, 'y'),
   ]

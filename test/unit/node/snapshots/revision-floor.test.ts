@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { REVISION_GAP } from '../../../../node/snapshots/reseed.ts'
 import { FLOOR_MAX, floorAt } from '../../../../node/snapshots/revision-floor.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { toPut } from '../../../../protocol/kv/transaction.ts'
 import {
@@ -15,13 +15,13 @@ import {
   decodeSessionId,
   encodeCommand,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   isSharedLease,
 } from '../../../../protocol/protocol.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
 
 const START_MS = Date.UTC(2027, 0, 1)
-const OPENING = encodeRun([
+const OPENING = encodeCommandBatch([
   encodeCommand({
     kind: 'openSession',
     session: 0,
@@ -50,7 +50,7 @@ function replay(history: History): { numbers: number[]; isAtFloor: boolean } {
     const opened = decodeOutcome(outcome)
     last.numbers = [
       decodeKvResult(machine.apply(encodeKvOperation(toPut('key', 'value')))).revision,
-      decodeLeaseResult(machine.apply(encodeWideOperation({ type: 'grantLease', ttlMs: 1000 })))
+      decodeLeaseResult(machine.apply(encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 1000 })))
         .lease,
       'body' in opened ? decodeSessionId(opened.body) : 0,
     ]

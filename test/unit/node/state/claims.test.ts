@@ -2,26 +2,26 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TurnWaits } from '../../../../node/replica/claim-waiters.ts'
+import { ClaimWaiters } from '../../../../node/replica/claim-waiters.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import { bytesOf, textOf, toPut, toTransaction } from '../../../../protocol/kv/transaction.ts'
+import { decodeUtf8, toBytes, toPut, toTransaction } from '../../../../protocol/kv/transaction.ts'
 import {
+  type ClaimRequest,
   decodeClaimResult,
   decodeKvResult,
   decodeRangeDeleteResult,
   decodeTransactionResult,
   encodeKvOperation,
   encodeKvQuery,
+  encodeMultiKeyOperation,
   encodeQueuePage,
-  encodeWideOperation,
   rangeOf,
-  type TurnRequest,
 } from '../../../../protocol/protocol.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
 import { KvModel } from '../../../support/kv-model.ts'
 
 const QUEUES = ['lock/a/', 'lock//', 'election/a/']
-const QUEUE = bytesOf('lock/a/')
+const QUEUE = toBytes('lock/a/')
 
 function machineAt(level: number): KvMachine {
   const machine = new KvMachine()
@@ -29,14 +29,14 @@ function machineAt(level: number): KvMachine {
   return machine
 }
 
-function claim(machine: KvMachine, places = 1): TurnRequest {
+function claim(machine: KvMachine, places = 1): ClaimRequest {
   const operation = { type: 'claim', queue: QUEUE, ttlMs: 1000, places, value: QUEUE } as const
-  const { lease, token } = decodeClaimResult(machine.apply(encodeWideOperation(operation)))
+  const { lease, token } = decodeClaimResult(machine.apply(encodeMultiKeyOperation(operation)))
   return { queue: QUEUE, lease, token, places }
 }
 
 function revoke(machine: KvMachine, { lease }: { lease: number }): void {
-  machine.apply(encodeWideOperation({ type: 'revokeLease', lease }))
+  machine.apply(encodeMultiKeyOperation({ type: 'revokeLease', lease }))
 }
 
 function restored(machine: KvMachine): KvMachine {
@@ -51,10 +51,10 @@ test('any operations on claims and their neighbours, at both levels and across s
   const ends = ['', '1', '2', '3', '01', '2/2', 'state']
   const key = fc
     .constantFrom('lo', ...QUEUES.flatMap((queue) => ends.map((end) => queue + end)))
-    .map(bytesOf)
+    .map(toBytes)
   const lease = fc.integer({ min: 1, max: 3 })
   const operation = encodedOperations({
-    ...{ key, lease, value: fc.constant(bytesOf('1')), ttlMs: fc.constant(1000) },
+    ...{ key, lease, value: fc.constant(toBytes('1')), ttlMs: fc.constant(1000) },
     condition: fc.constant({ type: 'none' }),
   })
   // Random puts seldom hit a claim.
@@ -72,22 +72,22 @@ test('any operations on claims and their neighbours, at both levels and across s
       if (machine.levelOf(bytes) > model.level) continue
       assert.equal(machine.apply(bytes), model.apply(bytes))
     }
-    for (const prefix of ['', 'lock/', ...QUEUES].map(bytesOf)) {
+    for (const prefix of ['', 'lock/', ...QUEUES].map(toBytes)) {
       for (const [after, limit] of [
         [null, 1],
         [null, 3],
-        [bytesOf('lock//'), 100],
+        [toBytes('lock//'), 100],
       ] as const) {
         const query = { type: 'queues', prefix, after, limit } as const
         assert.equal(machine.query(encodeKvQuery(query)), encodeQueuePage(model.queues(query)))
       }
     }
     for (const { item } of model.events) {
-      const queue = bytesOf(textOf(item.key).replace(/[^/]*$/, ''))
-      if (!QUEUES.includes(textOf(queue))) continue
+      const queue = toBytes(decodeUtf8(item.key).replace(/[^/]*$/, ''))
+      if (!QUEUES.includes(decodeUtf8(queue))) continue
       for (const places of [0, 1, 2]) {
         const request = { queue, lease: item.lease, token: item.createRevision, places }
-        assert.is(machine.turnOf(request), model.turnOf(request))
+        assert.is(machine.claimStatusOf(request), model.claimStatusOf(request))
       }
     }
   })
@@ -100,7 +100,7 @@ test('from level 2 only the end of its lease changes a claim', () => {
     const first = claim(machine)
     const key = `lock/a/${first.lease}`
     machine.apply(encodeKvOperation(toPut('lock/a/state', 'open', {})))
-    const range = encodeWideOperation({ type: 'deleteRange', ...rangeOf(bytesOf('lo')) })
+    const range = encodeMultiKeyOperation({ type: 'deleteRange', ...rangeOf(toBytes('lo')) })
     assert.is(decodeRangeDeleteResult(machine.apply(range)).deleted, level === 1 ? 2 : 1)
     if (level === 1) continue
     const put = decodeKvResult(machine.apply(encodeKvOperation(toPut(key, 'x', {}))))
@@ -110,11 +110,11 @@ test('from level 2 only the end of its lease changes a claim', () => {
         ['delete', key],
       ],
     })
-    const { refused } = decodeTransactionResult(machine.apply(encodeWideOperation(both)))
+    const { refused } = decodeTransactionResult(machine.apply(encodeMultiKeyOperation(both)))
     assert.equal([put.refused, refused, machine.size], ['claimed', 'claimed', 1])
-    assert.is(machine.turnOf(first), 'held')
+    assert.is(machine.claimStatusOf(first), 'held')
     machine.advance(2000)
-    assert.equal([machine.turnOf(first), machine.size], ['gone', 0])
+    assert.equal([machine.claimStatusOf(first), machine.size], ['gone', 0])
   }
 })
 
@@ -122,17 +122,17 @@ test('an old key that becomes a claim queues behind the holder', () => {
   const machine = machineAt(2)
   machine.apply(encodeKvOperation(toPut('lock/a/2', '', {})))
   const holder = claim(machine)
-  machine.apply(encodeWideOperation({ type: 'grantLease', ttlMs: 1000 }))
+  machine.apply(encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 1000 }))
   machine.apply(encodeKvOperation(toPut('lock/a/2', '', { lease: 2 })))
-  assert.is(machine.turnOf(holder), 'held')
-  assert.is(machine.turnOf({ ...holder, lease: 2, token: machine.revision }), 'waiting')
+  assert.is(machine.claimStatusOf(holder), 'held')
+  assert.is(machine.claimStatusOf({ ...holder, lease: 2, token: machine.revision }), 'waiting')
 })
 
 test('a release wakes only those that hold now, and an end only its own caller', () => {
   for (const historyBytes of [1 << 20, 0]) {
     const machine = machineAt(2)
     machine.configure({ historyBytes })
-    const waits = new TurnWaits()
+    const waits = new ClaimWaiters()
     const claims = Array.from({ length: 100 }, () => claim(machine, 3))
     waits.applied(machine)
     const woken: number[] = []
@@ -153,9 +153,9 @@ test('a release wakes only those that hold now, and an end only its own caller',
 test('a node that lags behind says waiting, and wakes the caller when it has the claim', () => {
   const [leader, follower] = [machineAt(2), machineAt(2)]
   const request = claim(leader)
-  const waits = new TurnWaits()
-  const turns = [follower.turnOf(request)]
-  waits.wait(request, () => turns.push(follower.turnOf(request)))
+  const waits = new ClaimWaiters()
+  const turns = [follower.claimStatusOf(request)]
+  waits.wait(request, () => turns.push(follower.claimStatusOf(request)))
   claim(follower)
   waits.applied(follower)
   assert.equal(turns, ['waiting', 'held'])

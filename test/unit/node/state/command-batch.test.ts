@@ -4,7 +4,11 @@ import * as assert from 'uvu/assert'
 import type { ReplicaOptions } from '../../../../node/replica/replica.ts'
 import type { ServiceAnswer, ServiceRequest } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun, RUN_BYTES_MAX, readRun } from '../../../../node/state/command-batch.ts'
+import {
+  BATCH_BYTES_MAX,
+  encodeCommandBatch,
+  readCommandBatch,
+} from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import {
   decodeCommand,
@@ -12,7 +16,7 @@ import {
   decodeOutcome,
   encodeCommand,
   encodeKvOperation,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
 import {
   type FrameFlight,
@@ -46,7 +50,7 @@ function revisionIn(answer: ServiceAnswer | null): number {
 
 function commandsIn(node: ReplicaNode): number[] {
   const entries = node.disk.entries.filter(({ kind }) => kind === 'command')
-  return entries.map(({ payload }) => readRun(payload).length)
+  return entries.map(({ payload }) => readCommandBatch(payload).length)
 }
 
 const runs = suite('runs of commands')
@@ -102,7 +106,7 @@ runs('a malformed command changes nothing, and those beside it run', () => {
     write(2),
   ]
   // The last one is cut off.
-  const payload = encodeRun([...whole, write(3)]).subarray(0, -1)
+  const payload = encodeCommandBatch([...whole, write(3)]).subarray(0, -1)
   const outcomes = state.apply({ term: 1, index: 1, kind: 'command', payload })
   assert.equal(
     outcomes.map((outcome) => (outcome.length === 0 ? null : decodeOutcome(outcome).status)),
@@ -150,7 +154,7 @@ runs('a turn with many bytes makes several entries, and a large write has its ow
     for (const id of ids) assert.is(revisionIn(cluster.answerOf(leader, id)), id - 100)
   }
   write(200_000, 200_000, 200_000, 10)
-  write(10, RUN_BYTES_MAX + 1, 10)
+  write(10, BATCH_BYTES_MAX + 1, 10)
   assert.equal(commandsIn(leader), [1, 2, 2, 1, 1, 1])
 })
 
@@ -160,7 +164,7 @@ runs('a short entry with long answers takes little memory, and each answer comes
   leader.replica.request(10, long)
   cluster.answerOf(leader, 10)
   const get = { type: 'get', key: new TextEncoder().encode('long') } as const
-  const operation = encodeWideOperation({ type: 'transaction', if: [], do: [get], else: [] })
+  const operation = encodeMultiKeyOperation({ type: 'transaction', if: [], do: [get], else: [] })
   const commands = Array.from({ length: 400 }, (_, i) => {
     const numbers = { session, sequence: 2 + i, firstOutstanding: 2 }
     return encodeCommand({ kind: 'operation', sessionKey: SESSION_KEY, ...numbers, operation })
@@ -180,7 +184,7 @@ runs('a short entry with long answers takes little memory, and each answer comes
   for (const piece of leader.replica.capture()?.pieces() ?? []) restorer.write(piece)
   const state = restorer.finish()
   assert.is(state.hash(), leader.replica.stateHash.hash)
-  const payload = encodeRun(commands)
+  const payload = encodeCommandBatch(commands)
   const outcomes = state.apply({ term: 9, index: state.index + 1, kind: 'command', payload })
   const bytes = outcomes.reduce((sum, outcome) => sum + outcome.length, 0)
   assert.ok(bytes < 17 * 1024 * 1024, `${payload.length} bytes of log, ${bytes} of answers`)
@@ -214,7 +218,7 @@ runs('one forwarded write is refused, and those beside it run', () => {
     const request = put({ session, sequence, firstOutstanding: 1 }, 'k', 'v')
     return request.type === 'command' ? request.command : NOTHING
   }
-  const body = encodeRun([write(1), Uint8Array.of(9, 9), write(2)])
+  const body = encodeCommandBatch([write(1), Uint8Array.of(9, 9), write(2)])
   cluster.hold = ({ frame }) => frame.type === 'forwardReply'
   leader.replica.receive(follower.peer, {
     type: 'forward',
@@ -245,7 +249,7 @@ runs(
       const options = { machine: new KvMachine(), hashEveryEntries: 1000, hashesKept: 1 }
       const state = new AppliedState(options)
       const outcomes = [[bytesOf(openSession())], ...entries].flatMap((commands, at) => {
-        const payload = Uint8Array.from([...encodeRun(commands), ...tail])
+        const payload = Uint8Array.from([...encodeCommandBatch(commands), ...tail])
         const entry = { kind: 'command', term: 1, index: at + 1, payload } as const
         return state.apply(entry, isDecoded ? commands.map(decodeCommand) : undefined)
       })

@@ -9,7 +9,7 @@ import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-js
 import { defineMachine } from '../../../../node/machines/define-machine.ts'
 import type { Entry } from '../../../../node/raft/types.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import type { MachineDefinition } from '../../../../node/state/defined/defined-machine.ts'
 import { encodeCall, readResult } from '../../../../protocol/calls.ts'
 import { decodeOutcome, encodeCommand, SESSION_KEY_BYTES } from '../../../../protocol/protocol.ts'
@@ -57,7 +57,7 @@ function call(state: AppliedState, name: string, ...args: unknown[]): unknown {
   const numbers = { session: 1, sequence: state.index, firstOutstanding: state.index }
   const operation = encodeCall(name, args)
   const command = encodeCommand({ kind: 'operation', sessionKey, ...numbers, operation })
-  const [outcome = new Uint8Array()] = append(state, 'command', encodeRun([command]))
+  const [outcome = new Uint8Array()] = append(state, 'command', encodeCommandBatch([command]))
   return readResult(decodeOutcome(outcome).body)
 }
 

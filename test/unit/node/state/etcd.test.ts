@@ -19,7 +19,7 @@ import {
   decodeRangePage,
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   MALFORMED_RESULT,
 } from '../../../../protocol/protocol.ts'
 import { writeResponse } from '../../../support/etcd-model.ts'
@@ -67,7 +67,7 @@ function query(machine: KvMachine, request: EtcdRequest): Result {
 }
 
 function nativeGrant(machine: KvMachine): number {
-  const operation = encodeWideOperation({ type: 'grantLease', ttlMs: 1000 })
+  const operation = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 1000 })
   return decodeLeaseResult(machine.apply(operation)).lease
 }
 
@@ -171,7 +171,7 @@ test('a chosen id is the same in both APIs, and the id of a native lease never c
   assert.is(apply(machine, { type: 'grant', id: 1n, ttl: 5 }), 'lease-exists')
   apply(machine, { type: 'revoke', id: 1n })
   assert.is(apply(machine, { type: 'grant', id: 1n, ttl: 5 }).id, 1n)
-  const kept = machine.apply(encodeWideOperation({ type: 'keepLease', lease: 1 }))
+  const kept = machine.apply(encodeMultiKeyOperation({ type: 'keepLease', lease: 1 }))
   assert.is(decodeLeaseResult(kept).refused, 'no-lease')
   const page = restored(machine).query(encodeKvQuery({ type: 'leases', after: 0, limit: 9 }))
   const listed = decodeLeaseList(page).leases.map(({ lease, ttlMs }) => [lease, ttlMs])
@@ -206,7 +206,7 @@ test('a claim is not put or deleted, and a range delete leaves it', () => {
     places: 1,
     value: latin1(''),
   } as const
-  const key = `lock/a/${decodeClaimResult(machine.apply(encodeWideOperation(claim))).lease}`
+  const key = `lock/a/${decodeClaimResult(machine.apply(encodeMultiKeyOperation(claim))).lease}`
   assert.is(apply(machine, txn([put('a', '1'), put(key, '')])), 'claimed')
   assert.is(apply(machine, deleteRange(span(key))), 'claimed')
   apply(machine, put('b', '1'))

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { checkCommand } from '../../../../node/gateway/requests/request-checks.ts'
 import { writeU64 } from '../../../../node/raft/entry-codec.ts'
 import { AppliedState, readCommand } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { REPLIES_MAX } from '../../../../node/state/sessions/sessions.ts'
 import { ByteWriter } from '../../../../protocol/bytes.ts'
@@ -42,11 +42,11 @@ numbers('after any sequences of a client the state can be read back from a snaps
     const state = new AppliedState({ ...OPTIONS, machine: new KvMachine() })
     const opening = { session: 0, sessionKey: SESSION_KEY, sequence: 0, firstOutstanding: 0 }
     const open = encodeCommand({ kind: 'openSession', ...opening, operation: NOTHING })
-    state.apply({ term: 1, index: 1, kind: 'command', payload: encodeRun([open]) })
+    state.apply({ term: 1, index: 1, kind: 'command', payload: encodeCommandBatch([open]) })
     // The highest comes first, so that it is the oldest reply when there is one too many.
     for (let at = 0; at <= REPLIES_MAX + 1; at++) {
       const sequence = at === 0 ? highest : at
-      const payload = encodeRun([write(sequence)])
+      const payload = encodeCommandBatch([write(sequence)])
       state.apply({ term: 1, index: at + 2, kind: 'command', payload })
     }
     assert.is(restored(state).hash(), state.hash(), `after sequence ${highest}`)

@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { encodeLogTime } from '../../../../node/state/log-clock.ts'
 import { IdempotencyKeys, KEYS_MAX } from '../../../../node/state/sessions/idempotency-keys.ts'
@@ -182,7 +182,7 @@ table('a copy that slept for longer than keys are kept does not run again', () =
   })
   let index = 0
   const write = (accepted: number) => {
-    const payload = encodeRun([command(1, 'k', 'v', accepted)])
+    const payload = encodeCommandBatch([command(1, 'k', 'v', accepted)])
     const [outcome] = state.apply({ term: 1, index: ++index, kind: 'command', payload })
     const { status, body } = decodeOutcome(outcome as Uint8Array)
     return body.length === 0 ? status : decodeKvResult(body)
@@ -211,7 +211,7 @@ table('the first writes after a long silence are not late, however far log time 
     hashEveryEntries: 1024,
     hashesKept: 1,
   })
-  const accepted = [1, 2].map((key) => encodeRun([command(key, `k${key}`, 'v')]))
+  const accepted = [1, 2].map((key) => encodeCommandBatch([command(key, `k${key}`, 'v')]))
   const day = encodeLogTime(86_400_000)
   const entries = [accepted[0], day, accepted[1]] as [Uint8Array, Uint8Array, Uint8Array]
   const outcomes = entries.map((payload, at) => {

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { MalformedError } from '../../../../protocol/bytes.ts'
-import { bytesOf, type PutAttributes, toPut } from '../../../../protocol/kv/transaction.ts'
+import { type PutAttributes, toBytes, toPut } from '../../../../protocol/kv/transaction.ts'
 import {
   decodeKvGot,
   decodeKvOperation,
@@ -14,7 +14,7 @@ import {
   decodeLeaseResult,
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   KEY_TTL_MS_MAX,
   type KvItem,
   type KvOperation,
@@ -29,7 +29,7 @@ function put(machine: KvMachine, key: string, attributes: PutAttributes): KvResu
 }
 
 function get(machine: KvMachine, key: string): KvItem | null {
-  return decodeKvGot(machine.query(encodeKvQuery({ type: 'get', key: bytesOf(key) })))
+  return decodeKvGot(machine.query(encodeKvQuery({ type: 'get', key: toBytes(key) })))
 }
 
 const test = suite('keys that expire')
@@ -59,7 +59,7 @@ test('nobody ends or prolongs the keys of others through their shared lease', ()
   assert.is(get(machine, 'yours')?.lease, lease)
   machine.advance(4000)
   for (const type of ['keepLease', 'revokeLease'] as const) {
-    const { refused } = decodeLeaseResult(machine.apply(encodeWideOperation({ type, lease })))
+    const { refused } = decodeLeaseResult(machine.apply(encodeMultiKeyOperation({ type, lease })))
     assert.is(refused, 'no-lease')
   }
   assert.ok(put(machine, 'joined', { lease }).succeeded)
@@ -96,13 +96,13 @@ test('the list of leases has a shared one only for who asks for it, with times t
 test('what remains of a key is never more than it was given, and at most half a second less', () => {
   const machine = new KvMachine()
   const left = (key: string, nowMs: number) =>
-    decodeKvTtl(machine.query(encodeKvQuery({ type: 'ttl', key: bytesOf(key) }), nowMs))
+    decodeKvTtl(machine.query(encodeKvQuery({ type: 'ttl', key: toBytes(key) }), nowMs))
   for (const ttlMs of [900, 901, 1400, YEAR_MS]) {
     put(machine, 'a', { ttlMs })
     const lostMs = ttlMs - 300 - (left('a', 300) as number)
     assert.ok(lostMs >= 0 && lostMs < 500, `${lostMs} of ${ttlMs}`)
   }
-  machine.apply(encodeWideOperation({ type: 'grantLease', ttlMs: 5000 }))
+  machine.apply(encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 5000 }))
   put(machine, 'leased', { lease: 1 })
   put(machine, 'a', {})
   assert.equal(
@@ -135,7 +135,7 @@ test('it needs level 2 and the present time, wherever it stands in a transaction
     fc.property(wideOperations({ key: bytes, value: bytes, keyTtlMs: fc.constant(5) }), (one) => {
       if (one.type !== 'transaction') return
       const has = [...one.do, ...one.else].some((step) => 'ttlMs' in step)
-      assert.equal(needs(encodeWideOperation(one)), [has ? 2 : 1, has])
+      assert.equal(needs(encodeMultiKeyOperation(one)), [has ? 2 : 1, has])
     }),
     { numRuns: 300 },
   )

@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashBytes, hashViewed, viewOf } from '../../../../node/state/hash.ts'
-import { KeyPlaces } from '../../../../node/state/kv/key-locations.ts'
+import { KeyLocations } from '../../../../node/state/kv/key-locations.ts'
 
 function hashOf(number: number): number {
   const key = new TextEncoder().encode(`key ${number}`)
@@ -10,7 +10,7 @@ function hashOf(number: number): number {
 }
 
 test('nearly all keys keep their newest place while the table grows', () => {
-  const places = new KeyPlaces()
+  const places = new KeyLocations()
   const newest = new Map<number, number>()
   for (let count = 1; count <= 9000; count++) {
     for (const hash of [hashOf(count), hashOf(Math.ceil(count / 2))]) {

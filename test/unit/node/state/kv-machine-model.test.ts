@@ -11,7 +11,7 @@ import {
   decodeKvList,
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   type ItemQuery,
 } from '../../../../protocol/protocol.ts'
 import { kvOperations, wideOperations } from '../../../support/kv-codecs.ts'
@@ -34,7 +34,7 @@ const condition = fc.oneof(
 )
 const operation = fc.oneof(
   { weight: 5, arbitrary: kvOperations({ ...parts, condition }).map(encodeKvOperation) },
-  { weight: 5, arbitrary: wideOperations(parts).map(encodeWideOperation) },
+  { weight: 5, arbitrary: wideOperations(parts).map(encodeMultiKeyOperation) },
   fc.uint8Array({ maxLength: 12 }),
 )
 const step = fc.record({

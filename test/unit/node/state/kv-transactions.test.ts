@@ -15,15 +15,15 @@ import {
   decodeTransactionResult,
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   type ItemQuery,
   type KvItem,
   type KvOperation,
   type KvResult,
   type LeaseOperation,
+  type MultiKeyOperation,
   rangeOf,
   type TransactionStep,
-  type WideOperation,
 } from '../../../../protocol/protocol.ts'
 
 const condition = { type: 'none' } as const
@@ -61,7 +61,7 @@ function run(machine: KvMachine, operation: KvOperation): KvResult {
 }
 
 function lease(machine: KvMachine, operation: LeaseOperation) {
-  return decodeLeaseResult(machine.apply(encodeWideOperation(operation)))
+  return decodeLeaseResult(machine.apply(encodeMultiKeyOperation(operation)))
 }
 
 function transact(
@@ -69,7 +69,7 @@ function transact(
   parts: { if?: Comparison[]; do?: TransactionStep[]; else?: TransactionStep[] },
 ) {
   const transaction = { type: 'transaction', if: [], do: [], else: [], ...parts } as const
-  return decodeTransactionResult(machine.apply(encodeWideOperation(transaction)))
+  return decodeTransactionResult(machine.apply(encodeMultiKeyOperation(transaction)))
 }
 
 function get(machine: KvMachine, key: string): KvItem | null {
@@ -273,7 +273,7 @@ test('a range delete is bounded, and says that there is more', () => {
   const halves = [deleteRange('k1'), { type: 'deleteRange', from: utf8('k2'), to: null } as const]
   assert.is(transact(machine, { do: halves }).refused, 'too-many', 'also of several ranges')
   const answers = [0, 1, 2].map(() => {
-    return decodeRangeDeleteResult(machine.apply(encodeWideOperation(deleteRange('k'))))
+    return decodeRangeDeleteResult(machine.apply(encodeMultiKeyOperation(deleteRange('k'))))
   })
   assert.equal(answers, [
     { revision: count + 1, deleted: DELETED_KEYS_MAX, more: true },
@@ -288,7 +288,8 @@ test('the work of an operation is what it touches besides the keys that it names
   const { lease: id } = lease(machine, { type: 'grantLease', ttlMs: 5000 })
   for (let i = 0; i < 1000; i++) run(machine, put(`k${i}`, '', { lease: i < 300 ? id : 0 }))
   run(machine, put('long', 'x'.repeat(60_000)))
-  const workOf = (operation: WideOperation) => machine.extraWork(encodeWideOperation(operation))
+  const workOf = (operation: MultiKeyOperation) =>
+    machine.extraWork(encodeMultiKeyOperation(operation))
   const steps = [put('a'), query('long'), deleteRange('k99')]
   assert.is(machine.extraWork(encodeKvOperation(put('k1'))), 0)
   assert.is(machine.extraWork(encodeKvOperation({ ...put('k1', 'x'), type: 'append' })), 0)

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import type { Entry, EntryKind } from '../../../../node/raft/types.ts'
 import type { ServiceRequest } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { decodeLogTime, encodeLogTime, LogClock } from '../../../../node/state/log-clock.ts'
 import {
@@ -22,7 +22,7 @@ import {
   decodeSessionId,
   encodeCommand,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
   type Outcome,
 } from '../../../../protocol/protocol.ts'
 import { SESSION_IDLE_MS } from '../../../../protocol/session.ts'
@@ -184,7 +184,10 @@ expiry(
       sequence: 0,
       firstOutstanding: 0,
     } as const
-    const opened = apply('command', encodeRun([encodeCommand({ ...opening, operation: NOTHING })]))
+    const opened = apply(
+      'command',
+      encodeCommandBatch([encodeCommand({ ...opening, operation: NOTHING })]),
+    )
     assert.equal([opened.timeMs, opened.dueMs], [0, TTL_MS])
     const passed = apply('time', encodeLogTime(5000))
     assert.equal([passed.timeMs, passed.dueMs], [5000, 5000 + TTL_MS])
@@ -491,7 +494,7 @@ function lead(cluster: ReplicaCluster, wanted: ReplicaNode): void {
 }
 
 const LEASE_MS = 2000
-const GRANT = encodeWideOperation({ type: 'grantLease', ttlMs: LEASE_MS })
+const GRANT = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: LEASE_MS })
 
 const leases = suite('leases on replicas')
 
@@ -540,7 +543,7 @@ leases(
 leases('an idle lease of 40 seconds ends less than a second late', () => {
   const cluster = new ReplicaCluster({})
   const leader = cluster.elect()
-  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 40_000 })
+  const grant = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 40_000 })
   leader.replica.request(2, operate({ session: open(cluster, leader, 1), sequence: 1 }, grant))
   assert.ok(cluster.answerOf(leader, 2).ok)
   cluster.tick(40_000 / TICK_MS)
@@ -552,7 +555,7 @@ leases('an idle lease of 40 seconds ends less than a second late', () => {
 leases('a lease ends although all nodes restart more often than it lasts', () => {
   const cluster = new ReplicaCluster({})
   const leader = cluster.elect()
-  const grant = encodeWideOperation({ type: 'grantLease', ttlMs: 10_000 })
+  const grant = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 10_000 })
   leader.replica.request(2, operate({ session: open(cluster, leader, 1), sequence: 1 }, grant))
   assert.ok(cluster.answerOf(leader, 2).ok)
   const left = [1, 2, 3, 4, 5].map(() => {
@@ -575,7 +578,7 @@ leases('a lease that is granted after a stall within a turn has a time entry of 
     stalledMs += waitMs
     const { command } = operate({ session, sequence: at + 1 }, GRANT) as { command: Uint8Array }
     const forward = { type: 'forward', requestId: at + 1, request: 'command' } as const
-    leader.replica.receive(follower.peer, { ...forward, body: encodeRun([command]) })
+    leader.replica.receive(follower.peer, { ...forward, body: encodeCommandBatch([command]) })
   }
   cluster.settle()
   assert.is(timesIn(leader), 2)

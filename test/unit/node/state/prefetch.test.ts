@@ -6,7 +6,7 @@ import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import {
   encodeKvOperation,
   encodeKvQuery,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
 
 const KEYS = 40_000
@@ -21,7 +21,9 @@ function putOf(number: number): Uint8Array {
 test('it changes nothing, with any bytes, in removed blocks, and in a clone whose original has changed', () => {
   const machine = new KvMachine()
   for (let number = 0; number < KEYS; number++) machine.apply(putOf(number))
-  machine.apply(encodeWideOperation({ type: 'deleteRange', from: keyOf(5000), to: keyOf(14_000) }))
+  machine.apply(
+    encodeMultiKeyOperation({ type: 'deleteRange', from: keyOf(5000), to: keyOf(14_000) }),
+  )
   const clone = machine.clone()
   for (let number = 0; number < KEYS; number += 97) machine.apply(putOf(number))
   assert.ok(clone.size > 30_000)

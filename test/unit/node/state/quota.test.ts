@@ -5,14 +5,14 @@ import * as assert from 'uvu/assert'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
 import type { ServiceAnswer } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { stateLimits } from '../../../../node/state/state-limits.ts'
 import {
   decodeCommand,
   decodeOutcome,
   encodeCommand,
-  encodeWideOperation,
+  encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
 import { Counter } from '../../../support/counter.ts'
 import {
@@ -179,7 +179,12 @@ quota(
         const [key, value] = [Uint8Array.of(i, at), new Uint8Array(0)]
         return { type: 'put', key, value, condition: { type: 'none' } } as const
       })
-      const operation = encodeWideOperation({ type: 'transaction', if: [], do: steps, else: [] })
+      const operation = encodeMultiKeyOperation({
+        type: 'transaction',
+        if: [],
+        do: steps,
+        else: [],
+      })
       const numbers = { ...lab.next, sessionKey: SESSION_KEY, firstOutstanding: 1 }
       const command = encodeCommand({ kind: 'operation', ...numbers, operation })
       replica.request(10_000 + i, { type: 'command', command, timeoutMs: 10_000 })
@@ -257,10 +262,10 @@ quota('a machine that does not say how large it is counts by its snapshots and o
   const command = encodeCommand({ kind: 'operation', ...numbers, operation: new Uint8Array(500) })
   const opening = { session: 0, sessionKey: SESSION_KEY, sequence: 0, firstOutstanding: 0 }
   const open = encodeCommand({ kind: 'openSession', ...opening, operation: new Uint8Array(0) })
-  state.apply({ term: 1, index: 1, kind: 'command', payload: encodeRun([open]) })
+  state.apply({ term: 1, index: 1, kind: 'command', payload: encodeCommandBatch([open]) })
   const { bytes: empty } = state.size
   assert.is(state.growthOf(decodeCommand(command)), 500)
-  state.apply({ term: 1, index: 2, kind: 'command', payload: encodeRun([command]) })
+  state.apply({ term: 1, index: 2, kind: 'command', payload: encodeCommandBatch([command]) })
   assert.is(state.size.bytes, empty + 500)
   for (const _ of state.capture().pieces()) {
   }

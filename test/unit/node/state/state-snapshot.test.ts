@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'
 import type { Entry } from '../../../../node/raft/types.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
-import { encodeRun } from '../../../../node/state/command-batch.ts'
+import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { encodeLogTime } from '../../../../node/state/log-clock.ts'
 import type { StateMachine } from '../../../../node/state/machine.ts'
@@ -45,7 +45,7 @@ function entryOf(index: number, command: Partial<Command>): Entry {
     operation: NOTHING,
     ...command,
   })
-  return { term: 1, index, kind: 'command', payload: encodeRun([payload]) }
+  return { term: 1, index, kind: 'command', payload: encodeCommandBatch([payload]) }
 }
 
 function put(key: Uint8Array, value: Uint8Array): Uint8Array {

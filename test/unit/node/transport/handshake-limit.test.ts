@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ExchangeTurns } from '../../../../node/transport/links/handshake-limit.ts'
+import { HandshakeLimit } from '../../../../node/transport/links/handshake-limit.ts'
 import { MemoryNetwork } from '../../../support/network/memory-transport.ts'
 import { type PeerOptions, TestPeer } from '../../../support/network/transport-lab.ts'
 
@@ -8,7 +8,7 @@ const turns = suite('turns of strangers')
 
 turns('a crowd at once, then two hundred a second, in the order in which they came', () => {
   const network = new MemoryNetwork()
-  const budget = new ExchangeTurns(network.clock)
+  const budget = new HandshakeLimit(network.clock)
   const ran: number[] = []
   const cancels = Array.from({ length: 500 }, (_, i) => budget.take(() => ran.push(i)))
   assert.is(ran.length, 200)
@@ -24,7 +24,7 @@ turns('a crowd at once, then two hundred a second, in the order in which they ca
 
 turns('known callers go first, and strangers in their order behind them', () => {
   const network = new MemoryNetwork()
-  const budget = new ExchangeTurns(network.clock)
+  const budget = new HandshakeLimit(network.clock)
   const ran: string[] = []
   const take = (name: string, isKnown: boolean) => budget.take(() => ran.push(name), isKnown)
   for (let i = 0; i < 300; i++) take(`stranger ${i}`, false)

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Draft, isDraftName, writeWhole } from '../../../../base/files/atomic-file.ts'
+import { AtomicFile, isTemporaryName, writeWhole } from '../../../../base/files/atomic-file.ts'
 import { makeOwnedDirectory } from '../../../../base/files/owner.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
@@ -31,7 +31,7 @@ drafts('overlapping writers never share a temporary file', () => {
   const folder = temporaryDirectory()
   const path = `${folder}/backup`
   writeWhole(path, 'old')
-  const [first, second] = [new Draft(path), new Draft(path)]
+  const [first, second] = [new AtomicFile(path), new AtomicFile(path)]
   first.write(Buffer.from('first'))
   second.write(Buffer.from('sec'))
   assert.is(textOf(path), 'old')
@@ -43,9 +43,9 @@ drafts('overlapping writers never share a temporary file', () => {
 
 drafts('drafts of dead or long idle writers are removed, and no other file', () => {
   const folder = temporaryDirectory()
-  const living = new Draft(`${folder}/monday`)
+  const living = new AtomicFile(`${folder}/monday`)
   const [own = ''] = fs.readdirSync(folder)
-  assert.ok(isDraftName(own))
+  assert.ok(isTemporaryName(own))
   const dead = own.replace(`-${process.pid}-`, `-${NO_PID}-`)
   const [remote = '', idle = ''] = ['0', '1'].map((digit) =>
     dead.replace(/p2p-\w+/, `p2p-${digit.repeat(8)}`),
@@ -67,7 +67,7 @@ drafts('only a regular file is replaced', () => {
   failsWith('ELOOP', () => writeWhole(`${folder}/loop`, ''))
   failsWith('EISDIR', () => writeWhole(folder, ''))
   failsWith('EISDIR', () => writeWhole(`${folder}/new/`, ''))
-  const late = new Draft(`${folder}/late`)
+  const late = new AtomicFile(`${folder}/late`)
   fs.renameSync(`${folder}/pipe`, `${folder}/late`)
   failsWith('EFTYPE', () => late.commit())
   late.discard()

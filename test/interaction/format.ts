@@ -21,7 +21,7 @@ import {
   type PeerId,
   peerIdOf,
 } from '../../node/raft/types.ts'
-import { readRun } from '../../node/state/command-batch.ts'
+import { readCommandBatch } from '../../node/state/command-batch.ts'
 import { decodeLogTime } from '../../node/state/log-clock.ts'
 import {
   type Command,
@@ -220,7 +220,7 @@ function forwardIdText(id: number): string {
 
 /** The commands of clients in one entry (protocol/protocol.ts). */
 export function clientCommandsText(payload: Uint8Array): string {
-  return readRun(payload).map(clientCommandText).join(' + ')
+  return readCommandBatch(payload).map(clientCommandText).join(' + ')
 }
 
 function clientCommandText(bytes: Uint8Array): string {

@@ -12,7 +12,7 @@ export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
       ...CLIENT,
     },
     notes: [
-      'Keys of a lease, such as those of locks, are left out. A key with a time to live has what is left of it.',
+      'Keys of a lease, such as those of locks, are left out. A key with a time to live is exported with the time that is left.',
     ],
     load: async () => (await import('./export.ts')).exportKeys,
   },
@@ -22,6 +22,7 @@ export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
     flags: CLIENT,
     notes: [
       'A line is {"key":"a","value":"1"}. Binary data goes into keyBase64 and valueBase64; mediaType and ttlMs are optional.',
+      'A JSON array of such objects works too. Lines that begin with # or // are comments.',
       'The whole input is checked before the first key is written.',
     ],
     load: async () => (await import('./import.ts')).importKeys,

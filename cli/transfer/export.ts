@@ -31,7 +31,7 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
   // A node without these fields has no keys with a time to live.
   const { keys = null, logTimeMs = 0 } = await client.status()
   const copy = (advance: Advance) => writeLines({ pages, logTimeMs, write, advance }).catch(explain)
-  // Behind a pipe the lines may reach the same terminal as the bar.
+  // Through a pipe the lines may reach the terminal that shows the progress bar.
   const hasBar = !isStdout(file) || fstatSync(1).isFile()
   const task = { label: 'exporting', unit: 'keys', total: prefix.length > 0 ? null : keys } as const
   return { ...(await (hasBar ? withProgress(invocation, task, copy) : copy(() => {}))), revision }
@@ -59,7 +59,7 @@ async function writeLines(parts: {
   let leased = 0
   await write([{ kind: 'header' }])
   for await (const items of pages) {
-    // A granted lease stands for a live client of this cluster. Without it, its key would stay for ever.
+    // A granted lease belongs to a live client of this cluster. Imported without the lease, its key would never expire.
     const lasting = items.filter(({ lease }) => lease === 0 || isSharedLease(lease))
     const lines = lasting.map(({ key, value, mediaType, lease }) => {
       const ttlMs =

@@ -8,7 +8,7 @@ import { keysIn, type NumberedKey } from './key-file.ts'
 import { keysText } from './key-lines.ts'
 import { openTwice, type TwiceRead } from './twice-read.ts'
 
-/** In flight at once. */
+/** The limits of the puts that are in flight at once. */
 const BATCH = { keys: 1000, bytes: 4 * 1024 * 1024 }
 
 export const importKeys: Run = async (invocation) => {
@@ -27,7 +27,7 @@ export const importKeys: Run = async (invocation) => {
   return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
 }
 
-/** `ttlLine`: the first line with a time to live. */
+/** Validates the whole input. Returns the number of keys, and the first line that has a time to live. */
 function check(invocation: Invocation, input: TwiceRead) {
   const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
   return withProgress(invocation, task, async (advance) => {

@@ -4,6 +4,7 @@ import { encodingOf } from '../../base/text/decode.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { CommandError } from '../command.ts'
 import { type KeyRecord, parseKeyLine, Tally, type Trailer } from './key-lines.ts'
+import { RecordSplitter, type SplitRecord } from './record-splitter.ts'
 
 export interface NumberedKey extends KeyRecord {
   readonly line: number
@@ -11,22 +12,18 @@ export interface NumberedKey extends KeyRecord {
 
 type Chunks = AsyncIterable<Uint8Array>
 
-/** The largest value that any node accepts, with each byte escaped as \u0001, and room to spare. */
-export const LINE_BYTES_MAX = 32 * 1024 * 1024
-const NEWLINE = 10
 const EDIT_HINT = 'To import an export that you have edited, remove its first and last line'
 
-/** Throws CommandError `bad-file`, with the number of the line. A cut or a change shows only after the keys before it. */
+/** Throws CommandError `bad-file`, with the number of the line. A cut or a change is noticed only after the keys before it were yielded. */
 export async function* keysIn(chunks: Chunks, name: string): AsyncGenerator<NumberedKey> {
-  /** The line that is being read. */
-  let line = 1
+  const splitter = new RecordSplitter()
   /** The export whose trailer has not come yet. */
   let open: { readonly line: number; readonly tally: Tally } | null = null
   let isEmpty = true
   try {
-    for await (const bytes of linesOf(asUtf8(chunks))) {
-      if (!isUtf8(bytes)) throw new MalformedError('it is not UTF-8')
-      // `trim` also drops a BOM.
+    for await (const { line, bytes } of recordsOf(asUtf8(chunks), splitter)) {
+      if (!isUtf8(bytes))
+        throw new MalformedError('the text must be UTF-8 or UTF-16, but has other bytes')
       const text = bytes.toString().trim()
       const parsed = text === '' ? null : parseKeyLine(text)
       isEmpty &&= parsed === null
@@ -44,13 +41,13 @@ export async function* keysIn(chunks: Chunks, name: string): AsyncGenerator<Numb
         if (change !== null) throw refusal(name, line, change, EDIT_HINT)
         open = null
       }
-      line++
     }
   } catch (error) {
-    throw error instanceof MalformedError ? refusal(name, line, error.message) : error
+    throw error instanceof MalformedError ? refusal(name, splitter.line, error.message) : error
   }
   if (isEmpty) throw refusal(name, 1, 'the input is empty')
-  if (open !== null) throw refusal(name, line - 1, 'the export is cut off here, before its trailer')
+  if (open !== null)
+    throw refusal(name, splitter.line, 'the export is cut off here, before its trailer')
 }
 
 function changeOf(found: Trailer, stated: Trailer, headerLine: number): string | null {
@@ -70,24 +67,9 @@ function refusal(
   return new CommandError('bad-file', `${name}, line ${line}: ${why}`, hint)
 }
 
-/** Without their newlines. The last one needs none. */
-async function* linesOf(chunks: Chunks): AsyncGenerator<Buffer> {
-  let parts: Uint8Array[] = []
-  let sizeBytes = 0
-  for await (const chunk of chunks) {
-    let start = 0
-    for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
-      yield Buffer.concat([...parts, chunk.subarray(start, end)])
-      parts = []
-      sizeBytes = 0
-      start = end + 1
-    }
-    parts.push(chunk.subarray(start))
-    sizeBytes += chunk.length - start
-    if (sizeBytes > LINE_BYTES_MAX)
-      throw new MalformedError(`it has more than ${LINE_BYTES_MAX} bytes`)
-  }
-  if (sizeBytes > 0) yield Buffer.concat(parts)
+async function* recordsOf(chunks: Chunks, splitter: RecordSplitter): AsyncGenerator<SplitRecord> {
+  for await (const chunk of chunks) yield* splitter.push(chunk)
+  yield* splitter.end()
 }
 
 /** Windows PowerShell saves the output of a command as UTF-16. */

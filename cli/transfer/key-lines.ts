@@ -12,9 +12,9 @@ import { toBytes } from '../../protocol/kv/transaction.ts'
 export interface KeyRecord {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** Empty: none. */
+  /** Empty when the value has no media type. */
   readonly mediaType: string
-  /** 0: none. */
+  /** 0 when the key does not expire. */
   readonly ttlMs: number
 }
 
@@ -31,7 +31,7 @@ export type KeyLine =
 const FORMAT = 'raft-p2p-keys'
 const VERSION = 1
 
-/** Without its newline. */
+/** Returns the line without its line end. */
 export function encodeKeyLine(line: KeyLine): string {
   if (line.kind === 'header') return JSON.stringify({ format: FORMAT, version: VERSION })
   if (line.kind === 'trailer') return JSON.stringify({ count: line.count, sha256: line.sha256 })
@@ -56,11 +56,14 @@ export function parseKeyLine(text: string): KeyLine {
     }
     const [key, value] = [toBytes(fields.bytes('key')), toBytes(fields.bytes('value'))]
     const [mediaType, ttlMs] = [fields.text('mediaType', ''), fields.number('ttlMs', 0)]
-    // `get --json` and `list --json` print it. An imported key gets a new one.
+    // `get --json` and `list --json` print a revision. It is ignored, because an imported key gets a new one.
     fields.number('revision', 0)
-    if (key.length === 0) throw new MalformedError('a key has at least one byte')
+    if (key.length === 0)
+      throw new MalformedError('"key" must have at least one byte, but is empty')
     if (!isMediaType(mediaType))
-      throw new MalformedError('mediaType is at most 255 characters of ASCII')
+      throw new MalformedError(
+        '"mediaType" must be printable ASCII of at most 255 characters, but is not',
+      )
     const mistake = fields.has('ttlMs') ? ttlMistake(ttlMs, undefined) : null
     if (mistake !== null) throw new MalformedError(mistake)
     return { kind: 'key', key, value, mediaType, ttlMs }
@@ -75,11 +78,13 @@ function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {
-    throw new MalformedError('it is not one whole JSON value')
+    throw new MalformedError(
+      'a JSON object such as {"key":"a","value":"1"} is required, but this is not valid JSON',
+    )
   }
 }
 
-/** Makes the trailer. It hashes content, not text, so another spelling of the same JSON keeps it valid. */
+/** Computes the trailer. It hashes content, not text, so another spelling of the same JSON keeps it valid. */
 export class Tally {
   readonly #hash = createHash('sha256')
   #count = 0
@@ -92,7 +97,7 @@ export class Tally {
     this.#count++
   }
 
-  /** Once. */
+  /** May be called only once. */
   finish(): Trailer {
     return { count: this.#count, sha256: this.#hash.digest('hex') }
   }

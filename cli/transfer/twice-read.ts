@@ -14,10 +14,10 @@ const CHUNK_BYTES = 256 * 1024
 
 export interface TwiceRead {
   readonly name: string
-  /** Null for a stream. */
+  /** Null when the input is a stream, whose size is unknown. */
   readonly sizeBytes: number | null
   first(advance: Advance): AsyncIterable<Uint8Array>
-  /** After `first` has ended. */
+  /** May be called only after `first` has ended. */
   again(): AsyncIterable<Uint8Array>
 }
 
@@ -70,7 +70,7 @@ async function* chunksOf(fd: number, name: string, advance?: Advance): AsyncGene
     at += count
     advance?.(count)
     yield chunk.subarray(0, count)
-    // The connection and the signals need their turn.
+    // Yields to the event loop, so that the connection and signals are served.
     await nextTurn()
   }
 }

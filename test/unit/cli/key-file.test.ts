@@ -60,6 +60,28 @@ files('it survives the tools of Windows', async () => {
   }
 })
 
+files(
+  'an array, comments, objects over several lines and CR line ends give the same keys',
+  async () => {
+    const lines = EXPORT.trimEnd().split('\n')
+    const objects = lines.map((line) => JSON.parse(line))
+    const texts = [
+      JSON.stringify(objects),
+      JSON.stringify(objects.slice(1, -1), null, 2),
+      objects.map((one) => JSON.stringify(one, null, '\t')).join('\n'),
+      `# keys {"\n${lines.join('\n  // a comment ]\n')}\n#`,
+      `[\r// first\r${lines.join(', # next\r')}\r]`,
+      lines.join('\r'),
+    ]
+    for (const text of texts) {
+      for (const size of [1, 7, 1000]) assert.equal(await read(text, size), RECORDS, text)
+    }
+    const [tricky] = await read(JSON.stringify([{ key: '#}', value: '\\"]//{\\' }]))
+    assert.is(`${Buffer.from((tricky as KeyRecord).value)}`, '\\"]//{\\')
+    assert.match(String(await read('#\r\n\r\r\n{}', 1)), 'line 4: ')
+  },
+)
+
 files('a cut at any byte is refused with its line', async () => {
   const bytes = Buffer.from(EXPORT.trimEnd())
   for (let end = 0; end < bytes.length; end++) {
@@ -72,7 +94,10 @@ files('no flipped bit goes unnoticed', async () => {
   const bytes = Buffer.from(EXPORT.trimEnd())
   for (let at = 0; at < bytes.length; at++) {
     const flipped = bytes.map((byte, index) => (index === at ? byte ^ (1 << (at % 8)) : byte))
-    assert.type(await read(flipped, 1000), 'string', `byte ${at}`)
+    const result = await read(flipped, 1000)
+    // A line end may become other white space.
+    if (bytes[at] !== 10 || typeof result === 'string') assert.type(result, 'string', `byte ${at}`)
+    else assert.equal(result, RECORDS)
   }
 })
 
@@ -87,14 +112,20 @@ files('a bad line is named with its cause', async () => {
     '{"key":"a","value":"","lease":7}': '"lease" is unknown',
     '{"key":"a","value":"","ttlMs":0}': 'ttlMs is a whole number',
     '{"key":"a","value":"","mediaType":"é"}': 'mediaType',
-    '[{"key":"a","value":""}]': 'is a JSON object',
+    '[\n"a"\n]': 'line 2: ',
+    '[{"key":"a","value":""},\n{"key":"b","value":""}': 'line 2: the array of line 1 must end',
+    '# only a comment\n': 'the input is empty',
+    '{"key":"a","value":""} x': 'line 1: a JSON object',
     '{"format":"raft-p2p-keys","version":2}': 'version 2',
     [`${header}\n${first}\n${trailer}`]: 'line 3: the trailer counts 2 keys, but there are 1',
     [`${first}\n${trailer}`]: 'line 2: a trailer has no header',
     [`${header}\n${EXPORT}`]: 'line 2: the export of line 1 has no trailer',
   }
   for (const [text, cause] of Object.entries(cases)) assert.match(String(await read(text)), cause)
-  assert.match(String(await read(Buffer.alloc(33 << 20, 'x'), 1 << 20)), 'line 1: it has more than')
+  assert.match(
+    String(await read(Buffer.alloc(33 << 20, 'x'), 1 << 20)),
+    'line 1: a line or object may have',
+  )
 })
 
 files('the progress line fits the terminal', () => {

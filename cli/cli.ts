@@ -16,10 +16,10 @@ import { collectValues, invocationOf } from './command-line.ts'
 import { unknownCommand } from './help/unknown.ts'
 import { unwritable } from './output/unwritable.ts'
 import { closeOutput, isHarmless, standardInput, standardOutput } from './stdio.ts'
-import { COMMANDS, type CommandSpec, GROUPS, helpBelow } from './table.ts'
+import { COMMANDS, type CommandSpec, GROUPS, HELP_SECTIONS, helpBelow } from './table.ts'
 
-// So that hung fsyncs do not hold up name lookups. The first asynchronous file operation starts the pool and fixes its size. The
-// executable is CommonJS, whose loader does none; the loader of ES modules does.
+// A larger thread pool keeps hung fsyncs from holding up name lookups. The first asynchronous file operation fixes its size. The
+// executable is CommonJS, because the loader of ES modules would do such an operation before this line runs.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
 const io: Io = {
@@ -35,7 +35,10 @@ const io: Io = {
 /** Setting up the flags of all commands takes time, and a line that names one needs only that one. */
 function commandsFor([first]: readonly string[]): readonly CommandSpec[] {
   const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === first)
-  return named.length > 0 ? named : COMMANDS
+  if (named.length > 0) return named
+  const order = Object.values(HELP_SECTIONS).flat()
+  const rank = ({ usage }: CommandSpec): number => order.indexOf(usage.split(' ')[0] ?? '')
+  return COMMANDS.toSorted((a, b) => rank(a) - rank(b))
 }
 
 function buildProgram(
@@ -47,7 +50,6 @@ function buildProgram(
     .description(
       'Jobs that run once, locks, elections and a strongly consistent store, on a few machines that share one secret',
     )
-    .helpCommand(true)
     .configureHelp({ subcommandTerm: termOf })
     .version(VERSION)
     .exitOverride()
@@ -69,6 +71,13 @@ function buildProgram(
     command.addHelpText('after', helpBelow(spec))
     command.action(async () => done(await perform(spec, command)))
   }
+  for (const command of program.commands) {
+    const section = Object.entries(HELP_SECTIONS).find(([, names]) =>
+      names.includes(command.name()),
+    )
+    if (section !== undefined) command.helpGroup(section[0])
+  }
+  program.commandsGroup('More:').helpCommand(true)
   for (const [group, parent] of groups) {
     const names = parent.commands.map((command) => command.name())
     parent.on('command:*', ([word = '']: readonly string[]) => {
@@ -78,7 +87,7 @@ function buildProgram(
   return program
 }
 
-/** `put <key> <value...>`: every command has options, so the list of commands does not say so. */
+/** Formats a command for the list in `--help`, such as `put <key> <value...>`. It leaves out `[options]`, which every command has. */
 function termOf(command: Command): string {
   const names = [command.name(), ...command.aliases()].join('|')
   return `${names} ${command.usage().replace(/^\[options\] ?|\[command\]$/g, '')}`.trim()
@@ -129,7 +138,7 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** The message goes to stderr even under --json. */
+/** Ends the process when stdout cannot be written. The message goes to stderr even under --json. */
 function outputFailed(error: Error): never {
   if (isHarmless(error)) process.exit()
   process.exit(reportFailure(unwritable('stdout', error), { io, json: false, debug: false }))

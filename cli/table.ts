@@ -1,4 +1,4 @@
-/** All commands of `raft-p2p`, in the order of `--help`. Each is declared in the `commands.ts` of its subject. */
+/** All commands of `raft-p2p`. Each is declared in the `commands.ts` of its subject. */
 import { BENCH, CLUSTER_COMMANDS } from './cluster/commands.ts'
 import { CONTEXT } from './connect/commands.ts'
 import { GROUPS, RECOVERY_COMMANDS, WAL_DUMP } from './data/commands.ts'
@@ -32,12 +32,28 @@ export const COMMANDS: readonly CommandSpec[] = [
   ...HELP_COMMANDS,
 ]
 
+/** The headings of `--help` in their order, each with the first words of its commands. */
+export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
+  'First steps:': ['demo', 'topic', 'join', 'status', 'repl', 'cheat'],
+  'Keys:': [
+    ...['put', 'get', 'del', 'list', 'watch', 'append', 'increment', 'cas', 'txn'],
+    ...['ttl', 'lease', 'export', 'import'],
+  ],
+  'Locks and elections:': ['lock', 'elect'],
+  'Functions and state machines:': ['deploy', 'dev', 'functions', 'serve', 'call', 'ask'],
+  'Members and access:': ['members', 'leader', 'config', 'invite', 'token', 'key', 'context'],
+  'Monitoring:': ['top', 'doctor', 'dashboard', 'ready', 'bench'],
+  "This machine's node:": ['stop', 'leave', 'rejoin'],
+  'Backup and recovery:': ['snapshot', 'recover', 'founding', 'wal'],
+  'More:': ['simulate', 'completion', 'help'],
+}
+
 const UNITS: Readonly<Record<string, string>> = {
   D: 'D is a duration such as 250ms, 2s, 10m or 1h; a bare number is milliseconds.',
   BYTES: 'BYTES is a size such as 1048576, 512KiB, 64MiB or 1GiB.',
 }
 
-/** What `--help` of a command says below its flags. */
+/** Returns the text that `--help` of a command prints below its flags. */
 export function helpBelow({ forms = {}, flags, notes: more = [] }: CommandSpec): string {
   const names = Object.keys(forms)
   const width = Math.max(0, ...names.map((form) => form.length))

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { COMMANDS } from '../../../cli/table.ts'
+import { COMMANDS, HELP_SECTIONS } from '../../../cli/table.ts'
 import { JOIN_FLAGS } from '../../../options/config.ts'
 import { VERSION } from '../../../options/version.ts'
 import {
@@ -46,6 +46,7 @@ cli('--help names every command of the table and no other', async () => {
   )
   const first = COMMANDS.map(({ usage }) => usage.split(' ')[0])
   assert.ok(first.length > 20)
+  assert.equal(names, Object.values(HELP_SECTIONS).flat(), 'each stands in its section')
   assert.equal(names.sort(), [...new Set([...first, 'help'])].sort())
   assert.is((await raft([])).code, 2, 'without arguments it is a usage error')
 })

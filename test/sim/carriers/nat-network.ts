@@ -35,7 +35,7 @@ export interface Host {
 export interface Addressing {
   urlOf(index: number): string
   /** -1: no host. */
-  hostAt(url: string): number
+  hostAt(url: string, from: number): number
   discover(process: SimProcess, transport: PeerTransport): void
 }
 
@@ -152,7 +152,7 @@ export class NatNetwork {
         secure: (bytes) => new PlainChannel(bytes, nodeKey, this.#nonce++),
         connect: ({ url }, connected) => {
           const isThere = (at: number): boolean => {
-            if (this.#addressing !== undefined) return this.#addressing.hostAt(url) === at
+            if (this.#addressing !== undefined) return this.#addressing.hostAt(url, index) === at
             return url === PRIVATE_URL ? at === index : url === urlOf(at) && this.#host(at).isOpen
           }
           return this.#dial(process, 'direct', (to) => isThere(to.index), connected)

@@ -48,11 +48,12 @@ export class Names implements Addressing {
     return `ws://${this.#addresses[index]}:7700`
   }
 
-  /** A dial of a name takes its first address. */
-  hostAt(url: string): number {
+  /** A dial of a name takes its first address, and the system sorts the host's own first (RFC 6724). */
+  hostAt(url: string, from: number): number {
     const { hostname } = new URL(url)
-    const [address] = hostname.endsWith('.test') ? this.#resolve(hostname) : [hostname]
-    return this.#addresses.indexOf(address ?? '')
+    const addresses = hostname.endsWith('.test') ? this.#resolve(hostname) : [hostname]
+    const hosts = addresses.map((address) => this.#addresses.indexOf(address))
+    return hosts.includes(from) ? from : (hosts[0] ?? -1)
   }
 
   discover(process: SimProcess, transport: PeerTransport): void {

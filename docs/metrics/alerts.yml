@@ -56,7 +56,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has seen more than 4 leaders in 15 minutes.'
-          description: 'Look for a slow disk or a busy processor. On a slow network raise `election`.'
+          description: 'Look for a slow disk or a busy CPU. On a slow network raise `election`.'
 
       - alert: RaftP2pWritesFail
         expr: rate(raft_p2p_server_proposals_failed_total[5m]) > 0.01 * rate(raft_p2p_server_writes_total[5m])
@@ -88,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The event loop of {{ $labels.instance }} stalls for more than 250 ms.'
-          description: 'Give the node a processor of its own, and no swap.'
+          description: 'Give the node a CPU core of its own, and no swap.'
 
       - alert: RaftP2pStateNearlyFull
         expr: raft_p2p_state_size_bytes / raft_p2p_state_quota_bytes > 0.8

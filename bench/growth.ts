@@ -3,7 +3,7 @@
  * to docs/benchmarks/. `npm run bench:growth -- [names]`; all of them take about a quarter of an hour.
  */
 import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from '../test/process/harness.ts'
 import { type Case, readCase, SETS } from './cases.ts'
@@ -80,6 +80,7 @@ function draw(name: string, axis: Axis): void {
       return { label: `${label({ nodes, at, ...readCase(text) })}:`, contender, perSecond }
     })
   })
+  mkdirSync(join(ROOT, 'docs/benchmarks'), { recursive: true })
   writeFileSync(join(ROOT, `docs/benchmarks/${name}.svg`), barChart([{ title, bars }], caption))
 }
 

@@ -1,8 +1,8 @@
-/** Finds N nodes that could found together. Pure. */
+/** Finds N fully connected nodes that could form a cluster together. Pure. */
 
 export interface Candidate {
   readonly nodeKey: string
-  /** The keys it says it has a link to. */
+  /** The keys of the nodes that this candidate reports a link to. */
   readonly linkedTo: ReadonlySet<string>
 }
 
@@ -14,8 +14,8 @@ function linked(a: Candidate, b: Candidate): boolean {
 }
 
 /**
- * Returns the first set of `size` candidates, in the order of keys, that are all linked with each other both ways; null: none.
- * `candidates` ascend by key. Takes candidates in that order, and undoes the last choice at a dead end.
+ * Returns the first set of `size` candidates, in the order of keys, that are all linked with each other both ways, or null. `candidates` must
+ * be sorted by key. The search backtracks, and gives up after STEPS_MAX steps.
  */
 export function firstClique(
   candidates: readonly Candidate[],

@@ -1,7 +1,7 @@
 /**
  * How blank nodes agree on the first configuration of a cluster, and how a bound node tells them about its cluster
  * (docs/internals/founding.md). Pure: links, messages and time arrive as calls; saves, messages and the outcome leave by drain(). rules.ts
- * makes the decisions. This class tells them which nodes are linked, what they said, and what time allows (F9, F10).
+ * makes the decisions. This class tells them which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
  *
  * It must never send a record that is not durable, and never forget one.
  */
@@ -40,18 +40,18 @@ const RESEND_MS = 500
 const STABLE_MS = 2_000
 /** F9: a discovery source or a dial that hangs delays the offer by at most this long. */
 const SWEEP_MS_MAX = 10_000
-/** F10. */
+/** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX. */
 const BACK_OFF_MS = 2_000
 const BACK_OFF_MS_MAX = 30_000
 /** After this time a notice names the founders whose pledges are missing. */
 const PLEDGE_PATIENCE_MS = 10_000
-/** A longer tick counts as this much: a stalled process did not watch the network. */
+/** Caps the time that one tick counts for, because a stalled process did not observe the network. */
 const TICK_MS_MAX = 500
 const REVIEW_MS = 250
 
 export interface FoundingOptions extends ModeOptions {
   readonly bootId: string
-  /** As recovered from disk, else blankRecord. */
+  /** The record recovered from disk, or blankRecord if there is none. */
   readonly record: FoundingRecord
   readonly settings: Settings
   /** The highest feature level that this build supports (docs/operating/upgrades.md); default 1. */
@@ -60,7 +60,7 @@ export interface FoundingOptions extends ModeOptions {
   readonly random: (boundExclusive: number) => number
   /** 32 hex digits, unpredictable. */
   readonly randomId: () => string
-  /** Tests plant bugs here. */
+  /** Replaces the rules, so that tests can run mutants of them. */
   readonly rules?: typeof decide
 }
 
@@ -84,7 +84,7 @@ export interface FoundingStatus {
   readonly have: number
   readonly need: number
   readonly missing: readonly string[]
-  /** Pairs of names; absent when no missing link holds the founding up. */
+  /** The names of node pairs that cannot connect. Absent unless a missing link blocks the founding. */
   readonly unlinked?: readonly (readonly string[])[]
 }
 
@@ -115,7 +115,7 @@ export class Founding {
   #backOffExponent = 0
   #known = ''
   #freePeers = ''
-  /** The set that this node may offer when time allows; null when another node has the lowest key of it. */
+  /** The founders that this node may propose once the timers allow it. Null when there is no such set, or another node has its lowest key. */
   #candidates: readonly Founder[] | null = null
   /** The rules have new input since they were last asked. */
   #changed = true
@@ -217,7 +217,7 @@ export class Founding {
     if (bound !== null && message.records[0]?.record.bound === null) this.#sendTo.add(from)
   }
 
-  /** F9: every discovery source has finished its first search. `pendingDials`: found addresses that were not tried to the end. */
+  /** F9: every discovery source has finished its first search. `pendingDials` counts the discovered addresses that are still being dialled. */
   discoverySwept(pendingDials: number): void {
     this.#swept = pendingDials === 0
     if (this.#swept) this.#sweepMs = 0
@@ -250,7 +250,7 @@ export class Founding {
     this.#announce(before, saved)
   }
 
-  /** drain() would return nothing, as in nearly every turn of a bound node. */
+  /** Whether drain() would return nothing, as in nearly every event-loop turn of a bound node. */
   get isIdle(): boolean {
     const nothing = this.#outcome === null && this.#notices.length === 0
     return nothing && !this.#changed && this.#sendTo.size === 0
@@ -340,7 +340,7 @@ export class Founding {
     return level
   }
 
-  /** F9 and F10. */
+  /** Whether there is a set of founders to propose, and both the waiting period (F9) and the back-off (F10) are over. */
   #mayPropose(): boolean {
     return (
       this.#candidates !== null &&

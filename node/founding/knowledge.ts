@@ -24,7 +24,7 @@ export interface PeerHello {
   readonly clusterId: string | null
   readonly name: string
   readonly urls: readonly string[]
-  /** Absent: 1. */
+  /** The highest feature level that the peer supports. Defaults to 1. */
   readonly featureLevel?: number
 }
 
@@ -43,7 +43,7 @@ export interface ModeOptions {
   readonly inviteClusterId: string | null
 }
 
-/** The options of founding that this node was started with. `founders` ascend. */
+/** The options of founding that this node was started with. `founders` is sorted. */
 export interface Mode extends ModeOptions {
   readonly foundersHash: string | null
   /** N: the number of `founders`, else `expect`. */
@@ -57,7 +57,7 @@ function byKey(a: { readonly nodeKey: string }, b: { readonly nodeKey: string })
 export class Knowledge {
   readonly #mode: Mode
   readonly #peers = new Map<string, Peer>()
-  /** By disk. Invariant: each record was durable on its disk. A copy of this node's own record may be among them (F8). */
+  /** The newest record of each disk. Invariant: each record was durable on its disk. A copy of this node's own record may be among them (F8). */
   readonly #records = new Map<string, KnownRecord>()
   readonly #claims = new Map<string, Claim>()
   readonly #seen = new Map<string, { atMs: number; url: string | null }>()
@@ -156,7 +156,7 @@ export class Knowledge {
       .slice(0, max)
   }
 
-  /** Every key heard of, linked or not (F9). */
+  /** Every node key that this node has heard of, linked or not (F9). */
   knownKeys(): readonly string[] {
     const keys = new Set(this.records.map((known) => known.nodeKey))
     for (const peer of this.#peers.values()) {
@@ -166,7 +166,7 @@ export class Knowledge {
     return [...keys].sort()
   }
 
-  /** Linked peers that are not bound and were started to found the same way, ascending by key. */
+  /** The linked peers that are not bound and have the same founding options as this node, sorted by key. */
   agreeing(): readonly Peer[] {
     const { expect, founders, foundersHash, mayFound } = this.#mode
     if (!mayFound) return []
@@ -189,7 +189,7 @@ export class Knowledge {
     return [...candidates, me].sort(byKey)
   }
 
-  /** The first N nodes in the order of keys that could found together, this node being free; null: none. */
+  /** Returns the first N nodes, in key order, that could form a cluster together, or null. Assumes that this node holds no pledge. */
   possibleFounders(agreeing: readonly Peer[]): readonly Founder[] | null {
     const { self, mayFound, founders, size } = this.#mode
     if (!mayFound || founders?.includes(self.nodeKey) === false) return null

@@ -50,7 +50,7 @@ function seenText(knowledge: Knowledge, nodeKey: string, nowMs: number): string 
   return `last seen ${Math.round((nowMs - seen.atMs) / 1000)} s ago${where}`
 }
 
-/** This node and the linked peers it could found with. */
+/** This node and the linked peers that it could form a cluster with. */
 export function presentFounders(mode: Mode, knowledge: Knowledge): readonly NamedNode[] {
   const me = { nodeKey: mode.self.nodeKey, name: mode.self.name }
   return [me, ...knowledge.agreeing()].sort((a, b) => (a.nodeKey < b.nodeKey ? -1 : 1))
@@ -87,7 +87,7 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
   return conditions
 }
 
-/** The pairs whose missing link keeps enough present nodes from founding. */
+/** Returns the pairs of nodes without a link, if enough nodes are present and only missing links prevent the founding. */
 export function unlinkedFounders({
   mode,
   knowledge,
@@ -102,7 +102,7 @@ export function unlinkedFounders({
   )
 }
 
-/** Nodes of one topic that were started with different options. */
+/** Reports nodes on the same topic that were started with different options. */
 function disagreements({ mode, knowledge, settings }: BlankFacts): readonly Condition[] {
   const conditions: Condition[] = []
   const others = knowledge.peers.flatMap(({ message }) =>

@@ -60,7 +60,7 @@ export type Bound = Checked<typeof isBound>
 
 const isRecord = objectOf({
   seq: integer(0),
-  /** Offers up to this round are refused for good, except the pledged one. Never falls. */
+  /** Offers up to this round are refused permanently, except the pledged one. The floor never decreases. */
   floor: integer(0, ROUND_MAX),
   /** The one offer that this node holds. It stays after the founding, so that other nodes can read which disks founded. */
   pledge: orNull(isOffer),
@@ -80,7 +80,7 @@ export interface KnownRecord extends PeerIdentity {
 const isMessage = objectOf({
   mayFound: flag,
   expect: integer(1, MEMBERS_MAX),
-  /** hashFounders of `--founders`, or null without. */
+  /** The hashFounders() of `--founders`, or null when that option is not set. */
   foundersHash: orNull(hex(16)),
   settings: settingsOf({ charsMax: SETTING_CHARS_MAX }),
   /** Node keys of the peers the sender has a link to. */
@@ -213,7 +213,7 @@ function readFounders(offer: Offer): readonly Member[] | null {
   return exact ? members : null
 }
 
-/** FNV-1a in two lanes. It only groups peers; the rules compare the sets themselves. */
+/** Computes a 64-bit hash from two 32-bit FNV-1a-style hashes. It only groups peers; the rules compare the sets themselves. */
 export function hashFounders(founders: readonly string[]): string {
   const text = [...founders].sort().join(',')
   let low = 0x811c9dc5
@@ -227,8 +227,8 @@ export function hashFounders(founders: readonly string[]): string {
 }
 
 /**
- * Both messages hold the same record objects, so that the encoded or parsed form of one serves the other. May return false for
- * equal messages.
+ * Returns true when the messages are equal and share their record objects, so that the encoded or parsed form of one can be reused for the
+ * other. May return false for equal messages.
  */
 export function isSameMessage(a: FoundingMessage, b: FoundingMessage): boolean {
   return (
@@ -251,7 +251,7 @@ function sameItems<T>(a: readonly T[], b: readonly T[], same: (a: T, b: T) => bo
 
 const isIdentity = objectOf<PeerIdentity>({ nodeKey: hex(64), storageId: hex(32) })
 
-/** Null when `json` is not a founding message within the limits. */
+/** Returns null when `json` is not a founding message within the limits. */
 export function parseFoundingMessage(json: unknown): FoundingMessage | null {
   if (!isMessage(json)) return null
   const names = Object.keys(json.settings)
@@ -270,7 +270,7 @@ export function parseFoundingMessage(json: unknown): FoundingMessage | null {
   return { ...isMessage.pick(json), self: isFutureMember.pick(json.self), records: known }
 }
 
-/** Reads the record of a peer, or the one from disk. Null when it is malformed. */
+/** Reads the record of a peer, or the one from disk. Returns null when it is malformed. */
 export function parseFoundingRecord(json: unknown): FoundingRecord | null {
   if (!isRecord(json)) return null
   const { seq, floor } = json

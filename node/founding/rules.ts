@@ -31,13 +31,13 @@ export interface Proposal {
   readonly clusterId: string
   readonly founders: readonly Founder[]
   readonly settings: Settings
-  /** The feature level that all founders support; absent: 1. */
+  /** The feature level that all founders support. Defaults to 1. */
   readonly featureLevel?: number
 }
 
 export interface View {
   readonly self: PeerIdentity
-  /** N, ignored with `founders`. */
+  /** The number of founders (`--expect`). Ignored when `founders` is set. */
   readonly expect: number
   /** `--founders`, ascending, or null. */
   readonly founders: readonly string[] | null
@@ -49,7 +49,7 @@ export interface View {
   /** The disks that this node is linked to. */
   readonly reachable: readonly PeerIdentity[]
   readonly claims: readonly Claim[]
-  /** The set that this node may offer now, as far as time (F9, F10) and links go; null: none. */
+  /** The offer that the timers (F9, F10) and links allow this node to make, or null. */
   readonly proposal: Proposal | null
 }
 
@@ -105,7 +105,7 @@ function isFounder(offer: Offer, disk: PeerIdentity): boolean {
   return foundersOf(offer).some((founder) => sameDisk(founder, disk))
 }
 
-/** The record shows that its disk pledged or founded X. This stays true until X is dead. */
+/** Whether the record shows that its disk pledged or founded the offer. This stays true until the offer is dead. */
 function holds(record: FoundingRecord, offer: Offer): boolean {
   return record.bound?.clusterId === offer.clusterId || sameOffer(record.pledge, offer)
 }
@@ -118,13 +118,13 @@ export function hasPledged(
   return evidence.some((known) => sameDisk(known, disk) && holds(known.record, offer))
 }
 
-/** The record shows that its disk does not hold X and never will again. Once true, it stays true. */
+/** Whether the record shows that its disk does not hold the offer and never will again. Once true, it stays true. */
 function refuses(record: FoundingRecord, offer: Offer): boolean {
   if (record.bound !== null) return record.bound.clusterId !== offer.clusterId
   return record.floor >= offer.round && !sameOffer(record.pledge, offer)
 }
 
-/** X can never be founded. Once true, it stays true. */
+/** Whether the offered cluster can never be founded. Once true, it stays true. */
 export function isDead(offer: Offer, evidence: readonly KnownRecord[]): boolean {
   const founders = foundersOf(offer)
   return evidence.some((known) => {
@@ -148,7 +148,7 @@ function mayFoundNow(offer: Offer, evidence: readonly KnownRecord[], view: View)
   )
 }
 
-/** F5. Only another disk's record can lead here: this node's own record holds X, and so does not refuse it. */
+/** F5: drops a dead pledge. Only another disk's record can cause this, because this node's own record holds the offer and so does not refuse it. */
 function drop(own: FoundingRecord): Decision {
   mark('founding: a dead pledge is dropped (F5)')
   return { rule: 'F5', record: { ...own, seq: own.seq + 1, pledge: null } }
@@ -214,7 +214,7 @@ function join(own: FoundingRecord, view: View): Decision {
   return { rule: 'F7', record: { ...own, seq: own.seq + 1, bound: target.bound } }
 }
 
-/** The set has the size and the founders that this node was started with. */
+/** Whether the set has the size and the founders that this node was started with. */
 function matchesOptions(keys: readonly string[], view: View): boolean {
   if (view.founders === null) return keys.length === view.expect
   const { founders } = view
@@ -242,7 +242,7 @@ function openOffers(
   return open.sort((a, b) => a.round - b.round || (a.proposer < b.proposer ? -1 : 1))
 }
 
-/** F3. */
+/** F3: pledges the first open offer that this node may accept. */
 function pledge(own: FoundingRecord, evidence: readonly KnownRecord[], view: View): Decision {
   const chosen = openOffers(own, evidence, view).find((open) => mayPledge(open, view))
   if (chosen === undefined) return NONE

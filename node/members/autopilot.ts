@@ -1,8 +1,8 @@
 /**
- * The changes of members that a leader proposes by itself, in the order of RULES. It keeps the voters odd and at most `maxVoters`,
- * admits nodes that know the topic, and replaces a voter that is gone by a stand-by. Pure: it sees the committed configuration and
- * what the leader has observed, and returns at most one change. It must never propose a change that the old or the new voters have no
- * live majority for, nor demote because a member left.
+ * Decides the membership changes that a leader proposes by itself, in the order of RULES. It keeps the number of voters odd and at most
+ * `maxVoters`, admits nodes that know the topic, and replaces a failed voter with a learner. Pure: it sees the committed configuration and
+ * what the leader has observed, and returns at most one change. It must never propose a change that the old or the new voters have no live
+ * majority for, nor demote a voter because another member left.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -11,18 +11,18 @@ import { MEMBERS_MAX } from '../raft/configuration.ts'
 import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member, MemberId, Newcomer } from '../raft/types.ts'
 
-/** What the leader has observed of one member in this leadership, itself included. */
+/** What the leader has observed of one member during the current leadership. */
 export interface MemberSight {
   readonly memberId: MemberId
-  /** Entries of the leader's log that its disk does not hold. */
+  /** The number of entries in the leader's log that are not on the member's disk. */
   readonly lag: number
-  /** Heard without a break for this long; 0 if its state is in doubt, so that it gets no vote. */
+  /** How long the member has been responding continuously. 0 if its state may have diverged, so that it is not promoted. */
   readonly aliveMs: number
-  /** Since it was last heard. */
+  /** The time since the leader last heard from the member. */
   readonly silentMs: number
-  /** Some member that is alive has a link to it, or has not said whether it has one. */
+  /** Whether some live member has a link to this member, or has not reported whether it has one. */
   readonly reachable: boolean
-  /** Its key is in use with another storageId: the disk of this member is lost. */
+  /** Whether the member's key is in use with another storageId, which means that the member's disk is lost. */
   readonly storageLost: boolean
 }
 
@@ -36,11 +36,11 @@ export interface AutopilotSettings {
   readonly replaceAfterMs: number
   /** `approve`: applicants wait until an operator adds them. */
   readonly admit: 'auto' | 'approve'
-  /** Members silent for this long are not alive. An election timeout. */
+  /** A member that is silent for this long counts as not alive. It equals the election timeout. */
   readonly patienceMs: number
-  /** A stand-by is heard without a break for so long before it is trusted with a vote. */
+  /** A learner must respond continuously for this long before it may be promoted. */
   readonly stableMs: number
-  /** A stand-by that lacks more entries has not caught up. */
+  /** A learner that lags by more entries than this has not caught up. */
   readonly lagMax: number
 }
 
@@ -48,7 +48,7 @@ export interface AutopilotInput {
   /** The newest committed configuration. */
   readonly record: ConfigurationRecord
   readonly selfId: MemberId
-  /** A configuration entry is not committed yet, or nothing of this term is: no change can begin. */
+  /** True while no change can begin: a configuration entry is uncommitted, or no entry of this term is committed yet. */
   readonly busy: boolean
   readonly sights: readonly MemberSight[]
   readonly applicants: readonly Applicant[]
@@ -69,7 +69,7 @@ export const AUTOPILOT_ALARMS = [
   'not-admitted',
 ] as const
 
-/** What an operator should look at. One of a kind; the detail changes only when the situation does. */
+/** A problem that needs an operator. There is at most one alarm per kind, and its detail changes only when the situation does. */
 export interface AutopilotAlarm {
   readonly kind: (typeof AUTOPILOT_ALARMS)[number]
   readonly detail: string
@@ -80,7 +80,7 @@ export interface Advice {
   readonly alarms: readonly AutopilotAlarm[]
 }
 
-/** Learners added by one entry, so that its reason can name them. */
+/** The most learners that one entry adds, so that its reason can name them all. */
 const ADMITTED_AT_ONCE = 8
 
 export function decide(input: AutopilotInput): Advice {
@@ -115,12 +115,12 @@ class Situation {
     this.#sights = new Map(input.sights.map((sight) => [sight.memberId, sight]))
   }
 
-  /** A change may begin. */
+  /** Whether a change may begin. */
   get settled(): boolean {
     return !this.input.busy && this.input.record.configuration.votersOutgoing.length === 0
   }
 
-  /** The odd number of voters that is wanted when there are nodes enough. */
+  /** The target number of voters when there are enough nodes. It is always odd. */
   get votersWanted(): number {
     const { maxVoters } = this.input.settings
     return maxVoters % 2 === 1 ? maxVoters : Math.max(1, maxVoters - 1)
@@ -142,23 +142,23 @@ class Situation {
     return !this.isSelf(member) && this.#sights.get(member.memberId)?.storageLost === true
   }
 
-  /** Silent for `replaceAfterMs`. */
+  /** Whether the member has been silent for `replaceAfterMs`. */
   isOverdue(member: Member): boolean {
     if (this.isSelf(member)) return false
     const silentMs = this.#sights.get(member.memberId)?.silentMs ?? 0
     return silentMs >= this.input.settings.replaceAfterMs
   }
 
-  /** No live member reaches it. This leader alone may be badly connected (rule 36). */
+  /** Whether no live member reaches this member. Silence is not enough, because the leader itself may be badly connected (rule 36). */
   isUnreachable(member: Member): boolean {
     return this.#sights.get(member.memberId)?.reachable === false
   }
 
-  /** Learners fit to vote in place of `leaving`, or beside all voters when that is null; lowest id first. */
+  /** Returns the learners that may replace the voter `leaving`, or join all voters when that is null. The lowest id comes first. */
   standBys(leaving: Member | null): readonly Member[] {
     const staying = this.voters.filter((voter) => voter !== leaving)
     return this.learners.filter((learner) => {
-      // One machine must not have two votes, as the disk it lost and as the new one.
+      // One node must not have two votes, one for its lost disk and one for its new disk.
       if (staying.some((voter) => voter.nodeKey === learner.nodeKey)) return false
       const sight = this.#sights.get(learner.memberId)
       const { stableMs, lagMax } = this.input.settings
@@ -171,7 +171,7 @@ class Situation {
     })
   }
 
-  /** A majority of the old and of the new voters is alive: otherwise the joint configuration would be stuck. */
+  /** Whether a majority of both the old and the new voters is alive. Otherwise the joint configuration would be stuck. */
   carries(changes: readonly ConfChange[]): boolean {
     const before = this.voters.map((voter) => voter.memberId)
     const after = votersAfter(before, changes)
@@ -188,7 +188,7 @@ class Situation {
     return false
   }
 
-  /** Null: it may be admitted. */
+  /** Returns why the applicant must not be admitted, or null if it may be. */
   whyNot(applicant: Applicant): string | null {
     const { record } = this.input
     const { members } = record.configuration
@@ -208,7 +208,7 @@ class Situation {
       : `${key} has the key of member ${twin.memberId}, which is alive`
   }
 
-  /** Never two with one key: the leader cannot tell which is the right one. */
+  /** The applicants that may be admitted. Applicants that share a key are left out, because the leader cannot tell which is the right one. */
   get admissible(): readonly Applicant[] {
     const { applicants } = this.input
     return applicants.filter(
@@ -238,7 +238,7 @@ const RULES: readonly Rule[] = [
   removeLost,
 ]
 
-/** Replaces a voter that lost its disk: by the same node with its new disk, or by any stand-by. */
+/** Replaces a voter that lost its disk: by the same node with its new disk, or by any learner. */
 function swapLost(situation: Situation): Decision | null {
   for (const voter of situation.voters.filter((one) => situation.isLost(one))) {
     const able = situation.standBys(voter)
@@ -254,14 +254,14 @@ function swapLost(situation: Situation): Decision | null {
   return null
 }
 
-/** An even number bears no more losses than the odd one below it, and costs more. */
+/** Promotes one learner when the number of voters is even: an even number tolerates no more failures than the odd one below it, and costs more. */
 function makeOdd(situation: Situation): Decision | null {
   const count = situation.voters.length
   if (count % 2 === 1 || count + 1 > situation.votersWanted) return null
   return promote(situation, 1)
 }
 
-/** Demotes only above `maxVoters`: a member that leaves never brings the count there. */
+/** Demotes the voters in excess of `votersWanted`. A departing member only lowers the count, so it never causes a demotion. */
 function shrink(situation: Situation): Decision | null {
   const { voters, votersWanted } = situation
   const surplus = voters.length - votersWanted
@@ -281,7 +281,7 @@ function shrink(situation: Situation): Decision | null {
   }
 }
 
-/** A voter out of reach becomes a learner: if it comes back it is a stand-by. */
+/** Replaces an unreachable voter. The voter is demoted rather than removed, so that it is a learner if it comes back. */
 function swapOverdue(situation: Situation): Decision | null {
   const gone = situation.voters.filter(
     (voter) => situation.isOverdue(voter) && situation.isUnreachable(voter),
@@ -314,7 +314,7 @@ function admit(situation: Situation): Decision | null {
   }
 }
 
-/** From odd to odd in one joint change, so that there is never an even number in between. */
+/** Promotes two learners in one joint change, so that the number of voters is never even in between. */
 function growByTwo(situation: Situation): Decision | null {
   const count = situation.voters.length
   if (count % 2 === 0 || count + 2 > situation.votersWanted) return null
@@ -347,7 +347,7 @@ function promote(situation: Situation, count: number): Decision | null {
 
 // --- alarms -----------------------------------------------------------------------------------------------------
 
-/** A repair under way is no alarm. */
+/** Returns the active alarms. A problem that `changes` is about to fix raises none. */
 function alarmsIn(situation: Situation, changes: readonly ConfChange[]): AutopilotAlarm[] {
   const { voters, input } = situation
   const mended = changes.flatMap((change) => (change.type === 'replace' ? change.memberId : []))
@@ -403,7 +403,7 @@ function listed(texts: readonly string[]): string {
   return texts.length > ADMITTED_AT_ONCE ? `${shown} and others` : shown
 }
 
-// --- small questions ----------------------------------------------------------------------------------------------
+// --- helpers ------------------------------------------------------------------------------------------------------
 
 function votersAfter(before: readonly MemberId[], changes: readonly ConfChange[]): MemberId[] {
   const after = new Set(before)

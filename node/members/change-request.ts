@@ -22,7 +22,7 @@ import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import { settingsOf } from '../raft/configuration.ts'
 
-/** `transfer` changes no member: `id` names the next leader; without it that is the furthest voter. */
+/** The admin operations. `transfer` changes no member: `id` names the next leader, which defaults to the most up-to-date voter. */
 export const CHANGE_VERBS = [
   'add',
   'remove',
@@ -44,16 +44,16 @@ export const ACCESS_MS_MAX = 366 * 24 * 3_600_000
 
 const ID_CHARS_MAX = 128
 const REASON_CHARS_MAX = 200
-/** Far above any request or answer: 64 members, each in a sentence. */
+/** A generous bound: the largest answer has one sentence for each of 64 members. */
 const BYTES_MAX = 64 * 1024
 
-/** From now on. */
+/** A duration in ms, counted from the time of the change. */
 const period = integer(0, ACCESS_MS_MAX)
 const isRotation = objectOf({
   type: oneOf(['rotate']),
-  /** Random. */
+  /** The new secret, chosen at random. */
   secret: hex(64),
-  /** How long clients may still use the epoch before. */
+  /** How long clients may still use the previous epoch's secret. */
   graceMs: period,
   revoke: flag,
 })
@@ -69,15 +69,15 @@ const isRequest = objectOf({
   verb: oneOf(CHANGE_VERBS),
   /** A memberId, a name or a unique prefix of a nodeId; for `add` those of an applicant. A `transfer` may leave it out. */
   id: optional(text(ID_CHARS_MAX)),
-  /** `replace`: the learner that takes the place. */
+  /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
-  /** `access`: what becomes of the secret of the cluster. */
+  /** For `access`: a rotation of the cluster's secret, or an invitation. */
   access: optional((value): value is AccessChange => isRotation(value) || isInvitation(value)),
   /** `remove`: the same entry revokes the secret. A leader of feature level 1 would ignore it. */
   revoke: optional(objectOf({ graceMs: period })),
   dryRun: optional(flag),
-  /** Only when the configuration in force is the one of this index. */
+  /** Makes the change conditional: the current configuration must have this log index. */
   ifConfig: optional(integer(0)),
   reason: optional(text(REASON_CHARS_MAX)),
 })
@@ -87,12 +87,12 @@ export function encodeChangeRequest(request: ChangeRequest): Uint8Array {
   return encodeAsciiJson(request)
 }
 
-/** Null when the bytes are no request. */
+/** Returns null when the bytes are not a valid request. */
 export function decodeChangeRequest(bytes: Uint8Array): ChangeRequest | null {
   return bytes.length > BYTES_MAX ? null : parseChangeRequest(decodeAsciiJson(bytes))
 }
 
-/** Takes what a person or program has sent; numbers are fine as ids. Null when it is no request. */
+/** Validates a request from a user or a program, and returns null when it is invalid. Ids may be given as numbers. */
 export function parseChangeRequest(value: unknown): ChangeRequest | null {
   if (!isObject(value)) return null
   const request: unknown = { ...value, id: idOf(value.id), with: idOf(value.with) }
@@ -119,7 +119,7 @@ const isReport = objectOf<ChangeResult>({
   learners: isIds,
 })
 const isError = objectOf<Omit<ErrorBody, 'leaderUrl' | 'quorumLost'>>({
-  // A later version may have others.
+  // Accept any code, because a later version may have more.
   code: text(BYTES_MAX) as Shape<ErrorBody['code']>,
   message: text(BYTES_MAX),
   retriable: flag,

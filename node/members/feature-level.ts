@@ -11,16 +11,16 @@ import type { RaftMessage } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
-/** The highest one that this build supports. */
+/** The highest feature level that this build supports. */
 export const FEATURE_LEVEL = 2
-/** Of a configuration or a hello that names no level. */
+/** The level assumed for a configuration or a hello that names none. */
 export const FEATURE_LEVEL_FIRST = 1
 
 export function featureLevelOf(record: ConfigurationRecord | null): number {
   return record?.featureLevel ?? FEATURE_LEVEL_FIRST
 }
 
-/** Why this build cannot serve a cluster of this configuration; null: it can. */
+/** Returns why this build cannot serve a cluster with this configuration, or null if it can. */
 export function beyondThisBuild(
   record: ConfigurationRecord | null,
   own = FEATURE_LEVEL,
@@ -33,7 +33,7 @@ export function beyondThisBuild(
   )
 }
 
-/** The level to raise to, or null. `supported`: null for a member without a link, whose level is unknown. */
+/** Returns the level to raise to, or null. `supported` returns null for a member without a link, whose level is unknown. */
 export function nextFeatureLevel(
   record: ConfigurationRecord,
   supported: (member: Member) => number | null,
@@ -56,7 +56,7 @@ interface RaisingCore {
 /** No request waits for the outcome: a refused change is proposed again later. */
 const NO_TICKET = -1
 
-/** Call it now and then on every node. A member without a link cannot say what it supports, so that nothing is raised. */
+/** Proposes a higher level once every member supports it. Call it periodically on every node. A member without a link blocks the raise. */
 export function raiseFeatureLevel(
   { committed, raft }: RaisingCore,
   links: {
@@ -76,7 +76,7 @@ export function raiseFeatureLevel(
   raft.changeConfiguration(NO_TICKET, [{ type: 'featureLevel', level }], { ifIndex: null, reason })
 }
 
-/** What a peer must know to read a frame: a type of frame, or what a `raft` or a `forward` frame holds. */
+/** The name under which a frame is listed in LEVELS: its type, or the type of the content of a `raft` or `forward` frame. */
 type FrameName =
   | Exclude<PeerFrame['type'], 'raft' | 'forward'>
   | RaftMessage['type']
@@ -117,7 +117,7 @@ export function levelOfFrame(frame: PeerFrame): number {
   return LEVELS[frame.type === 'forward' ? frame.request : frame.type]
 }
 
-/** The frames that a peer of this level can read. It would take any other for garbage and drop the link. */
+/** The frames that a peer of this level can read. It would treat any other as malformed and drop the link. */
 export function framesFor(level: number, frames: readonly PeerFrame[]): readonly PeerFrame[] {
   if (level >= FEATURE_LEVEL) return frames
   return frames.filter((frame) => levelOfFrame(frame) <= level)

@@ -14,12 +14,12 @@ const NO_TICKET = -1
 /** The feature level from which a removal and its revocation are one entry. */
 export const REVOKING_LEVEL = 2
 
-/** 64 hex digits. `randomId` gives 32. */
+/** Returns a random secret of 64 hex digits. `randomId` must return 32. */
 export function newSecret(randomId: () => string): string {
   return randomId() + randomId()
 }
 
-/** Call it now and then on every node. The first leader of a cluster makes the secret; the topic alone still admits. */
+/** Makes the first leader of a cluster create the secret. The topic alone still grants access. Call it periodically on every node. */
 export function makeFirstSecret(
   raft: Pick<Raft, 'role' | 'termCommitted' | 'log' | 'changeConfiguration'>,
   randomId: () => string,
@@ -62,7 +62,7 @@ export function changedAccess(
     changedAtMs: nowMs,
     earlierUntilMs: graceMs === 0 ? 0 : nowMs + graceMs,
     revoked: revoke,
-    // A stranger may hold an invitation.
+    // A revocation cancels all invitations, because an untrusted party may hold one.
     invites: revoke ? [] : invites,
   }
 }
@@ -78,8 +78,8 @@ export function revokedAccess(access: AccessRecord, secret: string, nowMs: numbe
 }
 
 /**
- * The log time at which the next time entry is due; null: none is. One is due at once after a change: log time may be far behind, and
- * after a restart of all nodes the leader would count from there.
+ * The log time at which the next time entry is due, or null. One is due at once after a change: log time may be far behind, and after a
+ * restart of all nodes the leader would count from there.
  */
 export function nextDueMs(
   record: ConfigurationRecord | null,
@@ -94,16 +94,16 @@ export function nextDueMs(
   return next === Number.POSITIVE_INFINITY ? null : next
 }
 
-/** `secret` is null for epoch 0, in which the topic alone admits. */
+/** `secret` is null for epoch 0, in which the topic alone grants access. */
 export interface Epoch {
   readonly epoch: number
   readonly secret: string | null
 }
 
-/** What admits clients. */
+/** The secrets that clients may authenticate with. */
 export interface ClientAccess {
   readonly present: Epoch
-  /** Null when it does not count any more. */
+  /** The previous epoch during its grace period, otherwise null. */
   readonly earlier: Epoch | null
   readonly revoked: boolean
 }

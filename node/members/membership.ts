@@ -1,5 +1,5 @@
 /**
- * The leader's part in changes of the members: the applicants, the member that an operator's id means, and the requests that wait for
+ * Handles membership changes on the leader: it tracks applicants, resolves an operator's id to a member, and holds the requests that wait for
  * a change. Pure. The rules of a change are in raft/change.ts and raft/reconfiguration.ts.
  */
 
@@ -30,7 +30,7 @@ import {
 import { featureLevelOf } from './feature-level.ts'
 import { changedAccess, newSecret, REVOKING_LEVEL, revokedAccess } from './member-secret.ts'
 
-/** Linked, of this cluster, and in no configuration. */
+/** A linked node that belongs to this cluster but is in no configuration. */
 export interface Applicant extends Newcomer {
   readonly sinceTick: number
 }
@@ -40,11 +40,11 @@ export interface MemberChangesParts<Requester> {
   /** The configuration that is committed and applied. */
   readonly committed: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
   readonly answer: (requester: Requester, answer: ChangeAnswer) => void
-  /** Members whose state is in doubt. */
+  /** The members whose state may have diverged. */
   readonly unfit: () => ReadonlySet<PeerId>
-  /** As far as this node can tell, ms. */
+  /** This node's estimate of the log time, in ms. */
   readonly logTimeMs: () => number
-  /** This node is not the leader; the request may be retried. */
+  /** Called when this node is not the leader, so that the request can be retried. */
   readonly retryLater: (requester: Requester) => void
 }
 
@@ -62,7 +62,7 @@ const CODES: Record<Exclude<ChangeRefusal, 'not-leader'>, ErrorCode> = {
   'compare-failed': 'compare-failed',
   unsafe: 'unsafe',
 }
-/** More than a cluster may have members. A later applicant is noted when one of these has gone. */
+/** Above the member limit of a cluster. Applicants beyond it are ignored until one of the others has gone. */
 const APPLICANTS_MAX = 128
 const NODE_ID_PREFIX_MIN = 4
 const RENEWED = 'the secret is renewed'
@@ -98,12 +98,12 @@ export class MemberChanges<Requester> {
     this.#applicants.set(peer, { nodeKey, storageId, name, urls, ...invited, sinceTick })
   }
 
-  /** `#applicants` holds linked members too. */
+  /** Works for members as well, because `#applicants` also holds the linked members. */
   isLinked(peer: PeerId): boolean {
     return this.#applicants.has(peer)
   }
 
-  /** Members whose state is in doubt (divergence.ts). */
+  /** The members whose state may have diverged (divergence.ts). */
   get unfit(): ReadonlySet<PeerId> {
     return this.#parts.unfit()
   }
@@ -112,7 +112,7 @@ export class MemberChanges<Requester> {
     this.#applicants.delete(peer)
   }
 
-  /** A request that has reached the leader. */
+  /** Handles an encoded ChangeRequest that has reached the leader. */
   request(requester: Requester, body: Uint8Array): void {
     const request = decodeChangeRequest(body)
     if (request === null) return this.#refuse(requester, 'bad-request', 'the request is malformed')
@@ -135,7 +135,7 @@ export class MemberChanges<Requester> {
       if (access === undefined || featureLevelOf(before) < REVOKING_LEVEL) {
         return this.#refuse(requester, 'overloaded', 'the cluster cannot revoke in one step yet')
       }
-      // Of two revocations under way the stricter one counts.
+      // If another revocation is under way, the shorter grace period applies.
       const graceMs = Math.min(request.revoke.graceMs, access.revoking?.graceMs ?? ACCESS_MS_MAX)
       changes.push({ type: 'access', access: { ...access, revoking: { graceMs } } })
     }
@@ -143,7 +143,7 @@ export class MemberChanges<Requester> {
     this.#change(changes, options, { requester, id: null, before })
   }
 
-  /** Call it now and then on every node. Whichever member leads renews the secret that a removal has revoked. */
+  /** Makes the current leader renew the secret that a removal has revoked. Call it periodically on every node. */
   completeRevocation(randomId: () => string): void {
     const { raft, logTimeMs } = this.#parts
     const record = raft.log.configuration?.record
@@ -153,20 +153,20 @@ export class MemberChanges<Requester> {
     this.decide([{ type: 'access', access }], RENEWED)
   }
 
-  /** The leader still sends entries to a removed member, or is one. That member must not learn a new secret. */
+  /** Whether the leader still sends entries to a removed member, or was removed itself. That member must not learn a new secret. */
   #reachesRemoved({ configuration }: ConfigurationRecord): boolean {
     const { self, tracker } = this.#parts.raft
     const members = new Set(configuration.members.map(peerIdOf))
     return [self, ...tracker.progress.keys()].some((peer) => !members.has(peer))
   }
 
-  /** A node that entered with the revoked secret would learn the next one. */
+  /** Whether the changes add a node during a revocation. They must wait: a node admitted with the revoked secret would learn the next one. */
   #waitsForSecret(changes: readonly ConfChange[]): boolean {
     const isRevoking = this.#parts.raft.log.configuration?.record.access?.revoking !== undefined
     return isRevoking && changes.some(({ type }) => type === 'add')
   }
 
-  /** Hands leadership to the voter that is furthest, if there is one. */
+  /** Transfers leadership to the most up-to-date voter, if there is one. */
   handOver(): boolean {
     const { raft, unfit } = this.#parts
     const best = raft.tracker.furthestVoter(unfit())
@@ -174,8 +174,8 @@ export class MemberChanges<Requester> {
   }
 
   /**
-   * The answer leaves at once, while this node still leads; `status` then shows which node leads. Within an election timeout another
-   * node leads, or this one leads on (thesis 3.10).
+   * Starts a leadership transfer and answers at once, while this node still leads; `status` shows the result. Within an election timeout
+   * either another node leads, or this one remains the leader (thesis 3.10).
    */
   #transfer(requester: Requester, request: ChangeRequest): void {
     const { raft, unfit, answer, retryLater } = this.#parts
@@ -224,7 +224,7 @@ export class MemberChanges<Requester> {
     this.#parts.raft.changeConfiguration(this.#nextTicket++, changes, { ifIndex: null, reason })
   }
 
-  /** The core's result for a requested change. */
+  /** Handles the Raft core's result for a requested change. */
   outcome({ ticket, result }: ChangeOutcome): void {
     const waiting = this.#waiting.get(ticket)
     if (waiting === undefined) return
@@ -261,7 +261,7 @@ export class MemberChanges<Requester> {
       if (id === null) continue
       const at = log.configurationAt(log.commitIndex)
       const isSettled = at !== null && at.index >= id.index && !isJoint(at.record.configuration)
-      // The next leader may have put another entry in its place.
+      // Check the term too: the next leader may have overwritten the entry at that index.
       if (isSettled && log.matches(id)) this.#done(ticket, waiting, at)
       else this.#inDoubt(ticket, waiting)
     }
@@ -312,7 +312,7 @@ export class MemberChanges<Requester> {
     this.#parts.answer(requester, { ok: false, error: errorBody(code, message) })
   }
 
-  /** The change that the request means, or why it means none. */
+  /** Translates the request into a change, or returns an error message. */
   #meaning(request: ChangeRequest, configuration: Configuration): ConfChange | string {
     const { verb, id = '', settings = {} } = request
     if (verb === 'transfer' || verb === 'access') return 'this changes no member'
@@ -346,7 +346,7 @@ export class MemberChanges<Requester> {
   }
 }
 
-/** By memberId, by name, or by a unique prefix of the nodeId. A sentence when none or several match. */
+/** Finds a member by memberId, name or unique prefix of its nodeId. Returns an error message when none or several match. */
 export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: number }>(
   members: readonly M[],
   id: string,

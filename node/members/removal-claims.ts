@@ -1,14 +1,14 @@
 /**
- * Other nodes say that this one was removed. A stranger with the topic can say so too. So this node believes only a majority of the
- * voters that it knows; in a joint configuration, both majorities (rule 56). Pure.
+ * Collects other nodes' claims that this node was removed. Anyone who knows the topic can make such a claim, so this node believes only a
+ * majority of the voters that it knows; in a joint configuration, both majorities (rule 56). Pure.
  *
- * Example: n3 was away, and its newest configuration has the voters n1, n2 and n3. It stops when n1 and n2 both say that it was
- * removed. If n1 was replaced while n3 was away, n3 does not stop by itself, and an alarm says what to do.
+ * Example: n3 was away, and its newest configuration has the voters n1, n2 and n3. It stops when n1 and n2 both say that it was removed. If n1
+ * was replaced while n3 was away, n3 does not stop by itself, and an alarm says what to do.
  */
 import { majority, type Quorum } from '../raft/quorum.ts'
 import type { PeerId } from '../raft/types.ts'
 
-/** Every member repeats it every 40 ticks (admission.ts); a claim expires after ten times that. */
+/** Every member repeats its claim every 40 ticks (admission.ts); a claim expires after ten times that. */
 const VALID_TICKS = 400
 /** A majority has this long to confirm before the alarm. */
 const ALARM_TICKS = 100
@@ -16,7 +16,7 @@ const ALARM_TICKS = 100
 const CLAIMS_MAX = 128
 
 export class RemovalClaims {
-  /** When each node last said it. */
+  /** The tick of each node's latest claim. */
   readonly #claims = new Map<PeerId, number>()
   #sinceTick = 0
 
@@ -35,7 +35,7 @@ export class RemovalClaims {
     return isConfirmed(quorum, self, (voter) => this.#claims.has(voter))
   }
 
-  /** What an operator must look at, or null. */
+  /** Returns the alarm text when claims have gone unconfirmed for ALARM_TICKS, or null. */
   alarm({ incoming }: Quorum, self: PeerId, tick: number): string | null {
     if (this.#claims.size === 0 || tick - this.#sinceTick < ALARM_TICKS) return null
     return (
@@ -63,7 +63,7 @@ export function isConfirmed(
   )
 }
 
-/** This node does not confirm its own removal. Of two voters, the other one is enough. */
+/** Returns how many confirmations are needed: a majority, but at most all other voters. With two voters, the other one is enough. */
 function needed(voters: readonly PeerId[], self: PeerId): number {
   return Math.min(majority(voters.length), voters.filter((voter) => voter !== self).length)
 }

@@ -27,7 +27,7 @@ export interface CampaignView extends CoreView {
 
 /** The changes and effects that a campaign may ask for. */
 export interface Transitions {
-  /** The present {term, vote} is on disk. */
+  /** Whether the current {term, vote} is on disk. */
   isDurable(): boolean
   forgetLeader(): void
   becomeFollower(term: Term): void
@@ -42,7 +42,7 @@ export interface Transitions {
 }
 
 export interface CampaignOptions extends FastFailoverOptions {
-  /** After a silent leader too, wait as long as `random` says instead of taking turns. For tests that choose each wait. */
+  /** Always uses a random election timeout, instead of staggering by id after a silent leader. For tests that choose each timeout. */
   readonly drawsEveryWait?: boolean
 }
 
@@ -109,7 +109,7 @@ export class Campaign {
     return this.#fast.takeWake()
   }
 
-  /** A leader advances the clock of the fast path, and never campaigns. */
+  /** Advances the timers. A leader only advances the fast failover's clock, and never campaigns. */
   tick(): void {
     const isDue = this.#fast.tick()
     if (this.#core.role === 'leader') return
@@ -120,8 +120,8 @@ export class Campaign {
   }
 
   /**
-   * The leader is silent. Its followers campaign in the order of their ids, and one with a better log goes ahead (rule 21). The order
-   * begins behind the leader's id, so that two nodes that often stall cannot keep passing the leadership to each other.
+   * The leader is silent. Its followers campaign in the order of their ids, and one with a better log goes ahead (rule 21). The order starts
+   * after the leader's id, so that two nodes that often stall cannot keep passing the leadership to each other.
    */
   #takePlace(): void {
     const { leader, self, tracker } = this.#core
@@ -151,9 +151,7 @@ export class Campaign {
     this.#leaderLost(peer, true)
   }
 
-  /**
-   * Forget the leader even while the fast path rests: another node may lose the same leader later, and needs this node's vote.
-   */
+  /** Forgets the leader even while fast failover is suspended: another node may lose the same leader later, and needs this node's vote. */
   #leaderLost(leader: PeerId, isDisconnected: boolean): void {
     this.#transitions.forgetLeader()
     if (!this.#mayCampaign) return
@@ -182,8 +180,8 @@ export class Campaign {
   }
 
   /**
-   * Other nodes still hear the leader. If they lose it too, each of them campaigns, and the last one finds all others free to
-   * vote.
+   * Gives up the round because other nodes still hear the leader. If they lose it too, each of them campaigns, and the last one finds all
+   * others free to vote.
    */
   #abandonRound(): void {
     mark('raft: other voters still hear the leader that this node lost')
@@ -210,9 +208,9 @@ export class Campaign {
   }
 
   /**
-   * Whether this node may campaign though it is no voter. Example (thesis 4.2.2): n1 led, appended the entry that removes n1, and
-   * crashed. Only n1 has that entry, so that n1 refuses its vote to n2, whose log is shorter. n1 must lead until the entry is
-   * committed. It does not count its own vote.
+   * Whether this node may campaign although it is not a voter. Example (thesis 4.2.2): n1 led, appended the entry that removes n1, and
+   * crashed. Only n1 has that entry, so that n1 refuses its vote to n2, whose log is shorter. n1 must lead until the entry is committed. It
+   * does not count its own vote.
    */
   get #mayLeadWithoutVote(): boolean {
     const { log, self, tracker } = this.#core
@@ -308,7 +306,7 @@ export class Campaign {
 
   // --- granting -----------------------------------------------------------------------------------------------
 
-  /** This node leads, or heard its leader within an election timeout. It then helps no candidate (thesis 4.2.3 and 9.6). */
+  /** Whether this node leads, or heard its leader within an election timeout. It then helps no candidate (thesis 4.2.3 and 9.6). */
   get #leaderAlive(): boolean {
     const { role, leader } = this.#core
     if (role === 'leader') return true
@@ -412,8 +410,8 @@ class ElectionTimer {
   }
 
   /**
-   * The first in turn waits a tenth of a timeout longer, since the others tick at other moments and must have given up the leader too.
-   * Each further one waits two tenths more.
+   * Staggers the timeouts by position. The first follower waits an extra tenth of an election timeout, because the others tick at other
+   * moments and must have given up on the leader too. Each later one waits two tenths more.
    */
   expireInTurn(place: number): void {
     const ticks = this.#electionTicks

@@ -32,7 +32,7 @@ export type ConfChange =
   | { readonly type: 'demote'; readonly memberId: MemberId }
   /** Removes a voter or learner. Its storageId is remembered, so that the node is told when it comes back. */
   | { readonly type: 'remove'; readonly memberId: MemberId }
-  /** The learner `with` takes the place of the voter in one step. `keep`: the old voter becomes a learner. */
+  /** The learner `with` replaces the voter in one step. `keep`: the old voter becomes a learner. */
   | {
       readonly type: 'replace'
       readonly memberId: MemberId
@@ -40,9 +40,9 @@ export type ConfChange =
       readonly keep: boolean
     }
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
-  /** It only rises (docs/operating/upgrades.md). */
+  /** Raises the feature level, which never decreases (docs/operating/upgrades.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
-  /** Its epoch never falls. */
+  /** Replaces the access record. Its epoch must not decrease. */
   | { readonly type: 'access'; readonly access: AccessRecord }
 
 export type NextRecord =
@@ -100,7 +100,7 @@ export function nextRecord(
   const { featureLevel, access } = draft
   const made = {
     ...withConfiguration(record, next, draft.settings, reason),
-    // Level 1 is absent.
+    // Level 1 is encoded by omitting the field.
     ...(featureLevel > 1 ? { featureLevel } : {}),
     ...(access === undefined ? {} : { access }),
   }

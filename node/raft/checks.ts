@@ -1,5 +1,5 @@
 /**
- * The invariants of one consensus core: of a state, and from one state to the next. Production asserts the cheap ones once a
+ * The invariants of one consensus core: of a state, and from one state to the next. Production asserts the cheap ones once per event-loop
  * turn; the simulator asserts all. Only a test can check several nodes against each other (one leader a term, log matching).
  */
 import { invariant } from '../../base/pure/assert.ts'

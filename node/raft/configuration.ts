@@ -24,7 +24,7 @@ export const REMOVED_MAX = 256
 export const REASON_CHARS_MAX = 200
 export const EARLIER_SECRETS_MAX = 32
 export const INVITES_MAX = 64
-/** 64 members with all their addresses take half of it. It must fit into the header of a snapshot (snapshot-format.ts). */
+/** The size limit of an encoded record, which must fit into a snapshot header (snapshot-format.ts). 64 members with all their addresses take half. */
 export const RECORD_BYTES_MAX = 1_000_000
 const FEATURE_LEVEL_MAX = 1000
 /** The limits of a member's name and addresses: in the log, in hellos, founding messages and the identity file. */
@@ -33,12 +33,12 @@ export const URLS_MAX = 16
 
 /** The format number is the feature level: 0.1.0 reads no other than 1, so no entry of a higher level can enter its log. */
 export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Array {
-  // A decoded record brings the format that it had.
+  // A decoded record still has its old `format` field, which must be overwritten.
   const format = record.featureLevel ?? 1
   return encodeAsciiJson(Object.assign({ format }, record, { format }))
 }
 
-/** Of the last configuration in these entries, or of the snapshot before them. It need not be committed. */
+/** Returns the record of the last configuration in these entries, or else of the snapshot before them. It need not be committed. */
 export function newestRecord(
   entries: readonly { readonly kind: string; readonly payload: Uint8Array }[],
   snapshot: { readonly configuration: { readonly payload: Uint8Array } } | null,
@@ -48,10 +48,10 @@ export function newestRecord(
   return newest === undefined ? null : decodeConfigurationRecord(newest.payload)
 }
 
-/** The check of a message, the log, the state and its snapshots all ask for the record of the same payload. */
+/** Caches decoded records: message validation, the log, the state and its snapshots all decode the same payload. */
 const known = new WeakMap<Uint8Array, ConfigurationRecord>()
 
-/** Null when the bytes are not a valid record. They must not change afterwards. */
+/** Returns null when the bytes are not a valid record. The result is cached, so the bytes must not change afterwards. */
 export function decodeConfigurationRecord(bytes: Uint8Array): ConfigurationRecord | null {
   const before = known.get(bytes)
   if (before !== undefined) return before
@@ -90,8 +90,8 @@ const isConfigurationLike = objectOf({
   nextMemberId: memberId,
 })
 /**
- * The members and their parts. `votersOutgoing` is empty except in a joint configuration, which needs both majorities for votes,
- * commits and reads (paper, section 6).
+ * The members and their roles. `votersOutgoing` is empty except in a joint configuration, which needs both majorities for votes, commits and
+ * reads (paper, section 6).
  */
 export type Configuration = Checked<typeof isConfigurationLike>
 
@@ -126,22 +126,22 @@ export function settingsOf({ charsMax }: { readonly charsMax: number }): Shape<S
 const isInvite = objectOf({
   /** SHA-256 of the key that the newcomer holds. */
   hash: hex(64),
-  /** Log time, ms. */
+  /** The log time at which the invitation expires, in ms. */
   untilMs: integer(0),
-  /** It ends with the first member that enters by it. */
+  /** Whether the invitation is used up by the first member that joins with it. */
   once: flag,
 })
 
 const isAccess = objectOf({
-  /** 0: the topic alone is enough to enter. It only grows. */
+  /** Counts the rotations of the secret, and only grows. In epoch 0 the topic alone grants access. */
   epoch: integer(0),
-  /** Random. */
+  /** The current secret, chosen at random. */
   secret: hex(64),
   /** The secrets of earlier epochs, newest last. A member that was away recognises the others by them. */
   earlier: listOf(hex(64), EARLIER_SECRETS_MAX),
-  /** Log time, ms, at which it last changed. */
+  /** Log time, ms, at which this record last changed. */
   changedAtMs: integer(0),
-  /** Log time, ms, until which clients may still use the epoch before. 0: they may not. */
+  /** Log time, ms, until which clients may still use the previous epoch, or 0 if they may not. */
   earlierUntilMs: integer(0),
   /** The secret was renewed to lock out its holders: clients are not told the new one. */
   revoked: flag,
@@ -163,11 +163,11 @@ const isRecord = objectOf({
   /** The replicated settings; names and units as in config.ts. */
   settings: settingsOf({ charsMax: Number.POSITIVE_INFINITY }),
   configuration: isConfiguration,
-  /** The storageIds of removed members, newest last: a removed node that comes back is told. Absent: none. */
+  /** The storageIds of removed members, newest last: a removed node that comes back is told. Absent when there are none. */
   removed: optional(listOf(hex(32), REMOVED_MAX)),
   /** Why this configuration was made; printable ASCII. */
   reason: optional(text(REASON_CHARS_MAX)),
-  /** The feature level that all members support (docs/operating/upgrades.md). Absent: 1. It never falls. */
+  /** The feature level that all members support (docs/operating/upgrades.md). Defaults to 1, and never decreases. */
   featureLevel: optional(isFeatureLevel),
   /** Absent until the first leader creates it. Never shown, logged or dumped. */
   access: optional(isAccess),

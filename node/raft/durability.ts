@@ -1,6 +1,6 @@
 /**
- * The state of this node's disk: the hard state, the one save in flight, and the promises that wait for it. Only this class knows
- * whether a {term, vote} or an index is durable.
+ * The state of this node's disk: the hard state, the one save in flight, and the promises (votes and acknowledgements, see save-gate.ts) that
+ * wait for it. Only this class knows whether a {term, vote} or an index is durable.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -50,12 +50,12 @@ export class Durability {
     return this.#vote
   }
 
-  /** The present {term, vote} is on disk. */
+  /** Whether the current {term, vote} is on disk. */
   get durable(): boolean {
     return this.#version === this.#durableVersion
   }
 
-  /** The disk has done nothing for the save in flight for an election timeout. */
+  /** Whether the save in flight has made no progress for an election timeout. */
   get stuck(): boolean {
     return this.#savingTicks >= this.#electionTicks
   }
@@ -92,7 +92,7 @@ export class Durability {
     return this.#gate.release({ hardVersion: this.#durableVersion, index: this.#log.stableIndex })
   }
 
-  /** The next save. Null when there is nothing to save, a save is in flight, or the disk was full a moment ago. */
+  /** Returns the next save, or null when there is nothing to save, a save is in flight, or the disk was full a moment ago. */
   take(): Save | null {
     if (this.#saving !== null || this.#fullTicks > 1) return null
     const base = this.#log.unsavedBase
@@ -121,7 +121,7 @@ export class Durability {
     this.#log.stabilise(batch.entries, batch.base)
   }
 
-  /** The disk has finished a step of the save in flight. A new segment of the log takes many, and a busy disk seconds for them. */
+  /** Notes progress of the save in flight. Creating a log segment takes many steps, which together can take seconds on a busy disk. */
   progressed(): void {
     if (this.#saving !== null) this.#savingTicks = 0
   }

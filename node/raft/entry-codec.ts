@@ -20,7 +20,7 @@ export function entryBytes(entry: Entry): number {
   return ENTRY_HEADER_BYTES + entry.payload.length
 }
 
-/** Writes `entry` at `at` and returns the offset behind it. `view` and `bytes` cover the same buffer. */
+/** Writes `entry` at `at` and returns the offset after it. `view` and `bytes` cover the same buffer. */
 export function writeEntry(view: DataView, bytes: Uint8Array, at: number, entry: Entry): number {
   view.setUint8(at, KINDS.indexOf(entry.kind))
   writeU64(view, at + 1, entry.term)
@@ -31,8 +31,8 @@ export function writeEntry(view: DataView, bytes: Uint8Array, at: number, entry:
 }
 
 /**
- * Reads the entry at `at`. The payload is a view of `bytes`: copy it to keep it longer than the buffer. Null when no complete
- * entry lies there before `end`.
+ * Reads the entry at `at`. The payload is a view of `bytes`: copy it to keep it longer than the buffer. Returns null when no complete entry
+ * lies there before `end`.
  */
 export function readEntry(
   view: DataView,
@@ -59,7 +59,7 @@ export function writeU64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, value >>> 0)
 }
 
-/** Null when the number is larger than 2^53 - 1. */
+/** Returns null when the number is larger than 2^53 - 1. */
 export function readU64(view: DataView, at: number): number | null {
   const high = view.getUint32(at)
   const low = view.getUint32(at + 4)

@@ -1,7 +1,7 @@
 /**
- * Decides when to campaign at once instead of waiting for the election timeout (rules 17 to 22): the evidence that the leader is
- * gone, the delay before campaigning, the candidate to wait for, and the rest after repeated changes. It only counts ticks and
- * asks for one wake-up. It must never change a role, and no safety rule may depend on it.
+ * Decides when to campaign at once instead of waiting for the election timeout (rules 17 to 22): the evidence that the leader is gone, the
+ * delay before campaigning, the candidate to wait for, and the suspension after repeated leader changes. It only counts ticks and asks for one
+ * wake-up. It must never change a role, and no safety rule may depend on it.
  */
 import { mark } from '../../base/pure/marks.ts'
 import type { Random } from './random.ts'
@@ -13,7 +13,7 @@ const DELAY_MS_MIN = 10
 const ROUND_MS_MIN = 30
 /** At most one early campaign in this time for one leader and term (rule 18). */
 const ATTEMPT_INTERVAL_MS = 1000
-/** After this many changes of leader within CHANGES_MS the fast path rests: campaigning early would only add more. */
+/** After this many changes of leader within CHANGES_MS fast failover is suspended: campaigning early would only add more. */
 const CHANGES_MAX = 2
 const CHANGES_MS = 10_000
 const REST_ELECTIONS = 5
@@ -42,7 +42,7 @@ export function ranksBelow(one: CandidateRank, other: CandidateRank): boolean {
 export type Phase = 'idle' | 'waiting' | 'asking' | 'deferring'
 
 interface Evidence {
-  /** The lost leadership. Null: no leader was lost, but there is none either. */
+  /** The leader and term that were lost. Null when there is no leader although none was lost, as in a new cluster. */
   readonly lost: { readonly leader: PeerId; readonly term: Term } | null
   /** The old leader, when its last link is closed: it cannot answer. */
   readonly disconnectedLeader: PeerId | null
@@ -58,14 +58,14 @@ export interface FastFailoverOptions {
 export class FastFailover {
   readonly #options: FastFailoverOptions
   #phase: Phase = 'idle'
-  /** The reason to campaign early, until its last tick; null: none. */
+  /** The reason to campaign early, or null. It expires at `untilTick`. */
   #evidence: Evidence | null = null
   /** The candidate that this node waits for while deferring. */
   #preferred: CandidateRank | null = null
   #tick = 0
   #rttMs = 0
   #wakeInMs: number | null = null
-  /** By this tick the wake-up counts as come, so that a driver without timers is only slower. */
+  /** At this tick the wake-up is treated as delivered, so that a driver without timers still works, only more slowly. */
   #dueTick = 0
   /** The leadership for which this node last campaigned early, and the tick from which it may do so again. */
   #lastAttempt: {
@@ -129,7 +129,7 @@ export class FastFailover {
     return ended
   }
 
-  /** The delay of the next wake-up, once; it replaces the one before. Null: unchanged. */
+  /** Returns the delay of a newly requested wake-up, which replaces the previous one, and clears it. Returns null when there is no new request. */
   takeWake(): number | null {
     const wakeInMs = this.#wakeInMs
     this.#wakeInMs = null
@@ -174,8 +174,8 @@ export class FastFailover {
   }
 
   /**
-   * There is no leader to wait for: this node campaigns after the usual short delay, or sooner if it was about to. Example: it refused a
-   * candidate with an older log (rule 21).
+   * There is no leader to wait for: this node campaigns after the usual short delay, or sooner if it had already planned to. Example: it
+   * refused a candidate with an older log (rule 21).
    */
   noLeader(): void {
     if (this.#phase === 'asking' || this.#phase === 'deferring') return
@@ -222,7 +222,7 @@ export class FastFailover {
   #enter(phase: Phase, waitMs: number): void {
     this.#phase = phase
     this.#wakeInMs = waitMs
-    // One more: the next tick may come at once.
+    // Add one tick, because the next tick may come at once.
     this.#dueTick = this.#tick + this.#ticks(waitMs) + 1
   }
 
@@ -232,7 +232,7 @@ export class FastFailover {
   }
 
   #delayMs(): number {
-    // A stalled peer can make the measured round trip long. The fast path must stay faster than the election timer.
+    // A stalled peer can make the measured round trip long. Fast failover must stay faster than the election timer.
     const boundMs = Math.max(
       DELAY_MS_MIN,
       Math.min(Math.ceil(2 * this.#rttMs), this.#electionMs / 4),

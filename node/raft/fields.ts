@@ -1,7 +1,6 @@
 /**
- * The fields of a frame: how many bytes each has, how it is written and how it is read. A frame is a row of them, so that no layout is told
- * twice. Reading checks every length before it slices, and throws MalformedFrame and nothing else: a peer is hostile until its bytes were
- * read.
+ * Codecs for the fields of a frame: each gives its size, and writes and reads its value. A frame is a list of fields, so that its layout is
+ * defined only once. Reading checks every length before it slices, and throws only MalformedFrame, because a peer's bytes are untrusted.
  */
 
 import { toHex, writeHex } from '../../base/pure/hex.ts'
@@ -17,7 +16,7 @@ export class MalformedFrame extends Error {
   }
 }
 
-/** The bytes of one frame, from the next field on. */
+/** A cursor over the bytes of one frame. `at` is the offset of the next field. */
 export class Body {
   readonly view: DataView
   readonly bytes: Uint8Array
@@ -31,7 +30,7 @@ export class Body {
     this.end = end
   }
 
-  /** Where the next `count` bytes begin; goes on behind them. */
+  /** Returns the offset of the next `count` bytes, and advances past them. */
   take(count: number): number {
     const at = this.at
     if (count > this.end - at) throw new MalformedFrame('a frame is too short')
@@ -48,7 +47,7 @@ export class Body {
 export interface Field<T> {
   bytes(value: T): number
   write(body: Body, value: T): void
-  /** `before`: the frame with the fields in front of this one. */
+  /** `before` holds the fields of the frame that were already read. */
   read(body: Body, before: object): T
 }
 
@@ -68,7 +67,7 @@ export const u64: Field<number> = {
   },
 }
 
-/** One byte: the place of the value in this list. */
+/** Encodes a value as one byte: its index in `values`. */
 export function oneOf<const T>(values: readonly T[]): Field<T> {
   return {
     bytes: () => 1,
@@ -99,7 +98,7 @@ export const rest: Field<Uint8Array> = {
   read: (body) => body.raw(body.end - body.at),
 }
 
-/** Refuses values that are not right. `before`: the fields in front of it. */
+/** Wraps a field so that reading throws `problem` for a value that fails `isRight`. `before` holds the fields that were already read. */
 export function checked<T>(
   field: Field<T>,
   isRight: (value: T, before: object) => boolean,
@@ -113,7 +112,7 @@ export function checked<T>(
   return { ...field, read }
 }
 
-/** The type of the frame says it: it takes no bytes. */
+/** A constant that the frame's code implies. It takes no bytes. */
 export function always<const T>(value: T): Field<T> {
   return { bytes: () => 0, write: () => {}, read: () => value }
 }
@@ -126,12 +125,12 @@ export interface Layout {
   readonly fields: readonly (readonly [name: string, field: Field<unknown>])[]
 }
 
-/** Rows by name. `type`: that of the frame, where it is not the name. */
+/** Frame definitions by name. `type` is the frame's type, and defaults to the name. */
 type Rows = Readonly<
   Record<string, { readonly code: number; readonly type?: string; readonly fields: object }>
 >
 
-/** What the rows say of their frames. */
+/** The union of the frame types that the definitions describe. */
 export type FrameOf<Of extends Rows> = {
   [Name in keyof Of]: {
     readonly type: Of[Name] extends { readonly type: infer Type } ? Type : Name

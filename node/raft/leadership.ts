@@ -47,11 +47,11 @@ export const NOT_LEADER = {
   message: 'this node is not the leader',
 } as const
 
-/** After this many denials in a row a follower counts as having lost entries. */
+/** A follower that rejects an entry it had acknowledged this many times in a row counts as having lost entries. */
 const REGRESSED_DENIALS = 3
 /**
- * A probe with more payload goes without entries. A probe is repeated after each heartbeat response, and heartbeats overtake a large
- * Append: on a slow line the copies would pile up.
+ * A probe whose entries would exceed this size is sent without them. A probe is repeated after each heartbeat response, and heartbeats
+ * overtake a large Append: on a slow line the copies would pile up.
  */
 const PROBE_BYTES_MAX = 16 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
@@ -115,7 +115,7 @@ export class Leadership {
     return this.#log.commitIndex >= this.#noopIndex
   }
 
-  /** This node is no voter any more, and that is committed. Until then it led without counting itself (paper, section 6). */
+  /** Whether a configuration in which this node is not a voter is committed. Until then it led without counting itself (paper, section 6). */
   get mustStepDown(): boolean {
     const present = this.#log.configuration
     // A learner that was elected leads until an entry of its term is committed.
@@ -151,14 +151,14 @@ export class Leadership {
     return isQuiet ? 2 * heartbeatTicks : heartbeatTicks
   }
 
-  /** Not for configurations: `changeConfiguration` decides when one may be appended. */
+  /** Appends an entry. Configurations go through `changeConfiguration`, which decides when one may be appended. */
   propose(kind: Exclude<EntryKind, 'configuration'>, payload: Uint8Array): ProposeResult {
     if (payload.length > PAYLOAD_BYTES_MAX) return { ok: false, reason: 'too-large' }
     const reason = this.proposalRefusal(0)
     return reason === null ? { ok: true, id: this.#append(kind, payload) } : { ok: false, reason }
   }
 
-  /** Why no entry is accepted, behind another one of `bytesBefore`. */
+  /** Returns why a proposal would be refused if `bytesBefore` more bytes were appended first, or null. */
   proposalRefusal(bytesBefore: number): 'transferring' | 'overloaded' | null {
     if (this.#transfer !== null) {
       mark('leadership: a proposal during a transfer')
@@ -174,12 +174,12 @@ export class Leadership {
   /** The configuration that the change would lead to. Nothing is changed. */
   planChange(changes: readonly ConfChange[], options: ChangeOptions): PlannedChange {
     if (this.#transfer !== null) return busy('the leadership is being transferred')
-    // Rule 5: before that, a change by an earlier leader may still be open.
+    // Until an entry of this term is committed, a change by an earlier leader may still be unresolved (rule 5).
     if (!this.termCommitted) return busy('this leader has not committed an entry of its term yet')
     return this.#changes.plan(changes, options)
   }
 
-  /** Returns the refusal, or null: the result is then among the outcomes within an election timeout. */
+  /** Returns the refusal, or null if the change has started. Its result then comes from `takeOutcomes` within an election timeout. */
   changeConfiguration(
     ticket: number,
     changes: readonly ConfChange[],
@@ -272,7 +272,7 @@ export class Leadership {
     for (const [peer, progress] of this.#tracker.progress) this.#replicate(peer, progress)
   }
 
-  /** For each follower that has room for entries which are on disk only: the first of them. */
+  /** The next index of each follower whose window has room but whose next entry must be loaded from disk. */
   get loads(): Index[] {
     const loads: Index[] = []
     for (const progress of this.#tracker.progress.values()) {

@@ -20,13 +20,13 @@ export interface ConfigurationAt {
 }
 
 export class RaftLog {
-  /** Of the entries from `firstIndex` to `unloadedIndex`: their terms, and the sizes of their payloads. */
+  /** The terms and payload sizes of the entries from `firstIndex` to `unloadedIndex`. */
   #unloadedTerms: Term[] = []
   #unloadedSizes: number[] = []
   #unloadedBytes = 0
   /** #entries[i] has index unloadedIndex + 1 + i. */
   #entries: Entry[]
-  /** The last entry that was compacted away; {0, 0}: none. Its term is kept, so that an Append can follow it. */
+  /** The last entry that was compacted away, or {0, 0}. Its term is kept, so that an Append can follow it. */
   #base: EntryId
   /** The base of a snapshot from a leader, while the disk still holds the old log. */
   #unsavedBase: EntryId | null = null
@@ -44,7 +44,7 @@ export class RaftLog {
     base: EntryId
     entries: readonly Entry[]
     commitIndex: Index
-    /** The snapshot that the state was restored from. Null: the state is empty, and the log reaches back to the first entry. */
+    /** The snapshot that the state was restored from. Null when the state is empty and the log reaches back to the first entry. */
     snapshot?: { readonly id: EntryId; readonly configuration: ConfigurationAt } | null
   }) {
     const { base, snapshot = null } = recovered
@@ -61,7 +61,7 @@ export class RaftLog {
     })
     this.#stableIndex = this.lastIndex
     this.#snapshotIndex = snapshot?.id.index ?? 0
-    // A snapshot covers only committed entries, so that it counts more than the hint on disk.
+    // A snapshot covers only committed entries, so its index overrides a lower commit hint from disk.
     this.#commitIndex = Math.max(recovered.commitIndex, this.#snapshotIndex)
     this.#appliedIndex = this.#snapshotIndex
     for (const { index, payload } of this.#entries) {
@@ -85,17 +85,17 @@ export class RaftLog {
     return this.#unsavedBase
   }
 
-  /** The last index that the newest snapshot on this disk covers; 0: there is none. */
+  /** The last index that the newest snapshot on this disk covers, or 0 without a snapshot. */
   get snapshotIndex(): Index {
     return this.#snapshotIndex
   }
 
-  /** Of all entries. */
+  /** The total payload size of all entries, including those that are on disk only. */
   get payloadBytes(): number {
     return this.#payloadBytes
   }
 
-  /** Of the entries that were not applied yet, committed or not. */
+  /** The payload size of the entries that are not applied yet, committed or not. */
   get unappliedBytes(): number {
     return this.#unappliedBytes
   }
@@ -145,20 +145,20 @@ export class RaftLog {
     return null
   }
 
-  /** Undefined outside the log. The base has its term too, so that an Append can follow it. */
+  /** Returns undefined outside the log. The base's term is known too, so that an Append can follow it. */
   termAt(index: Index): Term | undefined {
     if (index === this.#base.index) return this.#base.term
     if (index > this.unloadedIndex) return this.entryAt(index)?.term
     return this.#unloadedTerms[index - this.firstIndex]
   }
 
-  /** The size of its payload; 0 outside the log. */
+  /** Returns the payload size of the entry, or 0 outside the log. */
   bytesAt(index: Index): number {
     if (index > this.unloadedIndex) return this.entryAt(index)?.payload.length ?? 0
     return this.#unloadedSizes[index - this.firstIndex] ?? 0
   }
 
-  /** Undefined when it is not in memory. */
+  /** Returns undefined when the entry is not in memory. */
   entryAt(index: Index): Entry | undefined {
     return this.#entries[index - this.unloadedIndex - 1]
   }
@@ -233,7 +233,7 @@ export class RaftLog {
   noteSnapshot(index: Index): void {
     invariant(index >= this.#snapshotIndex, 'a snapshot older than the one before')
     invariant(index <= this.#appliedIndex, 'a snapshot beyond the applied index')
-    // The commit index may lie beyond this disk's log: after a crash there would be a gap behind the snapshot (rule 45).
+    // The commit index may lie beyond this disk's log: after a crash there would be a gap between the log and the snapshot (rule 45).
     invariant(index <= this.#stableIndex, 'a snapshot past the durable log')
     this.#snapshotIndex = index
   }
@@ -256,8 +256,8 @@ export class RaftLog {
   }
 
   /**
-   * Starts the log anew behind a leader's snapshot. Its last entry is not in this log, so that all entries here are older or in
-   * conflict with committed ones (paper, section 7).
+   * Starts the log anew after a leader's snapshot. Its last entry is not in this log, so that all entries here are older or in conflict with
+   * committed ones (paper, section 7).
    */
   reset(id: EntryId, configuration: ConfigurationAt): void {
     invariant(id.index > this.#commitIndex, 'the snapshot is behind the commit index')
@@ -306,7 +306,7 @@ export class RaftLog {
     if (index > this.#commitIndex) this.#commitIndex = index
   }
 
-  /** Returns committed entries that were not applied, at most so many, and counts them as applied. */
+  /** Returns up to `countMax` committed entries that were not applied yet, and counts them as applied. */
   takeCommitted(countMax: number): Entry[] {
     if (this.#appliedIndex === this.#commitIndex) return []
     const to = Math.min(this.#commitIndex, this.#appliedIndex + countMax)
@@ -334,7 +334,7 @@ export class RaftLog {
   }
 }
 
-/** Of consecutive entries those from..to inclusive, as many as fit into `bytesMax`, and at least one. */
+/** Returns the entries from..to inclusive, as many as fit into `bytesMax`, and at least one. `entries` must be consecutive. */
 export function sliceOf(
   entries: readonly Entry[],
   { from, to, bytesMax }: { readonly from: Index; readonly to: Index; readonly bytesMax: number },

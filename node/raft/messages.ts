@@ -1,6 +1,6 @@
 /**
- * The messages between consensus cores. Each carries the sender's term and no time. None names its sender: the receiver knows it
- * from the link. A row names the fields of a message in the order of their bytes; the types follow from the rows.
+ * The messages between consensus cores. Each carries the sender's term and no time. None names its sender: the receiver knows it from the
+ * link. RAFT_FRAMES lists the fields of each message in wire order, and the types are derived from it.
  */
 import { decodeConfigurationRecord } from './configuration.ts'
 import { ENTRY_HEADER_BYTES, entryBytes, readEntry, writeEntry } from './entry-codec.ts'
@@ -49,7 +49,7 @@ const entries: Field<readonly Entry[]> = {
     u32.write(body, all.length)
     for (const entry of all) body.at = writeEntry(body.view, body.bytes, body.at, entry)
   },
-  /** Consecutive behind prevIndex, with terms that never fall and never pass the leader's: what the core relies on. */
+  /** Checks what the core relies on: the entries follow prevIndex without gaps, and their terms never decrease or exceed the leader's. */
   read: (body, append) => {
     const { term, prevIndex, prevTerm } = append as Pick<Append, 'term' | 'prevIndex' | 'prevTerm'>
     const count = u32.read(body, append)
@@ -65,7 +65,7 @@ const entries: Field<readonly Entry[]> = {
       if (entry.index !== last.index + 1 || entry.term < last.term || entry.term > term) {
         throw new MalformedFrame('an entry is out of order')
       }
-      // In force the moment it is appended, so that the core could only stop over it.
+      // Validate it here: a configuration takes effect when it is appended, so a malformed one would crash the core.
       if (entry.kind === 'configuration' && decodeConfigurationRecord(entry.payload) === null) {
         throw new MalformedFrame('a configuration is malformed')
       }
@@ -92,7 +92,7 @@ export const RAFT_FRAMES = {
       leaderAlive,
     },
   },
-  /** `transfer`: set by a leadership transfer, overrides stickiness (thesis 4.2.3). */
+  /** `transfer` is set by a leadership transfer, and makes voters grant the vote even if they still hear a leader (thesis 4.2.3). */
   requestVote: { code: 34, fields: { term, lastIndex: u64, lastTerm: u64, transfer: flag } },
   voteResponse: { code: 35, fields: { term, granted: flag } },
   append: { code: 36, fields: { term, prevIndex: u64, prevTerm: u64, commit: u64, entries } },
@@ -116,8 +116,8 @@ export const RAFT_FRAMES = {
     },
   },
   /**
-   * `commit`: never beyond the receiver's known match. `readRound`: the newest one; the response confirms leadership for every round up
-   * to it (thesis 6.4). 0: none.
+   * `commit` never exceeds the receiver's matchIndex. `readRound` is the newest read round, or 0 before the first; the response confirms
+   * leadership for every round up to it (thesis 6.4).
    */
   heartbeat: { code: 39, fields: { term, commit: u64, readRound: u64 } },
   heartbeatResponse: { code: 40, fields: { term, readRound: u64 } },

@@ -32,9 +32,9 @@ export class Progress {
   state: ProgressState = 'probe'
   matchIndex: Index = 0
   nextIndex: Index
-  /** It has answered since the last quorum check. */
+  /** Whether the follower has answered since the last quorum check. */
   active: boolean
-  /** Ticks since it was last heard in this term. */
+  /** Ticks since the follower was last heard in this term. */
   silentTicks = 0
   /** While probing or offering: a message is under way, and the next waits for an answer or a heartbeat response. */
   probeSent = false
@@ -42,9 +42,9 @@ export class Progress {
   probeTicks = 0
   /** The highest commit index this follower was told of. */
   commitSent: Index = 0
-  /** The last commit was reached without this follower. Only the pace of its Appends depends on it. */
+  /** Whether the last commit was reached without this follower. It affects only how promptly Appends are sent to it. */
   isSpare = false
-  /** The same for the last read round, and the pace of its heartbeats. */
+  /** Whether the last read round was confirmed without this follower. It affects only how promptly heartbeats are sent to it. */
   isSpareForReads = false
   /** How often in a row the follower denied an entry that it had acknowledged in this term. */
   denials = 0
@@ -68,7 +68,7 @@ export class Progress {
     return this.#inflight.length
   }
 
-  /** No Append may be sent now. */
+  /** Whether sending must wait, because the window is full or a probe or snapshot offer is unanswered. */
   get paused(): boolean {
     return this.state === 'replicate' ? this.#windowFull : this.probeSent
   }
@@ -80,7 +80,7 @@ export class Progress {
     )
   }
 
-  /** An Append with `count` entries that end at `lastIndex` is leaving. */
+  /** Records that an Append was sent with `count` entries that end at `lastIndex`. */
   sent(append: { lastIndex: Index; count: number; bytes: number; commit: Index }): void {
     this.commitSent = append.commit
     this.askAgain = false
@@ -166,7 +166,7 @@ export class Progress {
     this.#forgetSent()
   }
 
-  /** An offer is leaving. */
+  /** Records that a snapshot offer was sent. */
   offered(): void {
     this.probeSent = true
   }

@@ -4,7 +4,7 @@
  */
 import type { Index, PeerId } from './types.ts'
 
-/** The two halves, as replicas. `outgoing` is empty except in a joint configuration. Learners never count. */
+/** The voters of the new and the old configuration, as peer ids. `outgoing` is empty except in a joint configuration. Learners never count. */
 export interface Quorum {
   readonly incoming: readonly PeerId[]
   readonly outgoing: readonly PeerId[]
@@ -55,7 +55,7 @@ export function agreedIndex(quorum: Quorum, indexOf: (voter: PeerId) => Index): 
 
 function halfAgreed(voters: readonly PeerId[], indexOf: (voter: PeerId) => Index): Index {
   if (voters.length === 0) return 0
-  // Sorted by insertion: they are few, and nearly in order.
+  // Use insertion sort: there are few voters, and their indexes are nearly in order.
   const reached: Index[] = []
   for (const voter of voters) {
     const index = indexOf(voter)

@@ -32,12 +32,12 @@ import { isTermTooHigh } from './voting.ts'
 /** Times are ticks, sizes are payload bytes; the defaults and their reasons are in config.ts. */
 export interface RaftOptions extends LeadershipOptions, CampaignOptions {
   readonly self: PeerId
-  /** The length of a tick in real time: the fast path counts in ms. */
+  /** The length of a tick in real time: fast failover counts in ms. */
   readonly tickMs: number
   readonly hardState: HardState | null
   /** The last entry before the log. Default {0, 0}: the log reaches back to the first entry. */
   readonly base?: EntryId
-  /** Consecutive, behind `base`. */
+  /** The consecutive entries that follow `base`. */
   readonly entries: readonly Entry[]
   /**
    * The snapshot that the state machine was restored from. The log must hold its last entry, or begin right after it. Default:
@@ -70,7 +70,7 @@ export class Raft {
   #leadership: Leadership | null = null
   #leader: PeerId | null = null
   #leaderCommit: Index = 0
-  /** The leader of this term resigned. A term never gets a second leader. */
+  /** The last term whose leader resigned. A term never gets a second leader. */
   #resignedTerm: Term = 0
 
   readonly #campaign: Campaign
@@ -128,7 +128,7 @@ export class Raft {
     return this.#disk.full
   }
 
-  /** The disk has done nothing for a save for an election timeout. Until it does this node neither votes nor leads. */
+  /** Whether a save has made no progress for an election timeout. Until it does, this node neither votes nor leads. */
   get saveStuck(): boolean {
     return this.#disk.stuck
   }
@@ -225,7 +225,7 @@ export class Raft {
     return this.#leadership.propose(kind, payload)
   }
 
-  /** Why `propose` would refuse an entry now, behind another one of `bytesBefore`; null: it would not. */
+  /** Returns why `propose` would refuse an entry if `bytesBefore` more bytes were appended first, or null. */
   proposalRefusal(bytesBefore: number): 'not-leader' | 'transferring' | 'overloaded' | null {
     return this.#leadership === null ? 'not-leader' : this.#leadership.proposalRefusal(bytesBefore)
   }
@@ -281,7 +281,7 @@ export class Raft {
     this.#campaign.founded()
   }
 
-  /** The slowest round trip to another voter, ms; 0: unknown. It only decides how long a candidate waits for votes. */
+  /** The slowest round trip to another voter in ms, or 0 if unknown. It only decides how long a candidate waits for votes. */
   roundTrip(rttMs: number): void {
     this.#campaign.roundTrip(rttMs)
   }
@@ -299,12 +299,12 @@ export class Raft {
     this.resign('disk-full')
   }
 
-  /** The disk works for the save of the last Ready, though it has not ended: it does not hang (rule 40). */
+  /** Reports that the save of the last Ready is making progress, so that it does not count as stuck (rule 40). */
   saveProgressed(): void {
     this.#disk.progressed()
   }
 
-  /** Consecutive entries from the disk, at least one, as Ready.loads asked for. They are sent, and not kept. */
+  /** Takes the consecutive entries, at least one, that Ready.loads asked for. They are sent to followers and not kept in memory. */
   loaded(entries: readonly Entry[]): void {
     const isSame = entries.every((entry) => this.#log.matches(entry))
     invariant(isSame, 'the disk holds other entries than the log')
@@ -327,8 +327,8 @@ export class Raft {
   }
 
   /**
-   * A snapshot was fetched from the leader. True: the caller replaces its state with the snapshot's. The next save carries the
-   * new base, and the answer to the leader waits for it. False: the log has caught up, and the snapshot is not needed.
+   * Installs a snapshot fetched from the leader. If it returns true, the caller must replace its state with the snapshot's; the next save
+   * carries the new base, and the answer to the leader waits for it. Returns false when the log has caught up and needs no snapshot.
    */
   installed(snapshot: SnapshotAt): boolean {
     if (!this.#snapshots.install(snapshot)) return false
@@ -340,7 +340,7 @@ export class Raft {
 
   /**
    * As follower: the part of the next Ready that the leader waits for. A driver may take it first, so that disk and network work while it
-   * applies entries. Null: there is none.
+   * applies entries. Returns null when there is none.
    */
   urgent(): Pick<Ready, 'messages' | 'save'> | null {
     const isIdle = this.#messages.length === 0 && this.#log.stableIndex === this.#log.lastIndex
@@ -525,7 +525,7 @@ export class Raft {
   }
 
   #onHeartbeat(from: PeerId, message: Heartbeat): void {
-    // The leader names no index beyond this node's known match, so that this one is inside the log.
+    // The leader caps `commit` at this node's matchIndex, so the log is known to match up to there.
     this.#log.commitTo(Math.min(message.commit, this.#log.lastIndex))
     const { readRound } = message
     if (!this.#heartbeatReplies.shouldReply(readRound)) return
@@ -579,7 +579,7 @@ export class Raft {
  */
 export class HeartbeatReplies {
   readonly #pauseTicks: number
-  /** The read round of the last answer to the present leader; -1: none yet. */
+  /** The read round of the last answer to the current leader, or -1 before the first. */
   #round = -1
   /** Ticks since the last answer. */
   #ticks = 0

@@ -12,7 +12,7 @@ export interface Save {
   readonly hardState: HardState
   /** Consecutive; replaces the log from the first one's index on. May be empty. */
   readonly entries: readonly Entry[]
-  /** A snapshot was installed: drop the old log, and start a new one behind this entry. */
+  /** A snapshot was installed: drop the old log, and start a new one after this entry. */
   readonly base?: EntryId
 }
 
@@ -30,11 +30,11 @@ export interface Ready {
   /** Snapshots for the driver to fetch. It then calls `installed`. */
   readonly offers: readonly SnapshotOffer[]
   readonly events: readonly RaftEvent[]
-  /** Call `wake` after this many ms, instead of any earlier request. Null: unchanged. */
+  /** Call `wake` after this many ms, instead of any earlier request. Null leaves the earlier request in effect. */
   readonly wakeInMs: number | null
 }
 
-/** For the log; no behaviour depends on them. */
+/** Events for logging. No behaviour depends on them. */
 export type RaftEvent =
   | { readonly type: 'election.started'; readonly term: Term; readonly preVote: boolean }
   | { readonly type: 'vote.granted'; readonly term: Term; readonly candidate: PeerId }

@@ -36,7 +36,7 @@ export type ChangeRefusal =
   | 'unsafe'
 
 export interface ChangeOptions {
-  /** The index of the configuration entry that must be in force; null: any. */
+  /** The index of the configuration entry that must be in force, or null for any. */
   readonly ifIndex: Index | null
   readonly reason: string
 }
@@ -71,7 +71,7 @@ export interface ReconfigurationParts {
 
 export class Reconfiguration {
   readonly #parts: ReconfigurationParts
-  /** The change that waits until both majorities have answered from their disks. */
+  /** The change that waits until both majorities have acknowledged an Append, which shows that their disks work. */
   #pending: PendingChange | null = null
   #outcomes: ChangeOutcome[] = []
   /** Members that the entry at `index` removed. They are still sent entries, until they know that it is committed. */
@@ -81,7 +81,7 @@ export class Reconfiguration {
     this.#parts = parts
   }
 
-  /** A configuration entry is not committed yet, or a joint one is in force: none may be appended now. */
+  /** Whether a change is pending, uncommitted or in its joint phase. No other change may start until it is over. */
   get underWay(): boolean {
     const { log } = this.#parts
     const present = log.configuration

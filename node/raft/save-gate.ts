@@ -13,7 +13,7 @@ interface Needs {
   readonly index: Index
 }
 
-/** Only acknowledgements are repeated. */
+/** Whether both messages are the same acknowledgement. Other promises are not deduplicated. */
 function isSame(a: RaftMessage, b: RaftMessage): boolean {
   return (
     a.type === 'appendResponse' &&

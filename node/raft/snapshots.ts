@@ -14,13 +14,13 @@ export interface SnapshotAt {
   readonly id: EntryId
   /** The configuration as of `id`. Later ones are in the log, and may be rolled back (rule 35). */
   readonly configuration: ConfigurationAt
-  /** Of the file. */
+  /** The size of the snapshot file. */
   readonly sizeBytes: number
-  /** Of the file, 64 lower-case hex digits. */
+  /** The checksum of the snapshot file, as 64 lower-case hex digits. */
   readonly checksum: string
 }
 
-/** A leader offers a snapshot, because its log begins after the end of this one. */
+/** A leader offers a snapshot, because its log begins after the end of this node's log. */
 export interface SnapshotOffer {
   readonly from: PeerId
   readonly id: EntryId
@@ -49,8 +49,8 @@ export class Snapshots {
   }
 
   /**
-   * Null: the driver should fetch the snapshot. Only the newest offer counts. Otherwise the log needs no snapshot, and the result
-   * is the index up to which it agrees with the leader's.
+   * Handles a leader's offer. Returns the index up to which this log agrees with the leader's if no snapshot is needed. Otherwise returns null
+   * and keeps the offer for the driver to fetch, replacing any earlier one.
    */
   consider(from: PeerId, message: InstallSnapshot): Index | null {
     const { lastIncludedIndex, lastIncludedTerm, sizeBytes, checksum } = message
@@ -68,7 +68,7 @@ export class Snapshots {
     return null
   }
 
-  /** True: the log now starts behind the snapshot. False: the log has caught up and does not need it. */
+  /** Resets the log to start after the snapshot. Returns false, and keeps the log, when it has caught up and does not need the snapshot. */
   install(snapshot: SnapshotAt): boolean {
     const { id } = snapshot
     this.#offer = null

@@ -1,4 +1,4 @@
-/** The configuration in force, as replicas: which of them vote, and, while this node leads, the progress of each peer. */
+/** The configuration in force, in terms of peer ids: which peers vote, and, while this node leads, the progress of each peer. */
 import { Progress, type WindowLimits } from './progress.ts'
 import { agreedIndex, majority, type Quorum, voteResult } from './quorum.ts'
 import { type Configuration, type Index, type MemberId, type PeerId, peerIdOf } from './types.ts'
@@ -66,7 +66,7 @@ export class Tracker {
     this.#peers = [...byId.values()].filter((peer) => peer !== this.self)
   }
 
-  /** Makes a Progress for every peer. `keep`: peers that have one keep it, because only the members changed. */
+  /** Creates a Progress for every peer. With `keep`, as after a membership change, peers keep the one that they have. */
   track(options: { lastIndex: Index; window: WindowLimits; keep: boolean }): void {
     const known = new Map(this.progress)
     this.progress.clear()

@@ -12,7 +12,7 @@ export interface Voter {
   /** This node leads, or heard its leader within an election timeout. */
   readonly leaderAlive: boolean
   readonly log: RaftLog
-  /** The candidate that this node prefers now, which may be itself; null: none. */
+  /** The candidate that this node prefers now, which may be itself, or null. */
   readonly preferred: CandidateRank | null
   /** While a save is stuck or the disk is full, a vote could not be made durable. */
   readonly saveStuck: boolean
@@ -27,7 +27,7 @@ export function isTermTooHigh(own: Term, heard: Term): boolean {
   return heard > own + TERM_LEAP_MAX
 }
 
-/** Null: granted. A pre-vote promises nothing; it predicts the vote. */
+/** Returns the reason to refuse the pre-vote, or null to grant it. A pre-vote promises nothing; it predicts the vote. */
 export function preVoteRefusal(
   voter: Voter,
   candidate: CandidateRank,
@@ -41,7 +41,7 @@ export function preVoteRefusal(
   return unableToSave(voter)
 }
 
-/** Null: granted. The voter's term is already at least the candidate's. */
+/** Returns the reason to refuse the vote, or null to grant it. The voter's term is already at least the candidate's. */
 export function voteRefusal(
   voter: Voter,
   candidate: PeerId,

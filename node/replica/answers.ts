@@ -123,7 +123,7 @@ export class Answers {
     this.#out.reply(peer, { requestId, position, outcome, index, body })
   }
 
-  /** The requested entry is applied. */
+  /** Answers a request whose entry has been applied. */
   done(requester: Requester, index: Index, body: Uint8Array): void {
     if (requester.type === 'peer') this.reply(requester, 'done', index, body)
     else this.finish(requester, { ok: true, index, body })

@@ -33,7 +33,7 @@ import { isMemberIds } from './leader-view.ts'
 export type AutopilotDefaults = Pick<AutopilotSettings, 'maxVoters' | 'replaceAfterMs' | 'admit'>
 
 export interface AutopilotOptions {
-  /** Null: the members change only when an operator asks for it. */
+  /** Null disables the autopilot: the members then change only when an operator asks for it. */
   readonly defaults: AutopilotDefaults | null
   readonly tickMs: number
   readonly electionTicks: number
@@ -46,16 +46,16 @@ export interface AutopilotParts {
   readonly options: AutopilotOptions
   /** The configuration that is committed and applied. */
   readonly committed: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
-  /** Takes the changes, and knows the links. */
+  /** Receives the autopilot's decisions, and knows which nodes are linked. */
   readonly changes: Pick<MemberChanges<unknown>, 'applicants' | 'isLinked' | 'unfit' | 'decide'>
   readonly decided: (reason: string) => void
 }
 
 /** A learner may be promoted when it was heard for this many election timeouts without a break. */
 const STABLE_TIMEOUTS = 2
-/** A member's report of its links counts this many rounds. */
+/** A member's reachability report stays valid for this many rounds of `everyTicks`. */
 const REPORT_ROUNDS = 3
-/** Far above a list of all members. */
+/** A generous bound for an encoded list of all member ids. */
 const REACH_BYTES_MAX = 4096
 
 export class Autopilot {
@@ -107,7 +107,7 @@ export class Autopilot {
     this.#reports.set(from, { tick, reached: new Set(reached) })
   }
 
-  /** A follower's answer to the leader's question. */
+  /** Builds a follower's reachability report: which of the `asked` members it has a link to. */
   reach(asked: readonly MemberId[]): PeerFrame {
     const { raft, changes } = this.#parts
     const { members } = raft.tracker.configuration
@@ -226,7 +226,7 @@ export class Autopilot {
     }
   }
 
-  /** True also when a live member has not reported: silence is no evidence. */
+  /** Whether any live member reaches this member. A live member without a recent report counts as reaching it, because silence is no evidence. */
   #isReachable(member: Member, others: readonly Member[], tick: number): boolean {
     if (this.#parts.changes.isLinked(peerIdOf(member))) return true
     const { everyTicks } = this.#parts.options
@@ -273,7 +273,7 @@ export function encodeReach(reached: readonly MemberId[]): Uint8Array {
   return encodeAsciiJson(reached)
 }
 
-/** Null when the bytes are no list of members. */
+/** Returns null when the bytes are not a list of member ids. */
 export function decodeReach(bytes: Uint8Array): readonly MemberId[] | null {
   const value = bytes.length > REACH_BYTES_MAX ? undefined : decodeAsciiJson(bytes)
   return isMemberIds(value) ? value : null

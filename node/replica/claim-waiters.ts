@@ -1,15 +1,15 @@
 /**
- * The callers that wait at this node for their turn in a queue. A change of a queue wakes only those that hold now, and those whose claim
- * is gone. Pure.
+ * The callers that wait at this node for their claim in a lock or semaphore queue to be granted. A change to a queue wakes only the callers
+ * whose claim is granted or gone. Pure.
  */
 import { type ClaimRequest, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes, unpackBytes } from '../state/sessions/kept-reply.ts'
 
-/** Then the caller is told that it still waits, and sees that the node lives. */
+/** After this time a caller is told that it is still waiting, which shows it that the node is alive. */
 const WAIT_MS = 20_000
 const SWEEP_MS = 1000
-/** All clients together. */
+/** The limit on waiting callers, across all clients. */
 const WAITS_MAX = 200_000
 
 interface Waiting {
@@ -20,14 +20,14 @@ interface Waiting {
 
 interface WaitedQueue {
   readonly byLease: Map<number, Set<Waiting>>
-  /** No waiter has asked for more. */
+  /** The highest number of permits that any waiter of this queue has specified. */
   placesMax: number
 }
 
 export class ClaimWaiters {
   readonly #queues = new Map<string, WaitedQueue>()
   #count = 0
-  /** The changes up to it have been looked at. */
+  /** The revision up to which changes have been processed. */
   #revision = 0
   #nowMs = 0
   #sweptMs = 0
@@ -36,7 +36,7 @@ export class ClaimWaiters {
     return this.#count
   }
 
-  /** Calls `wake` once, when it is time to ask again. Returns a function that cancels; null: too many wait. */
+  /** Calls `wake` once, when it is time to ask again. Returns a function that cancels the wait, or null when too many callers wait. */
   wait(request: ClaimRequest, wake: () => void): (() => void) | null {
     if (this.#count >= WAITS_MAX) return null
     const name = packBytes(request.queue)
@@ -56,9 +56,9 @@ export class ClaimWaiters {
     if (history.revision < first || this.#count === 0) return
     const isDue = ({ request }: Waiting): boolean => history.claimStatusOf?.(request) !== 'waiting'
     const changes = history.changesFrom(first)
-    // A snapshot has replaced the state, or the history is shorter than this turn.
+    // A snapshot has replaced the state, or the history does not reach back to the previous call.
     if (changes === null) return this.#wake(this.#all().filter(isDue))
-    /** The leases whose claims have come or gone. */
+    /** For each queue with waiters, the leases whose claims were added or removed. */
     const changed = new Map<string, number[]>()
     for (const { key } of changes) {
       const length = queueLengthOf(key)
@@ -99,7 +99,7 @@ export class ClaimWaiters {
     for (const waiting of due) if (this.#remove(waiting)) waiting.wake()
   }
 
-  /** False: it was removed before. */
+  /** Returns false when the waiter was already removed. */
   #remove(waiting: Waiting): boolean {
     const { queue, lease } = waiting.request
     const name = packBytes(queue)

@@ -33,7 +33,7 @@ export type Verdict =
   /** Hashes differ, and no quorum agrees on one so far. */
   | { readonly type: 'disputed' }
 
-/** `reports`: those of one index. Hashes of different versions are not compared (rule 52). */
+/** Compares the hashes that members reported for one index. Hashes of different versions are not compared (rule 52). */
 export function judge(reports: ReadonlyMap<PeerId, HashReport>, quorum: Quorum): Verdict {
   const camps = new Map<string, HashReport>()
   for (const report of reports.values()) camps.set(campOf(report), report)
@@ -76,14 +76,14 @@ export interface ComparedCore {
 
 export interface ComparisonParts {
   readonly raft: ComparedCore
-  /** This node's own, ascending. */
+  /** Returns this node's own hashes, in ascending order of index. */
   readonly hashes: () => readonly StateHash[]
-  /** Default: that of this build. */
+  /** Defaults to this build's HASH_VERSION. */
   readonly hashVersion?: number
   readonly options: {
     /** How many indexes a leader compares, and hashes a node keeps. */
     readonly kept: number
-    /** A transfer has ended after this time. */
+    /** How long to wait for a leadership transfer before trying again. */
     readonly transferTicks: number
   }
   /** A follower sends the leader its hash. The leader sends the quorum's hash to a member that differs. */
@@ -98,11 +98,11 @@ export class StateComparison {
   #reportedIndex: Index = 0
   #quarantine: { readonly index: Index; readonly own: string; readonly agreed: string } | null =
     null
-  // As leader.
+  // The following fields are used only while this node leads.
   #reports = new Map<Index, Map<PeerId, HashReport>>()
   /** Indexes with new reports. */
   #unjudged = new Set<Index>()
-  /** The last index at which each differed. */
+  /** For each diverged member, the last index at which its hash differed. */
   readonly #odd = new Map<PeerId, Index>()
   #disputed: Index | null = null
   #alarm: string | null = null
@@ -113,7 +113,7 @@ export class StateComparison {
     this.#hashVersion = parts.hashVersion ?? HASH_VERSION
   }
 
-  /** True until the process restarts: a later hash that fits does not prove the state right. */
+  /** True until the process restarts: a later hash that matches does not prove that the state is correct. */
   get quarantined(): boolean {
     return this.#quarantine !== null
   }
@@ -173,7 +173,7 @@ export class StateComparison {
     if (this.#transferTicksLeft > 0) this.#transferTicksLeft--
   }
 
-  /** A leader in quarantine transfers leadership to a voter that is not odd. It retries, because a transfer may fail. */
+  /** A leader in quarantine transfers leadership to a voter that has not diverged. It retries, because a transfer may fail. */
   #transferIfQuarantined(): void {
     const { raft, options } = this.#parts
     if (!this.quarantined || raft.role !== 'leader' || this.#transferTicksLeft > 0) return

@@ -7,23 +7,23 @@ import type { Pending } from './request-table.ts'
 
 export interface Forward {
   readonly to: PeerId
-  /** By position. Null: answered. */
+  /** The requests by their position in the frame. An answered request is replaced by null. */
   readonly requests: (Pending | null)[]
-  /** How many have no answer. */
+  /** The number of unanswered requests. */
   left: number
-  /** Of its writes. */
+  /** The total size of the writes in this forward. */
   readonly bytes: number
   /** The tick at which it is sent again. */
   readonly againTick: number
 }
 
-/** Each process starts at a random multiple of this. Far fewer forwards ever wait at once. */
+/** Each process starts its ids at a random multiple of this. Far fewer forwards ever wait at once. */
 const IDS_PER_LIFE = 2 ** 20
-/** The wait doubles at most this often. */
+/** The retry timeout doubles at most this many times. */
 const DOUBLINGS_MAX = 5
 /**
- * The wait is longer by its own length for this many bytes of unanswered writes. They may all be in front of it, and pass a slow line
- * twice: to the leader, and to a majority.
+ * The retry timeout grows by `patienceTicks` for each this many bytes of unanswered writes. Those bytes may all be queued ahead of the new
+ * forward, and cross a slow link twice: to the leader, and from there to a majority.
  */
 const BYTES_PER_PATIENCE = 16 * 1024
 
@@ -98,18 +98,18 @@ export class Forwards {
   }
 }
 
-/** Of one peer. A link of an earlier process may deliver for a moment beside that of the present one. */
+/** How many processes of one peer are remembered. After a restart, a link of the earlier process may briefly deliver alongside the new one. */
 const LIVES_KEPT = 4
 
 /**
- * The receiving side: a node judges each forward once (rule 29). Example: n1 refuses a write from n2 because the state is full, and n2 tells
- * its client that nothing changed. Then there is room again. A second copy of the frame must not enter the log now.
+ * The receiving side: a node processes each forward at most once (rule 29). Example: n1 refuses a write from n2 because the state is full, and
+ * n2 tells its client that nothing changed. Then there is room again. A second copy of the frame must not enter the log now.
  */
 export class HeardForwards {
   /** For each peer, the highest id of each of its last processes. */
   readonly #highest = new Map<PeerId, number[]>()
 
-  /** False for a copy, and for a forward that a later one overtook: its sender treats that like a lost frame. */
+  /** Returns false for a duplicate, and for a forward that a later one overtook. The sender treats that like a lost frame. */
   isNew(from: PeerId, id: number): boolean {
     const lives = this.#highest.get(from) ?? []
     const at = lives.findIndex((highest) => lifeOf(highest) === lifeOf(id))
@@ -129,7 +129,7 @@ function lifeOf(id: number): number {
   return Math.floor(id / IDS_PER_LIFE)
 }
 
-/** Those without an answer. */
+/** Returns the forward's unanswered requests. */
 export function requestsOf({ requests }: Forward): Pending[] {
   return requests.filter((pending) => pending !== null)
 }

@@ -31,9 +31,9 @@ export const isLeaderView = objectOf({
   commitIndex: anyInteger,
   lastIndex: anyInteger,
   members: listOf(isSight, Number.POSITIVE_INFINITY),
-  /** Voters silent for too long: the leader asks whether the receiver reaches them. Absent: no voter is missing. */
+  /** Voters silent for too long: the leader asks whether the receiver reaches them. Absent when there are none. */
   missing: optional(isMemberIds),
-  /** The autopilot's alarms, so that every node can show them. Absent: none. A later version may send other kinds. */
+  /** The autopilot's alarms, so that every node can show them. Absent when there are none. A later version may send other kinds. */
   alarms: optional(listOf(isAlarm, ALARMS_MAX)),
 })
 export type LeaderView = Checked<typeof isLeaderView>
@@ -78,10 +78,10 @@ export class LeaderViews {
   #tick = 0
   /** This node has applied the commitIndex of a view of the present leader, and has kept up since. */
   #caughtUp = false
-  /** Views in a row that came before the last one was applied. */
+  /** The number of consecutive views that arrived before the previous view's commitIndex was applied. */
   #behind = 0
   #nextTick = 0
-  /** When the present leader or term began here. */
+  /** The tick at which this node noticed the current leader or term. */
   #sinceTick = 0
 
   constructor(parts: {
@@ -168,7 +168,10 @@ export class LeaderViews {
     if (view.missing !== undefined) this.#send(from, this.#autopilot.reach(view.missing))
   }
 
-  /** A follower with a full or slow disk acknowledges little, so the leader sends it one window at most. */
+  /**
+   * Compares with the view's commitIndex, not this node's own: a follower with a full or slow disk acknowledges little, so the leader sends it
+   * at most one window of entries.
+   */
   #noteLag({ commitIndex }: LeaderView): void {
     this.#behind = this.#raft.log.appliedIndex < commitIndex ? this.#behind + 1 : 0
     if (this.#behind < BEHIND_VIEWS || !this.#caughtUp) return

@@ -20,7 +20,7 @@ export interface ReadParts {
   readonly serve: (read: Pending) => void
 }
 
-/** Bounds what a leader that cannot commit collects. One that commits never has this many. */
+/** Limits the read rounds that pile up on a leader that cannot commit. A healthy leader never has this many. */
 export const ROUNDS_MAX = 16_384
 /** Drop reads without a client when the list has doubled since the last time and is at least this long. */
 export const SWEEP_MIN = 1024

@@ -25,7 +25,7 @@ export interface Proposal<Requester> {
 const REQUESTERS_MAX = 32
 
 export class Proposals<Requester> {
-  /** They are about to enter the log. */
+  /** The commands that are about to enter the log. */
   #gathered: Proposal<Requester>[] = []
   #gatheredBytes = 0
   #gatheredWork = 0
@@ -36,7 +36,7 @@ export class Proposals<Requester> {
   readonly #byKey = new ChurnMap<number, Proposal<Requester>>()
   #extraWork = 0
 
-  /** Of all commands that are not applied yet. */
+  /** The total StateMachine.extraWork of all commands that are not applied yet. */
   get extraWork(): number {
     return this.#extraWork
   }
@@ -54,7 +54,7 @@ export class Proposals<Requester> {
     return this.#gathered.map(({ bytes }) => bytes)
   }
 
-  /** True: the same request is on its way already, and the requester waits for that copy. */
+  /** Returns true when the same request is already gathered or in the log. The requester then waits for that copy. */
   join(bytes: Uint8Array, command: Command, requester: Requester): boolean {
     const known = this.#byKey.get(keyOf(command))
     // A client repeats a request byte by byte. Other bytes under the same key come from another client, which must not get this answer.
@@ -76,20 +76,20 @@ export class Proposals<Requester> {
     if (key !== 0) this.#byKey.set(key, proposal)
   }
 
-  /** What was gathered is in the log now. */
+  /** Records that the gathered commands were appended as this entry. */
   entered({ index, term }: EntryId): void {
     this.#byIndex.set(index, { term, proposals: this.#gathered })
     this.#forgetGathered()
   }
 
-  /** What was gathered does not enter the log. Returns the requesters that wait for it. */
+  /** Drops the gathered commands, which could not be appended. Returns their requesters. */
   giveUp(): Requester[] {
     const requesters = this.#gathered.flatMap((proposal) => this.#close(proposal))
     this.#forgetGathered()
     return requesters
   }
 
-  /** What this leader proposed at this index. Not `same`: another leader's entry took its place. */
+  /** Removes and returns what this leader proposed at this index, or null. `same` is false when another leader's entry replaced it. */
   applied({ index, term }: EntryId): {
     readonly proposals: readonly Proposal<Requester>[]
     readonly same: boolean
@@ -127,8 +127,8 @@ export class Proposals<Requester> {
 }
 
 /**
- * Equal for all copies of one request, and seldom for two requests: then a repeat of the first one may enter the log again, and its
- * session recognizes it there. 0 for a command without a number or a name, which is never taken for a copy.
+ * Returns a hash that is equal for all copies of one request. After a rare collision, a retry of the first request may enter the log again,
+ * where its session recognizes it. Returns 0 for a command without a sequence number or idempotency key, which is never deduplicated.
  */
 function keyOf({ kind, session, sequence, operation }: Command): number {
   if (kind === 'operation') return (Math.imul(session | 0, 0x9e3779b1) + sequence) | 0 || 1

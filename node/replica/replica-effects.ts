@@ -8,7 +8,7 @@ import type { Member, PeerId } from '../raft/types.ts'
 import type { Pending, ServiceAnswer } from './request-table.ts'
 
 export interface ReplicaEffects {
-  /** By peer, in order. All of one peer's frames leave in one write. */
+  /** The frames to send to each peer, in order. All of one peer's frames leave in one write. */
   readonly frames: ReadonlyMap<PeerId, readonly PeerFrame[]>
   /** At most one is in flight: none is offered before `saved` or `saveFailed`. */
   readonly save: Save | null
@@ -17,11 +17,11 @@ export interface ReplicaEffects {
   readonly offers: readonly SnapshotOffer[]
   readonly answers: readonly GivenAnswer[]
   readonly events: readonly ReplicaEvent[]
-  /** Call `raft.wake` after this many ms, instead of the time given before. Null: no change. */
+  /** Call `raft.wake` after this many ms, instead of the time given before. Null leaves the earlier time in effect. */
   readonly wakeInMs: number | null
-  /** All active alarms of the autopilot; null: no change. */
+  /** All active alarms of the autopilot, or null if they did not change. */
   readonly alarms: readonly AutopilotAlarm[] | null
-  /** There is more to apply: drain again soon, after other work had its turn. */
+  /** There is more to apply: drain again soon, after yielding to the event loop. */
   readonly more: boolean
 }
 
@@ -55,7 +55,7 @@ export function replicaEventOf(
   return { event: 'leader.resigned', level: 'warn', fields }
 }
 
-/** Once a frame of replies is so large, the next reply begins another. */
+/** Once a frame of replies reaches this size, the next reply starts a new frame. */
 const REPLIES_BYTES_MAX = 512 * 1024
 
 /** Most turns send nothing and share this map. */
@@ -64,7 +64,7 @@ const NO_FRAMES: ReplicaEffects['frames'] = new Map()
 /** What one turn has collected so far. */
 export class EffectQueue {
   #frames = new Map<PeerId, PeerFrame[]>()
-  /** Each is in a frame that leaves with this turn. */
+  /** For each peer, the reply list of the frame that is being filled. That frame is already in `#frames`. */
   #replies = new Map<PeerId, { readonly replies: ForwardReply[]; bytes: number }>()
   #answers: GivenAnswer[] = []
   #events: ReplicaEvent[] = []

@@ -1,6 +1,6 @@
 /**
- * One member of the replicated state machine: consensus core, state machine, sessions, and the requests that wait. Pure: input in,
- * effects out. It must never know its driver, the time of day, or how frames travel.
+ * One member of the replicated state machine: consensus core, state machine, sessions, and the requests that wait. Pure: input in, effects
+ * out. It must never know its driver, the wall clock, or how frames travel.
  */
 
 import { invariant } from '../../base/pure/assert.ts'
@@ -54,13 +54,13 @@ export interface Captured {
   readonly id: EntryId
   /** As of `id`, never a later one, which may still be rolled back (rule 35). */
   readonly configuration: ConfigurationAt
-  /** Call once. Other work runs between two pieces. */
+  /** Returns the encoded state in chunks, so that other work can run between them. Call it only once. */
   pieces(): Iterable<Uint8Array>
 }
 
 export interface ReplicaOptions extends AppliedStateOptions {
   readonly raft: RaftOptions
-  /** The state restored from `raft.snapshot`; null: nothing is applied. */
+  /** The state restored from `raft.snapshot`, or null if nothing is applied yet. */
   readonly applied?: AppliedState | null
   readonly tickMs: number
   /** The monotonic clock, for log time alone. Without it each tick takes exactly `tickMs`. */
@@ -68,7 +68,7 @@ export interface ReplicaOptions extends AppliedStateOptions {
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
   readonly leaderViewTicks: number
-  /** Null: the members change only when an operator asks for it. */
+  /** Null disables the autopilot: the members then change only when an operator asks for it. */
   readonly autopilot: AutopilotDefaults | null
 }
 
@@ -96,12 +96,15 @@ export class Replica {
   readonly #autopilot: Autopilot
   readonly #out = new EffectQueue()
   readonly #answers = new Answers(this.#requests, this.#out)
-  /** Why no leader can be elected, as the driver knows from its links. Requests then fail at once. Null: a leader may be elected. */
+  /**
+   * Why no leader can be elected, judged by the driver from its links, or null if one can be. While it is set, requests without a leader fail
+   * at once.
+   */
   quorumLost: string | null = null
 
   constructor(options: ReplicaOptions) {
     this.#options = options
-    // One entry at a time, so that a turn can end behind any of them.
+    // Take one entry at a time, so that applying can yield to the event loop after any entry.
     this.#raft = new Raft({ ...options.raft, applyCountMax: 1 })
     this.#applied = options.applied ?? new AppliedState(options)
     invariant(this.#applied.index === this.#raft.log.appliedIndex, 'state and log differ in index')
@@ -110,7 +113,7 @@ export class Replica {
       nowMs: options.nowMs ?? (() => this.#tick * options.tickMs),
       logTimeMs: () => this.#applied.logTimeMs,
       dueMs: () => nextDueMs(this.committed, this.#applied),
-      // Leases, invitations and grace periods. A session may stay longer.
+      // Only leases, invitations and grace periods need checkpoints of the log time. A session may expire late.
       wantsCheckpoints: () => {
         const { logTimeMs, leaseDueMs } = this.#applied
         return nextDueMs(this.committed, { logTimeMs, dueMs: leaseDueMs }) !== null
@@ -201,7 +204,7 @@ export class Replica {
     return leader !== null && this.#views.caughtUp
   }
 
-  /** How old a local read may be; null: this node was never up to date. */
+  /** How stale a local read may be, in ticks. Null if this node was never up to date. */
   get lagTicks(): number | null {
     return this.#staleness.lagTicks(this.#tick)
   }
@@ -347,17 +350,17 @@ export class Replica {
     this.#raft.saveFailed()
   }
 
-  /** The save in flight waits for room in the log, which the disk is making. */
+  /** Reports that the save in flight is making progress (Raft.saveProgressed). */
   saveProgressed(): void {
     this.#raft.saveProgressed()
   }
 
-  /** Null in quarantine: a wrong state must not reach other nodes or replace the log. */
+  /** Captures the state for a snapshot. Returns null in quarantine: a wrong state must not reach other nodes or replace the log. */
   capture(): Captured | null {
     return this.#comparison.quarantined ? null : capture(this.#raft.log, this.#applied)
   }
 
-  /** Replaces index and state in one step by a leader's snapshot. False: the snapshot is outdated. */
+  /** Replaces index and state in one step by a leader's snapshot. Returns false when the snapshot is outdated. */
   installed(snapshot: SnapshotAt, applied: AppliedState): boolean {
     invariant(applied.index === snapshot.id.index, 'state and snapshot differ in index')
     if (!this.#raft.installed(snapshot)) return false
@@ -371,7 +374,7 @@ export class Replica {
     return this.#memberChanges.handOver()
   }
 
-  /** Call it now and then (MemberChanges.completeRevocation). */
+  /** Call it periodically (see MemberChanges.completeRevocation). */
   completeRevocation(randomId: () => string): void {
     this.#memberChanges.completeRevocation(randomId)
   }
@@ -435,7 +438,7 @@ export class Replica {
     }
     if (role === 'leader') for (const pending of writes) this.#gather(pending)
     else this.#forwardWrites(leader, writes)
-    // All reads of a turn share one question to the leader and one confirmation round.
+    // All reads of a turn share one ReadIndex request and one confirmation round.
     if (reads.length === 0) return
     if (role !== 'leader') return this.#forward(leader, 'readIndex', reads, NOTHING)
     for (const read of reads) read.dispatched = true
@@ -464,7 +467,7 @@ export class Replica {
     this.#memberChanges.request(pending, body)
   }
 
-  /** All writes of a turn in one frame, or in a few if they are large. */
+  /** Forwards all writes of an event-loop turn in one frame, or in several if they are large. */
   #forwardWrites(leader: PeerId, writes: readonly Pending[]): void {
     for (let from = 0; from < writes.length; ) {
       let size = 0
@@ -500,7 +503,10 @@ export class Replica {
     }
   }
 
-  /** The leader may have applied it, or may still. Retries reads and writes, which are safe to repeat, and fails changes of the members. */
+  /**
+   * Handles a lost forward, which the leader may have applied or may still apply. Retries reads and writes, which are safe to repeat, and
+   * fails membership changes.
+   */
   #retryOrFail(forward: Forward): void {
     for (const pending of requestsOf(forward)) {
       if (pending.request.type !== 'change') this.#requests.requeue(pending, this.#tick)
@@ -540,7 +546,7 @@ export class Replica {
   #appendForwarded(bytes: Uint8Array, requester: Requester): ForwardReply['outcome'] | null {
     const command = this.#writes.read(bytes)
     if (!('code' in command)) return this.#writes.gather(bytes, command, requester)
-    // The peer has applied the level, and this new leader is about to.
+    // The peer has already applied the required feature level and this new leader soon will, so answer with a retriable error.
     return command.code === 'unsupported' ? 'overloaded' : command.code
   }
 
@@ -583,7 +589,8 @@ export class Replica {
     this.#clock.applied(entry)
     proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
-      // Another leader's entry has this index: the request is not in the log, or has another index. Or the answer was left out.
+      // Another leader's entry has this index: the request is not in the log, or has another index. Or applying gave no outcome for the
+      // command.
       const isLost = !same || outcome === undefined || outcome.length === 0
       for (const requester of requesters) {
         if (isLost || this.#comparison.quarantined) this.#redirect(requester)
@@ -630,7 +637,7 @@ function requestBody({ request }: Pending): Uint8Array {
   return request.type === 'command' ? request.command : NOTHING
 }
 
-/** Copy-on-write. Null: nothing is applied yet. */
+/** Captures the applied state by copy-on-write. Returns null when nothing is applied yet. */
 export function capture(log: RaftLog, applied: AppliedState): Captured | null {
   const index = log.appliedIndex
   const term = log.termAt(index)

@@ -33,9 +33,9 @@ export type ServiceAnswer =
       readonly ok: true
       readonly index: Index
       readonly body: Uint8Array
-      /** Only for a deferred query: asks the state machine as it is at the time of the call. `query`: in place of that of the request. */
+      /** Only for a deferred query: asks the state machine as it is at the time of the call. `query` overrides the request's query. */
       readonly read?: (query?: Uint8Array) => ServiceAnswer
-      /** Beside `read`: these queries may be asked next. */
+      /** Set together with `read`. Hints that these queries may be asked next. */
       readonly prefetch?: (queries: readonly Uint8Array[]) => void
     }
   | { readonly ok: false; readonly error: ErrorBody }
@@ -47,15 +47,15 @@ export interface Pending {
   readonly requestId: number
   readonly position: number
   readonly request: ServiceRequest
-  /** Of a write: its command, decoded once. */
+  /** The decoded command of a write, so that it is decoded only once. Null for other requests. */
   readonly command: Command | null
   /** The tick at which it is answered with an error. */
   readonly deadline: number
-  /** It has no answer yet, and the client still waits. */
+  /** Whether the request has no answer yet and the client still waits. */
   isOpen: boolean
-  /** It was sent or entered the log at least once, so it may have been applied. */
+  /** Whether the request was sent or entered the log at least once, so that it may have been applied. */
   dispatched: boolean
-  /** It was sent more than once: an earlier copy may still be applied even if the last one is refused. */
+  /** Whether the request was sent more than once. An earlier copy may then be applied even if the last one is refused. */
   hasCopies: boolean
   /** It is not sent before this tick. */
   notBefore: number
@@ -68,11 +68,11 @@ export function noteSent(pending: Pending): void {
   pending.dispatched = true
 }
 
-/** Closed requests stay in the list until they are so many, and as many as the open ones. */
+/** Closed requests are swept from the list once there are at least this many, and at least as many as open ones. */
 const CLOSED_MIN = 64
 
 export class RequestTable {
-  /** In order of arrival; some are closed. */
+  /** All requests in order of arrival, including closed ones that were not swept yet. */
   #all: Pending[] = []
   /** Requests to send (again), in order of arrival. */
   #queue: Pending[] = []
@@ -80,7 +80,7 @@ export class RequestTable {
   #count = 0
   #bytes = 0
 
-  /** Of the open requests; those that share one count each. */
+  /** The number of open requests. A request that several reads share counts once per read. */
   get count(): number {
     return this.#count
   }
@@ -89,7 +89,7 @@ export class RequestTable {
     return this.#bytes
   }
 
-  /** In order of arrival. */
+  /** The open requests, in order of arrival. */
   get open(): readonly Pending[] {
     this.#sweep()
     return this.#all

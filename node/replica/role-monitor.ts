@@ -6,7 +6,7 @@ import type { EffectQueue } from './replica-effects.ts'
 export interface RoleHooks {
   readonly memberOf: (peer: PeerId) => Member | null
   readonly leadershipEnded: () => void
-  /** Another leader, none, or another term. */
+  /** Called when the leader or the term changes, also when the leader is lost. */
   readonly leaderChanged: () => void
 }
 
@@ -15,7 +15,7 @@ export class RoleMonitor {
   readonly #out: EffectQueue
   readonly #hooks: RoleHooks
   #seen: { role: Role; leader: PeerId | null; term: Term; configurationIndex: Index }
-  /** Null also when this node does not know the leader's member id yet. */
+  /** The leader's member id. Null without a leader, or while this node does not know that id. */
   #leaderId: number | null = null
 
   constructor(raft: Raft, out: EffectQueue, hooks: RoleHooks) {

@@ -14,7 +14,7 @@ export class Staleness {
     this.#raft = raft
   }
 
-  /** Null: this node was never up to date. */
+  /** Returns null if this node was never up to date. */
   lagTicks(tick: number): number | null {
     return this.#freshTick === null ? null : Math.max(0, tick - this.#freshTick)
   }

@@ -1,7 +1,20 @@
 /**
  * Watches of this node's clients. A watch is a cursor into the replicated history of changes (protocol/watch-protocol.ts), never a queue:
- * what a client has not asked for takes no memory here. This file finds the changes behind a cursor, and wakes the watches that wait for a
+ * what a client has not asked for takes no memory here. This file finds the changes from a cursor on, and wakes the watches that wait for a
  * change. Pure.
+ *
+ * Example: the store is at revision 4. Watch A is on the prefix "a/" and watch B on the key "b". A cursor is (from, skip): the next
+ * revision to read, and how many of the watch's events in that revision were already delivered. `applied` runs after each write.
+ *
+ *   operation                revision  waiting  cursor A  cursor B  result
+ *   wait(A), wait(B)         4         A, B     (5, 0)    (5, 0)
+ *   put c                    5         A, B     (5, 0)    (5, 0)    no target matches, so neither watch wakes
+ *   put a/1, a/2 in one txn  6         B        (6, 0)    (5, 0)    A wakes at 6, and never scans revision 5
+ *   read(A)                  6         B        (6, 1)    (5, 0)    returns only a/1, whose large value fills ANSWER_BYTES
+ *   read(A)                  6         B        (7, 0)    (5, 0)    returns a/2; A is up to date
+ *   tick(WAIT_MS)            6         none     (7, 0)    (7, 0)    B wakes without events, and its cursor advances
+ *
+ * Once the history has dropped revision 5, a read from (5, 0) returns null. The last step keeps that from happening to the idle B.
  */
 import { ByteWriter, startsWith } from '../../protocol/bytes.ts'
 import { encodeChanges, type WatchCursor, type WatchPosition } from '../../protocol/protocol.ts'
@@ -9,58 +22,58 @@ import type { Change } from '../state/kv/history.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { packBytes } from '../state/sessions/kept-reply.ts'
 
-/** An answer ends with the event that passes this. */
+/** An answer ends with the event that brings it to this size. */
 const ANSWER_BYTES = 256 * 1024
-/** One read looks at no more of the history, except to finish a revision. */
+/** One read scans at most this much of the history, except to finish a revision. */
 const SCAN_BYTES = 1024 * 1024
-/** A watch without changes is woken after this time: its cursor must not fall out of the history, and the client sees that the node lives. */
+/** An idle watch is woken after this time, so that its cursor does not fall out of the history and the client sees that the node is alive. */
 const WAIT_MS = 5000
 const SWEEP_MS = 1000
-/** All clients together. Each takes its key and some hundred bytes. */
+/** The limit on waiting watches, across all clients. Each takes the size of its key plus a few hundred bytes. */
 const WATCHES_MAX = 100_000
 const NO_CHANGES: Turn = { first: 1, revision: 0, byName: new Map() }
-/** No key has this character, for each of its characters is a byte. */
+/** The suffix that tells a watch of one key from a watch of a prefix. No packed key contains it, because its characters are bytes. */
 const WHOLE_KEY = '\u0100'
 
 export interface WatchRead {
-  /** Of the next cursor. */
+  /** The revision at which the next read starts. */
   readonly from: number
   /** Encoded Changes. */
   readonly body: Uint8Array
-  /** There was nothing, and nothing is left to look at. */
+  /** Whether the read found no events and reached the end of the history. */
   readonly isIdle: boolean
-  /** Nothing is left to look at. */
+  /** Whether the read reached the end of the history. */
   readonly isCurrent: boolean
   /** How many bytes of the history this read has looked at. */
   readonly scannedBytes: number
 }
 
 interface Waiting {
-  /** Earlier changes are of no interest. */
+  /** The first revision that the watch is interested in. */
   readonly from: number
   readonly sinceMs: number
-  /** Called once. The cursor may move to `from`: there was nothing before. */
+  /** Called once. The cursor may advance to `from`, because the watch has no events before that revision. */
   readonly wake: (from: number) => void
 }
 
-/** What was applied last, for the watches that it woke: each finds its changes without looking at those of the others. */
+/** The most recently applied changes, grouped by watched target, so that a woken watch finds its own without scanning the others. */
 interface Turn {
   readonly first: number
-  /** The last revision. Valid until the state has a higher one. */
+  /** The last revision included. `byName` is valid until the state has a higher one. */
   readonly revision: number
   readonly byName: ReadonlyMap<string, readonly Change[]>
 }
 
 export class Watches {
-  /** By target. */
+  /** The waiting watches, by the name of their target (see `nameOf`). */
   readonly #waiting = new Map<string, Set<Waiting>>()
-  /** How many different prefixes of each length there are. */
+  /** How many different prefixes of each length are watched. */
   readonly #lengths = new Map<number, number>()
   #count = 0
   #turn = NO_CHANGES
   #nowMs = 0
   #sweptMs = 0
-  /** Many watches of one target wake together and ask for the same. */
+  /** Caches the last read: many watches of one target wake together and make the same read. */
   #last: { readonly name: string; readonly revision: number; readonly read: WatchRead } | null =
     null
 
@@ -68,12 +81,12 @@ export class Watches {
     return this.#count
   }
 
-  /** Up to here `applied` has woken the watches. */
+  /** The revision up to which `applied` has woken the watches. */
   get revision(): number {
     return this.#turn.revision
   }
 
-  /** Null: the changes are forgotten. */
+  /** Returns the events from the cursor on, or null when the history does not reach back that far. */
   read(history: ChangeHistory, cursor: WatchCursor): WatchRead | null {
     const { revision } = history
     const target = nameOf(cursor)
@@ -90,7 +103,10 @@ export class Watches {
     return read
   }
 
-  /** Calls `wake` once, when there may be something from the cursor on. Returns a function that cancels; null: there are too many watches. */
+  /**
+   * Calls `wake` once, when there may be events from the cursor on. Returns a function that cancels the wait, or null when there are too many
+   * watches.
+   */
   wait(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null {
     if (this.#count >= WATCHES_MAX) return null
     const name = nameOf(cursor)
@@ -125,7 +141,7 @@ export class Watches {
     for (const [name, of] of byName) this.#wake(name, of)
   }
 
-  /** Under which watches wait for a change of this key. */
+  /** Yields the names of the watched targets that match this key: the key itself and its prefixes. */
   *#namesOf(key: Uint8Array): Generator<string> {
     const text = packBytes(key)
     if (this.#waiting.has(text + WHOLE_KEY)) yield text + WHOLE_KEY
@@ -142,7 +158,7 @@ export class Watches {
     this.#wakeWhere(({ sinceMs }) => sinceMs + WAIT_MS <= this.#nowMs, this.#turn.revision + 1)
   }
 
-  /** They find out for themselves what has changed. */
+  /** Wakes every waiting watch, whether or not it has events. */
   wakeAll(): void {
     this.#wakeWhere(() => true, this.#turn.revision + 1)
   }
@@ -196,7 +212,7 @@ function readChanges(
   const changes = known ?? history.changesFrom(from)
   if (changes === null) return null
   let scannedBytes = 0
-  /** The revision at hand, and how many of its events are for this watch. */
+  /** The revision being scanned, and how many of its events matched this watch so far. */
   let revision = from
   let count = 0
   for (const change of changes) {

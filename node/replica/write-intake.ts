@@ -20,7 +20,7 @@ import { StateQuota } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
 import { Proposals } from './proposals.ts'
 
-/** `not-leader`: the request is retried, here or on another node. The client gets the others. */
+/** Why a write was refused. After `not-leader` the request is retried, here or on another node; the other reasons go to the client. */
 export type WriteRefusal = 'not-leader' | 'overloaded' | 'too-large' | 'quota'
 
 interface UnfitCommand {
@@ -29,11 +29,11 @@ interface UnfitCommand {
 }
 
 /**
- * While the commands under way touch so many keys that they do not name, no other such command may enter the log. With the last one that is
- * admitted, each member takes about 0.1 s to apply them.
+ * Backpressure for commands that touch keys which they do not name, such as a delete by prefix. While the unapplied ones touch this many keys,
+ * further ones are refused. Including the last one admitted, each member takes about 0.1 s to apply them.
  */
 const EXTRA_WORK_MAX = 20_000
-/** An entry is applied whole, so it ends with the command that passes this: about 10 ms. */
+/** An entry is applied without yielding, so a batch ends once its extra work reaches this amount, which takes about 10 ms. */
 const RUN_WORK_MAX = 2000
 
 interface WriteIntakeParts {
@@ -44,7 +44,7 @@ interface WriteIntakeParts {
     'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf'
   >
   readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
-  /** The write was taken and did not enter the log, because this node hands its leadership over. */
+  /** Called for a write that was accepted but did not enter the log, because this node is transferring its leadership. */
   readonly retryLater: (requester: Requester) => void
 }
 
@@ -53,7 +53,7 @@ export class WriteIntake {
   readonly #proposals = new Proposals<Requester>()
   /** Until this log time, the time entry in front of the gathered writes serves further ones. */
   #stampedUntilMs = 0
-  /** Of the last entry that was proposed at the end of a turn. */
+  /** The index of the last entry that `endTurn` proposed. */
   #proposedIndex = 0
   readonly quota: StateQuota
 
@@ -76,7 +76,10 @@ export class WriteIntake {
     return { code: 'unsupported', message: 'not every member runs a version that knows this write' }
   }
 
-  /** Null: the command enters the log at the end of a turn, and the requester is answered when it is applied. */
+  /**
+   * Returns the refusal, or null if the command is accepted. It then enters the log at the end of an event-loop turn, and the requester is
+   * answered when it is applied.
+   */
   gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
     const proposals = this.#proposals
     if (proposals.join(bytes, command, requester)) return null
@@ -130,7 +133,7 @@ export class WriteIntake {
     for (const requester of this.#proposals.giveUp()) this.#parts.retryLater(requester)
   }
 
-  /** What this leader proposed at this index. Not `same`: another leader's entry took its place. */
+  /** Removes and returns what this leader proposed at this index, or null. `same` is false when another leader's entry replaced it. */
   applied(id: EntryId): ReturnType<Proposals<Requester>['applied']> {
     return this.#proposals.applied(id)
   }
@@ -140,7 +143,7 @@ export class WriteIntake {
     return this.#proposals.abandon()
   }
 
-  /** The text for the client. */
+  /** Returns the error message for the client. */
   explain(refusal: Exclude<WriteRefusal, 'not-leader'>, command: Uint8Array): string {
     switch (refusal) {
       case 'too-large':

@@ -1,4 +1,4 @@
-/** Who sent a request, and with which scheme. Only the host and the proxies that the operator trusts may say so; a caller never can. */
+/** Determines a request's client address and scheme. Only the host and trusted proxies may supply them; the caller's own headers are ignored. */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 
@@ -8,7 +8,7 @@ export interface Caller {
 }
 
 export interface Trust {
-  /** Known to the host and one process. */
+  /** A secret shared by the host and one function process, which authenticates PEER_HEADER. */
   readonly peerKey: string
   readonly isProxy: (address: string) => boolean
 }
@@ -17,14 +17,17 @@ export interface Trust {
 export const PEER_HEADER = 'x-raft-p2p-peer'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
 
-/** An address, or a network such as `10.0.0.0/8`, as a network. Null: it is neither. */
+/** Converts an address or a network such as `10.0.0.0/8` to CIDR notation. Returns null when the text is neither. */
 export function networkOf(text: string): string | null {
   const [, address = '', prefix] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text.trim()) ?? []
   const bits = isIP(address) === 4 ? 32 : 128
   return isIP(address) === 0 || Number(prefix) > bits ? null : `${address}/${prefix ?? bits}`
 }
 
-/** Each proxy appends its peer to `X-Forwarded-For`. So the caller is the last entry that is no trusted proxy, and all before it is the caller's claim. */
+/**
+ * Finds the caller. Each proxy appends its peer to `X-Forwarded-For`, so the caller is the last entry that is not a trusted proxy. The entries
+ * before it come from the caller and cannot be trusted.
+ */
 export function callerOf(
   peer: string,
   headers: IncomingHttpHeaders,
@@ -61,7 +64,7 @@ export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trus
   incoming.rawHeaders.push('x-forwarded-proto', scheme)
 }
 
-/** Raw headers, but for those with these names, which are in lower case. */
+/** Returns the raw headers except those in `names`, which must be in lower case. */
 export function without(rawHeaders: readonly string[], names: readonly string[]): string[] {
   const kept: string[] = []
   for (let at = 0; at < rawHeaders.length; at += 2) {
@@ -71,7 +74,7 @@ export function without(rawHeaders: readonly string[], names: readonly string[])
   return kept
 }
 
-/** Some proxies add the port, and a dual-stack socket shows IPv4 as IPv6. */
+/** Strips the port and the `::ffff:` prefix. Some proxies add the port, and a dual-stack socket shows IPv4 as IPv6. */
 function bareAddress(text: string): string {
   if (!text.includes(':')) return text
   const match = /^\[(.+)\](?::\d+)?$|^([\d.]+):\d+$/.exec(text)

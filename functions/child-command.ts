@@ -5,24 +5,24 @@ import { HEAD_BYTES_MAX } from './http-server.ts'
 import { NOT_ON_BUN } from './store/record.ts'
 
 const HEAP_MB_MAX = 256
-/** Which certificate authorities a runtime trusts. It reads these files before it confines the process. */
+/** The variables that name files of trusted certificate authorities. The runtime reads those files before it confines the process. */
 const TRUST_PATHS = ['NODE_EXTRA_CA_CERTS', 'DENO_CERT', 'SSL_CERT_FILE']
 const TRUST_SETTINGS = ['SSL_CERT_DIR', 'NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
 const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
 
 /** Throws on Bun, unless `unconfined`. */
 export function childCommand(unconfined: boolean): [file: string, args: string[]] {
-  // One file with all that it imports (scripts/bundle-function.ts).
+  // child.mjs is a bundle that includes all its imports (scripts/bundle-function.ts).
   const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
   return [process.execPath, [...runtimeFlags(child, unconfined), child]]
 }
 
-/** No secret of this process is for the function. */
+/** Builds the child's environment from an allowlist, so that no secret of this process reaches the function. */
 export function childEnvironment(): NodeJS.ProcessEnv {
   const { env } = process
   const passed: NodeJS.ProcessEnv = { PATH: env.PATH, HOME: '/', NO_COLOR: '1' }
   for (const name of TRUST_SETTINGS) if (env[name]) passed[name] = env[name]
-  // The process has another working directory.
+  // Make the paths absolute, because the child has another working directory.
   for (const name of TRUST_PATHS) if (env[name]) passed[name] = resolve(env[name])
   // Deno's `fetch` knows only its own variable.
   if (passed.NODE_EXTRA_CA_CERTS) passed.DENO_CERT ??= passed.NODE_EXTRA_CA_CERTS
@@ -48,7 +48,7 @@ function runtimeFlags(child: string, unconfined: boolean): string[] {
     ...(known.has('--allow-net') ? ['--allow-net'] : []),
     ...TRUST_FLAGS.filter((flag) => own.includes(flag)),
     `--max-old-space-size=${HEAP_MB_MAX}`,
-    // For the responses that `fetch` receives.
+    // This limit applies to the responses that `fetch` receives.
     `--max-http-header-size=${HEAD_BYTES_MAX}`,
     '--experimental-vm-modules',
     '--no-warnings',

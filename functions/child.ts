@@ -42,14 +42,14 @@ async function load(start: StartMessage): Promise<Handlers> {
     exports,
     ...httpHandlers(route === null ? app : (request) => route(request, () => app(request))),
     event: ({ event, about }) => {
-      // A tick is never repeated, so `noRetry` has nothing to do.
+      // A scheduled run is never retried, so `noRetry` has nothing to do.
       const given = event === 'scheduled' ? { ...about, noRetry() {} } : about
       return runEvent((ctx) => call(event, given, ctx))
     },
   }
 }
 
-/** Completes the permissions of child-command.ts. On Bun a function runs unconfined. */
+/** Closes the gaps in the permissions that child-command.ts sets. On Bun a function runs unconfined. */
 function confine(): void {
   if ('Bun' in globalThis) return
   if ('Deno' in globalThis) return guardFilesOnDeno()

@@ -1,4 +1,4 @@
-/** A function's process as its host needs it: IPC, sockets, and the count of unfinished work. It knows nothing of the Fetch API. */
+/** The child's side of the link to the host: IPC, sockets, and the count of unfinished work. It knows nothing of the Fetch API. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -20,15 +20,18 @@ export interface Handlers {
 }
 
 const FINISH_POLL_MS = 50
-/** As in workerd, `waitUntil` has 30 s after the response. Counted in pings, which a pause of the machine does not use up. */
+/**
+ * As in workerd, `waitUntil` has 30 s after the response. The time is counted in pings, one per second, so that a suspended machine does not
+ * use it up.
+ */
 const QUIET_PINGS_MAX = 30
 
 let trust: Trust
 let handlers: Handlers
 let http: HttpServer | null = null
-/** Promises of `waitUntil` that have not settled. */
+/** The number of `waitUntil` promises that have not settled. */
 let awaited = 0
-/** Since the last request or `waitUntil`. */
+/** The number of pings since the last request or `waitUntil`. */
 let quietPings = 0
 let isRetired = false
 
@@ -74,7 +77,7 @@ export function failToStart(reason: string): void {
   tell({ type: 'failed', reason })
 }
 
-/** For `waitUntil`: the process is not stopped before `work` has settled, or has had its time. */
+/** Keeps the process alive for `waitUntil` until `work` has settled or QUIET_PINGS_MAX has passed. */
 export function stayFor(work: Promise<unknown>): void {
   awaited++
   quietPings = 0

@@ -17,20 +17,20 @@ import { without } from './caller.ts'
 
 export interface HttpServerParts {
   readonly request: (incoming: IncomingMessage, outgoing: ServerResponse) => unknown
-  /** Only for WebSockets. */
+  /** Handles a WebSocket upgrade. Other upgrades do not reach it. */
   readonly upgrade: (incoming: IncomingMessage, socket: Duplex, head: Buffer) => unknown
-  /** What takes this adopted connection when it is idle. Null: it stays. */
+  /** Returns the function to hand this adopted connection to once it is idle, or null to keep it here. */
   readonly takerOf: (socket: Socket) => ((socket: Socket) => void) | null
-  /** Idle connections to its own port never time out. For the host's: it might be sending on one. */
+  /** Disables the idle timeout for connections to the server's own port. Those come from the host, which might be sending on one as it closes. */
   readonly keepsCallers?: boolean
 }
 
 interface Connection {
   isAdopted: boolean
-  /** Requests that are not both read and answered. */
+  /** The number of requests that are not yet both fully read and answered. */
   open: number
   last: IncomingMessage | null
-  /** When the last request ended. Any further byte belongs to the next. */
+  /** The socket's `bytesRead` when the last request ended. Any further byte belongs to the next request. */
   bytesRead: number
 }
 
@@ -39,7 +39,7 @@ export const HEAD_BYTES_MAX = 128 * 1024
 const KEEP_ALIVE_MS = 65_000
 const HEAD_MS_MAX = 70_000
 const LINGER_MS_MAX = 30_000
-/** A quiet stream stays for as long as its caller answers TCP's probes. */
+/** TCP keep-alive lets an idle stream stay open for as long as its caller answers the probes. */
 export const SOCKET_SETTINGS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 }
 
 export class HttpServer {
@@ -72,7 +72,7 @@ export class HttpServer {
     })
   }
 
-  /** A request, a stream or a WebSocket is open. */
+  /** Whether a request, a stream or a WebSocket is open. */
   get isBusy(): boolean {
     return [...this.#connections.values()].some(({ open }) => open > 0)
   }
@@ -98,7 +98,7 @@ export class HttpServer {
     this.#moveSoon(socket, connection)
   }
 
-  /** Call it when `takerOf` has a new answer. */
+  /** Hands over the idle adopted connections. Call it when the result of `takerOf` has changed. */
   moveIdle(): void {
     for (const [socket, connection] of this.#connections) {
       this.#moveSoon(socket as Socket, connection)
@@ -117,7 +117,7 @@ export class HttpServer {
     }
     outgoing.on('close', () => (incoming.complete ? end() : incoming.once('end', end)))
     if (outgoing.socket !== null) return void this.#parts.request(incoming, outgoing)
-    // A pipelined request waits for its turn. Before that, it would not learn that its caller has left.
+    // Defer a pipelined request until its response gets the socket. Before that, it would not notice that its caller has disconnected.
     outgoing.once('socket', () => process.nextTick(this.#parts.request, incoming, outgoing))
   }
 
@@ -144,7 +144,7 @@ export class HttpServer {
     return connection
   }
 
-  /** Not at once: Node has calls queued that would resume reading. */
+  /** Hands over an idle adopted connection in the next event-loop turn. Node still has calls queued that would resume reading. */
   #moveSoon(socket: Socket, connection: Connection): void {
     if (!connection.isAdopted || this.#parts.takerOf(socket) === null) return
     setImmediate(() => {
@@ -158,7 +158,7 @@ export class HttpServer {
     // The parser fails again with each further piece of the request.
     if (socket.writableEnded) return
     const { refusal, status } = refusalOfUnparsed(error, HEAD_BYTES_MAX)
-    // The refusal must not pass for the answer to another request.
+    // Send no error while a request is open: the caller would take it for the answer to that request.
     const isInUse = (this.#connections.get(socket)?.open ?? 0) > 0
     if (!socket.writable || isInUse || status === 408) socket.destroy()
     else refuseOn(socket, status, refusal.message)
@@ -172,13 +172,13 @@ export function refuseOn(socket: Duplex, status: number, text: string): void {
   linger(socket.resume())
 }
 
-/** To close while the caller still sends would reset the connection, and the caller would lose the answer (RFC 9112, 9.6). */
+/** Half-closes the socket and waits. Closing while the caller still sends would reset the connection and lose the answer (RFC 9112, 9.6). */
 function linger(socket: Duplex): void {
   const late = setTimeout(() => socket.destroy(), LINGER_MS_MAX).unref()
   socket.once('close', () => clearTimeout(late)).end()
 }
 
-/** Leaves a path and a `Host`. An absolute target would let the caller choose the scheme, and HTTP/1.0 needs no `Host`. */
+/** Normalizes the request to a path and a `Host` header. An absolute target would let the caller choose the scheme, and HTTP/1.0 may omit `Host`. */
 function nameHost(incoming: IncomingMessage): void {
   const absolute = incoming.url?.startsWith('/') ? null : splitAuthority(incoming.url ?? '')
   if (absolute === null && incoming.headers.host !== undefined) return

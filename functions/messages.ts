@@ -7,11 +7,11 @@ export type Runnable = Source & Pick<FunctionRecord, 'name' | 'bindings' | 'sett
 
 export type StartMessage = Runnable & {
   readonly type: 'start'
-  /** Of the cluster. None: the module is only loaded. */
+  /** The cluster's URLs. Empty when the module is only test-loaded. */
   readonly urls: readonly string[]
   readonly token: string
   readonly tls: TlsTrust
-  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers count. */
+  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies: readonly string[]
   /** Proves that a request comes from the host (caller.ts). */
   readonly peerKey: string
@@ -39,7 +39,7 @@ export type ToFunction =
   | StartMessage
   | { readonly type: 'ping' }
   | ({ readonly type: 'event'; readonly id: number } & FunctionEvent)
-  /** With a socket: a connection to the function's own port, between two requests. */
+  /** Carries a socket: a connection to the function's own port, between two requests. */
   | { readonly type: 'connection'; readonly id: number }
   /** No further connection comes. The process gives back each one as soon as it is idle. */
   | { readonly type: 'retire' }
@@ -53,7 +53,7 @@ export type FromFunction =
   /** `isUsed`: it has had work since the last ping. */
   | { readonly type: 'pong'; readonly memoryMb: number; readonly isUsed: boolean }
   | { readonly type: 'taken'; readonly id: number }
-  /** With a socket, after `retire`. */
+  /** Carries a socket that the process gives back after `retire`. */
   | { readonly type: 'connection' }
   /** After `finish`: no request, stream, WebSocket or `waitUntil` is left. */
   | { readonly type: 'finished' }

@@ -3,7 +3,7 @@ import { decodeJsonObject } from '../../base/json.ts'
 import type { BlobId } from '../store/blobs.ts'
 
 export interface AssetFile extends BlobId {
-  /** Null: the extension is unknown. */
+  /** The MIME type, or null when the file extension is unknown. */
   readonly contentType: string | null
 }
 
@@ -22,13 +22,13 @@ export interface HeaderRule {
 }
 
 export interface Manifest {
-  /** By path, such as `/docs/index.html`. */
+  /** The files by path, such as `/docs/index.html`. */
   readonly files: Readonly<Record<string, AssetFile>>
   readonly redirects: readonly RedirectRule[]
   readonly headers: readonly HeaderRule[]
 }
 
-/** The bytes have the hash that an administrator has signed. */
+/** Decodes a manifest without validating it: the bytes were checked against a hash that an administrator signed. */
 export function manifestIn(bytes: Uint8Array): Manifest {
   return decodeJsonObject(bytes) as unknown as Manifest
 }

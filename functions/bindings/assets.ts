@@ -15,14 +15,14 @@ interface Site {
 }
 
 const CACHE_BYTES_MAX = 32 * 1024 * 1024
-/** What an entry of the cache costs besides its bytes. */
+/** The memory overhead of one cache entry. */
 const ENTRY_BYTES = 512
 
 export class StaticAssets {
   readonly #options: Assets
   readonly #load: LoadBlob
   #site: Site | null = null
-  /** By hash, the least recently used first. */
+  /** The blobs by hash, least recently used first. */
   readonly #cache = new Map<string, { bytes: Promise<Uint8Array>; sizeBytes: number }>()
   #cachedBytes = 0
   readonly #toAssets: readonly RegExp[]
@@ -53,7 +53,7 @@ export class StaticAssets {
     return this.#withHeaders((await this.#answer(request, url, true)) ?? empty(404), url)
   }
 
-  /** Null: no asset and no redirect is at this URL. */
+  /** Returns null when no asset or redirect matches this URL. */
   async #answer(request: Request, url: URL, mayFallBack: boolean): Promise<Response | null> {
     this.#site ??= await this.#loadSite()
     const { files, redirects } = this.#site
@@ -114,7 +114,7 @@ export class StaticAssets {
     return { files, redirects: matcherOf(redirects), headers: matcherOf(headers) }
   }
 
-  /** Concurrent requests share one read. */
+  /** Loads a blob through the cache. Concurrent requests share one read. */
   #bytesOf(id: BlobId): Promise<Uint8Array> {
     let entry = this.#cache.get(id.hash)
     if (entry === undefined) {

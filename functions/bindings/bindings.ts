@@ -6,15 +6,15 @@ import { StaticAssets } from './assets.ts'
 import { KvNamespace } from './kv-namespace.ts'
 
 export interface Bound {
-  /** Settings and secrets of the same name take precedence. */
+  /** The bindings by name. Settings and secrets of the same name take precedence over them. */
   readonly env: Readonly<Record<string, unknown>>
-  /** Answers with a static asset, or calls `app`. Null: there are no assets. */
+  /** Answers with a static asset, or calls `app`. Null when there are no assets. */
   readonly route:
     | ((request: Request, app: () => Response | Promise<Response>) => Promise<Response>)
     | null
 }
 
-/** `name`: of the function. `db` is null while `deploy` tries the module out. */
+/** Creates the bindings of the function `name`. `db` is null while `deploy` test-loads the module. */
 export async function bind(name: string, bindings: Bindings, db: Client | null): Promise<Bound> {
   const client = (): Client => {
     if (db !== null) return db

@@ -115,7 +115,10 @@ export class KvNamespace {
     return { keys, list_complete: false, cursor, cacheStatus: null }
   }
 
-  /** A transaction cannot read more than 64 KiB, so a third read shows that no write came between the first two. */
+  /**
+   * Reads a value and its metadata consistently. A transaction cannot read more than 64 KiB, so this uses two reads, and a third to check that
+   * no write came between them.
+   */
   async #entry(key: unknown, type: string): Promise<{ value: unknown; metadata: unknown }> {
     const name = checkKey('GET', key)
     const client = this.#client()
@@ -132,7 +135,7 @@ export class KvNamespace {
   }
 }
 
-/** `cacheTtl` has no effect, for nothing is cached. */
+/** `cacheTtl` has no effect, because nothing is cached. */
 function typeOf(options: GetOptions | undefined): string {
   return (typeof options === 'string' ? options : options?.type) ?? 'text'
 }
@@ -179,7 +182,7 @@ function secondsToLive({ expiration, expirationTtl }: PutOptions, now: number): 
   const given = isRelative ? expirationTtl : expiration
   if (given === undefined) return null
   const seconds = Math.trunc(Number(given)) || 0
-  // Milliseconds in place of seconds end here.
+  // This catches a timestamp that was given in milliseconds instead of seconds.
   if (Math.abs(seconds) >= 2 ** 31) {
     throw new TypeError(
       'Value out of range. Must be between -2147483648 and 2147483647 (inclusive).',

@@ -4,9 +4,9 @@ import type { Client } from '../../client/node.ts'
 
 export interface Access {
   readonly client: Client
-  /** Signs and encrypts. */
+  /** The token from which the keys for signing and encrypting are derived. */
   readonly adminToken: string
-  /** For the functions themselves. */
+  /** The token with which the functions access the cluster. */
   readonly writeToken: string
 }
 
@@ -17,17 +17,17 @@ export async function accessOf(client: Client): Promise<Access> {
   return { client, adminToken, writeToken: await tokenOf(client, 'write') }
 }
 
-/** Rejects after `token rotate`: a signature of the earlier token must count no longer. */
+/** Rejects after `token rotate`, because signatures made with the earlier token must not be accepted. */
 export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
   if ((await tokenOf(client, 'admin')) !== adminToken) throw new Error('the tokens were renewed')
 }
 
-/** For keys that must not outlive this process. */
+/** Grants a lease for keys that must not outlive this process. */
 export async function grantLease(client: Client): Promise<number> {
   return (await client.grantLease(LEASE_MS, { endsWithProcess: true })).lease
 }
 
-/** Rejects when the signal aborts or the lease has ended. It outlasts a time without a leader. */
+/** Keeps the lease alive, also through periods without a leader. Rejects when the signal aborts or the lease has ended. */
 export async function keepLease(
   client: Client,
   lease: number,

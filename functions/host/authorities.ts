@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import tls, { type SecureContext, type SecureContextOptions } from 'node:tls'
 
-/** The options that make a context and are no secret. Connections that differ in none of them share one. */
+/** The non-secret options that determine a TLS context. Connections that agree in all of them share one context. */
 const SETTINGS = ['ciphers', 'ecdhCurve', 'sigalgs', 'minVersion', 'maxVersion'] as const
 const OWN = ['cert', 'key', 'pfx', 'crl', 'secureProtocol', 'secureOptions', 'dhparam'] as const
 
-/** In the host: the PEM text to send in place of the variable. Null: the variable is passed on, if it is set. */
+/** Runs in the host. Returns the PEM text to send instead of NODE_EXTRA_CA_CERTS, or null if the variable should be passed on as it is. */
 export function lateAuthorities(): string | null {
   const { NODE_EXTRA_CA_CERTS: path } = process.env
   const isNode20 =
@@ -18,12 +18,12 @@ export function lateAuthorities(): string | null {
   try {
     return isNode20 && path ? readFileSync(path, 'utf8') : null
   } catch {
-    // Node has warned of it at the host's start.
+    // Node already warned about the unreadable file when the host started.
     return null
   }
 }
 
-/** In the function's process. As with the variable, a connection that names its own authorities trusts only those. */
+/** Adds the authorities in the function's process. As with the variable, a connection that names its own authorities trusts only those. */
 export function trustAlso(pem: string): void {
   const { createSecureContext } = tls
   const shared = new Map<string, SecureContext>()

@@ -11,14 +11,14 @@ import type { FunctionStatus } from './presence.ts'
 import { followTriggers } from './triggers.ts'
 
 export interface FunctionSettings {
-  /** How functions reach the cluster. */
+  /** The URLs at which functions reach the cluster. */
   readonly urls: readonly string[]
   readonly tls: TlsTrust
-  /** What functions print, and what happens to them. */
+  /** Receives the functions' output and messages about their lifecycle. */
   readonly log: (name: string, line: string) => void
   /** A process without work is stopped after this time. Default 30 s; `Infinity`: never. */
   readonly idleMs?: number
-  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers count. */
+  /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies?: readonly string[]
   /** Lets functions run on Bun. */
   readonly unconfined?: boolean
@@ -27,54 +27,54 @@ export interface FunctionSettings {
 export interface FunctionParts extends FunctionSettings {
   /** Takes a connection that a process has given back. */
   readonly adopt: (socket: Socket) => void
-  /** `record` or `failed` has changed. */
+  /** Called when `record` or `failed` has changed. */
   readonly changed: () => void
 }
 
 export interface Deployment {
   readonly record: FunctionRecord
-  /** Of the record's key. */
+  /** The revision of the record's key. */
   readonly revision: number
-  /** The record was signed with its admin token. */
+  /** The connection whose admin token the record was signed with. */
   readonly access: Access
 }
 
 interface Version {
   readonly record: FunctionRecord
   readonly revision: number
-  /** Kept compressed, since an idle function should cost little. Null: not read yet. */
+  /** The source, kept compressed so that an idle function uses little memory. Null until it is read. */
   packed: Uint8Array | null
 }
 
 const IDLE_MS_DEFAULT = 30_000
-/** A new version is started to see that it starts. Twenty deploys in a row must not leave twenty processes. */
+/** The idle limit of a process that never had work. Each new version is started as a check, and twenty deploys must not leave twenty processes. */
 const UNUSED_MS_MAX = 3000
 const RESTART_MS_MIN = 500
 const RESTART_MS_MAX = 30_000
-/** As long as a job may take. */
+/** How long a replaced process may keep working. It equals the time limit of an event. */
 const REPLACED_MS_MAX = 15 * 60_000
 const REMOVED_MS_MAX = 30_000
 const REASON_CHARS_MAX = 2000
 
 export class DeployedFunction {
-  /** The newest, whether it starts or not. */
+  /** The newest deployment, whether it starts or not. */
   deployment: Deployment
   failed: FunctionStatus['failed'] = null
-  /** Takes new work. Null: `wake` starts one. */
+  /** The process that takes new work. While it is null, `wake` starts one. */
   running: FunctionProcess | null = null
   readonly #parts: FunctionParts
   #newest: Version
   #served: Version | null = null
   /** The start of `#served`, or of `#newest` while none is served. It never rejects. */
   #starting: Promise<void> | null = null
-  /** Also the retired ones that still finish their work. */
+  /** All running processes, including retired ones that are still finishing their work. */
   readonly #processes = new Set<FunctionProcess>()
   #triggers = new AbortController()
-  /** Ends when another machine may hear of the changes. */
+  /** Resolves when this host has stopped watching for the function, so that another host can take over. */
   #following: Promise<void> = Promise.resolve()
   #isOver = false
 
-  /** `isNew`: it was deployed while this host ran, and is started at once. Any other waits for work. */
+  /** `isNew` means that the function was deployed while this host ran, and is started at once. Otherwise it starts on first use. */
   constructor(deployment: Deployment, isNew: boolean, parts: FunctionParts) {
     this.deployment = deployment
     this.#parts = parts
@@ -83,7 +83,7 @@ export class DeployedFunction {
     else this.#serve(this.#newest)
   }
 
-  /** The version whose addresses count. */
+  /** The record whose port and host names apply: the served version's, or else the newest. */
   get record(): FunctionRecord {
     return (this.#served ?? this.#newest).record
   }
@@ -92,9 +92,9 @@ export class DeployedFunction {
     return this.#served?.record.version ?? null
   }
 
-  /** Calls `use` with a process, in a turn in which that cannot retire. Rejects when none starts. */
+  /** Starts a process if needed and calls `use` with it, synchronously so that it cannot retire in between. Rejects when no process starts. */
   async wake<T>(use: (process: FunctionProcess) => T): Promise<Awaited<T>> {
-    // Twice, since another version may overtake the start that it waits for.
+    // Try twice, because a new version may supersede the start that this call waits for.
     for (let starts = 0; this.running === null; starts++) {
       if (this.#served !== null && starts < 2) {
         this.#starting ??= this.#awaited(this.#restart(this.#served))
@@ -107,7 +107,7 @@ export class DeployedFunction {
     return await use(this.running)
   }
 
-  /** The version before answers until the new one is ready, and stays if that cannot start. */
+  /** Switches to a new deployment. The previous version answers until the new one is ready, and stays if that cannot start. */
   renew(deployment: Deployment): void {
     const before = this.deployment
     this.deployment = deployment
@@ -119,7 +119,7 @@ export class DeployedFunction {
       void this.#tryUntilServed(this.#newest)
     }
     if (access === before.access) return
-    // The host has connected anew.
+    // The host has reconnected. A process that holds an outdated write token must be replaced.
     if (access.writeToken !== before.access.writeToken) this.#replace(null, REPLACED_MS_MAX)
     this.#listen()
   }
@@ -133,7 +133,7 @@ export class DeployedFunction {
     await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
   }
 
-  /** A blocked process would not notice that its host has ended. */
+  /** Kills all processes. One whose event loop is blocked would not notice that its host has exited. */
   kill(): void {
     for (const process of this.#processes) process.kill()
   }
@@ -147,7 +147,7 @@ export class DeployedFunction {
         this.#parts.log(version.record.name, `version ${version.record.version} is ready`)
         this.failed = null
         this.#replace(process, REPLACED_MS_MAX)
-        // Not earlier: the old code may have no handler for the new schedule or keys.
+        // Switch the triggers only after the process: the old code may have no handler for the new schedule or keys.
         this.#serve(version)
         this.#parts.changed()
       })
@@ -163,7 +163,7 @@ export class DeployedFunction {
     if (this.#served !== version) return process?.kill()
     this.running = process
     if (process !== null || this.#newest !== version) return
-    // Until it starts again, other machines must take its ticks and changes.
+    // Until the version starts again, other hosts must handle its scheduled runs and key changes.
     this.#serve(null)
     this.#parts.changed()
     void this.#tryUntilServed(version)
@@ -176,7 +176,7 @@ export class DeployedFunction {
     return starting
   }
 
-  /** Null: it does not start, which is logged and reported. */
+  /** Returns null when the version does not start. The failure is logged and reported. */
   async #start(version: Version): Promise<FunctionProcess | null> {
     const { name, version: number } = version.record
     try {
@@ -223,7 +223,7 @@ export class DeployedFunction {
     return process
   }
 
-  /** Work that has just arrived is finished there, without a limit. */
+  /** Retires an idle process. It may still finish work that has just arrived, without a time limit. */
   #stopIfIdle(process: FunctionProcess, idleMs: number, wasUsed: boolean): void {
     const { idleMs: limitMs = IDLE_MS_DEFAULT } = this.#parts
     if (process !== this.running || limitMs === Number.POSITIVE_INFINITY) return

@@ -6,11 +6,11 @@ import { PEER_HEADER, without } from '../caller.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
 
 const HOST = '127.0.0.1'
-/** The host's server has answered `Expect`. */
+/** The request headers that are not forwarded. `Expect` is among them because the host's server has already answered it. */
 const NOT_IN_REQUEST = ['connection', 'keep-alive', 'expect', 'content-length', PEER_HEADER]
-/** The host's server frames the body anew, as its caller's version of HTTP allows. */
+/** The response headers that are not forwarded. The host's server frames the body again, to suit the caller's HTTP version. */
 const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
-/** For all others Node would announce a chunked body. */
+/** The methods that need no `Content-Length: 0`. For all others Node would announce a chunked body. */
 const WITHOUT_BODY = ['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']
 
 export class Forwarder {
@@ -23,7 +23,7 @@ export class Forwarder {
     this.#peerKey = peerKey
   }
 
-  /** Calls `done` once, when the process has no more part in it. */
+  /** Forwards a request. Calls `done` once, when the exchange with the process is over. */
   request(incoming: IncomingMessage, outgoing: ServerResponse, done: () => void): void {
     const { method = 'GET', url: path } = incoming
     const isChunked = incoming.headers['transfer-encoding'] !== undefined
@@ -42,7 +42,7 @@ export class Forwarder {
       headers,
     })
     hop.maxHeadersCount = 0
-    // Or Deno sends the request once more when the connection closes, whatever its method.
+    // Otherwise Deno resends the request when the connection closes, whatever its method.
     hop.reusedSocket = false
     hop.on('error', (error) => {
       if (!outgoing.headersSent) refuse(outgoing, 502, problemOf(error))
@@ -50,7 +50,7 @@ export class Forwarder {
     hop.on('response', (answer) => passBack(answer, outgoing))
     hop.on('close', () => {
       done()
-      // The rest of an upload that was answered early stands between the caller and its next request.
+      // Discard the rest of an upload that was answered early, or it would block the caller's next request.
       if (hasBody) incoming.unpipe(hop).resume()
     })
     outgoing.on('close', () => {
@@ -107,7 +107,7 @@ function passBack(answer: IncomingMessage, outgoing: ServerResponse): void {
   answer.pipe(outgoing)
 }
 
-/** With the length last: Node re-encodes a `Content-Disposition` that follows it. */
+/** Returns the headers to forward, with `Content-Length` last: Node re-encodes a `Content-Disposition` that follows it. */
 function headersOf({ rawHeaders, headers }: IncomingMessage, omitted: readonly string[]): string[] {
   const kept = without(rawHeaders, omitted)
   const length = headers['content-length']

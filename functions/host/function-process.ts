@@ -1,4 +1,4 @@
-/** The process of one version of a function, as its host sees it. One that stops answering is ended. */
+/** The process of one version of a function, as its host sees it. A process that stops answering is killed. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -22,37 +22,37 @@ export interface FunctionProcessParts {
   readonly unconfined: boolean
   /** What the function prints. */
   readonly printed: (line: string) => void
-  /** Told about once a second while it has no work. `wasUsed`: it has had some. */
+  /** Called about once a second while the process is idle. `wasUsed` says whether it ever had work. */
   readonly idle: (idleMs: number, wasUsed: boolean) => void
   /** Takes a connection that the process has given back. */
   readonly adopt: (socket: Socket) => void
 }
 
-/** Buffers lie outside of the heap. */
+/** The limit on resident memory. The heap limit alone is not enough, because buffers are allocated outside the heap. */
 const MEMORY_MB_MAX = 512
 const START_MS_MAX = 15_000
-/** A secret in JSON has lines such as `}`, which other text has too. */
+/** Shorter lines of a secret are not redacted: a secret in JSON has lines such as `}`, which other output has too. */
 const HIDDEN_CHARS_MIN = 4
 const PING_MS = 1000
-/** An endless loop answers no ping. */
+/** A process that answers no ping for this long, as in an endless loop, is killed. */
 const SILENT_MS_MAX = 10_000
 const EVENT_MS_MAX = 15 * 60_000
-/** Loggers for Workers write them whatever `NO_COLOR` says. */
+/** Matches ANSI colour codes, which loggers for Workers write regardless of `NO_COLOR`. */
 const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')
 
 export class FunctionProcess {
   /** Rejects when the code cannot be loaded. */
   readonly ready: Promise<void>
-  /** With the reason; empty if the host had no more use for it. */
+  /** Resolves with the reason why the process ended, which is empty if the host stopped it as no longer needed. */
   readonly ended: Promise<string>
-  /** What the module has. */
+  /** The names of the handlers that the module exports. */
   exports: readonly string[] = []
   readonly #parts: Omit<FunctionProcessParts, 'start'>
   readonly #child: ChildProcess
   readonly #peerKey = randomUUID()
   readonly #secretLines: readonly string[]
   #forwarder: Forwarder | null = null
-  /** All limits count by this clock. It advances with each ping, so a pause of the machine counts as one second. */
+  /** The clock for all time limits. It advances with each ping, so a suspension of the machine counts as one second. */
   #nowMs = 0
   #heardMs = 0
   #usedMs: number | null = null
@@ -114,11 +114,11 @@ export class FunctionProcess {
     this.#begin()
   }
 
-  /** The process serves this paused connection itself, until it retires. */
+  /** Hands a paused connection to the process, which serves it directly until it retires. */
   take(socket: Socket): void {
     const id = ++this.#lastId
     this.#offered.set(id, socket)
-    // Left to itself, Node never closes a socket that a process was killed before taking.
+    // Keep the socket and close it here: Node never closes one whose receiver was killed before taking it.
     const message = { type: 'connection', id } satisfies ToFunction
     this.#child.send(message, socket, { keepOpen: true }, () => {})
   }
@@ -137,7 +137,7 @@ export class FunctionProcess {
     return error
   }
 
-  /** It must get no further work. It ends when it has finished what it has begun. */
+  /** Lets the process exit once its current work is done. The caller must give it no further work. */
   retire(): void {
     if (this.#isRetired) return
     this.#isRetired = true
@@ -145,7 +145,7 @@ export class FunctionProcess {
     if (this.#open === 0) this.#tell({ type: 'finish' })
   }
 
-  /** Kills it after this time. Returns what cancels that. */
+  /** Kills the process after `durationMs`. Returns a function that cancels the deadline. */
   limit(durationMs: number, problem: string): () => void {
     const deadline = { atMs: this.#nowMs + durationMs, problem }
     this.#deadlines.add(deadline)
@@ -187,7 +187,7 @@ export class FunctionProcess {
     if (--this.#open === 0 && this.#isRetired) this.#tell({ type: 'finish' })
   }
 
-  /** The module can send messages too, and some packages do so for a process manager. */
+  /** Handles an IPC message, which may have any shape: the module can send messages too, as some packages do for a process manager. */
   #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
     switch (message?.type) {
       case 'pong':
@@ -223,7 +223,7 @@ export class FunctionProcess {
   #print(raw: string): void {
     const line = this.#withoutSecrets(raw.replace(COLOURS, ''))
     if (this.#forwarder === null && /^(error: .*)?\w*Error/.test(line)) this.#firstError ||= line
-    // Its address holds all of its code.
+    // A data: URL contains the module's whole code, so replace it with a short name.
     this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))
   }
 
@@ -236,7 +236,7 @@ export class FunctionProcess {
   }
 }
 
-/** Loads the module as a host would. Resolves with what it has, and rejects with the reason why it cannot be loaded. */
+/** Loads the module as a host would. Resolves with the names of its handlers, and rejects with the reason why it cannot be loaded. */
 export async function exportsOf(module: string | Runnable): Promise<readonly string[]> {
   const runnable =
     typeof module === 'string'

@@ -22,15 +22,15 @@ import { announce, type FunctionStatus, type Presence } from './presence.ts'
 import { Router } from './router.ts'
 
 export interface HostParts extends FunctionSettings {
-  /** As an administrator. After `token rotate` only a new connection has that role. */
+  /** Connects as an administrator. After `token rotate` only a new connection has that role. */
   readonly connect: () => Promise<Client>
 }
 
-/** How soon a renewal of the tokens is noticed. */
+/** The interval at which the host checks whether the tokens were rotated. */
 const TOKENS_MS = 2000
 const RECONNECT_MS = 500
 const CLOSE_MS_MAX = 2000
-/** So long after the start, a request waits until the host knows the functions. */
+/** For at most this long after the start, requests wait for the host to load the functions. */
 const LOAD_MS_MAX = 10_000
 
 export class FunctionHost {
@@ -59,7 +59,7 @@ export class FunctionHost {
     })
   }
 
-  /** Resolves with its URL when it listens. Port null: the default one, or any if that is in use. */
+  /** Resolves with its URL when it listens. A null port means the default port, or any free one if that is in use. */
   async start({
     host,
     port,
@@ -108,7 +108,7 @@ export class FunctionHost {
     this.#logs.add(name, line)
   }
 
-  /** One write at a time, each with the newest statuses. */
+  /** Publishes the statuses whenever they change. It makes one write at a time, each with the newest statuses. */
   async #reportAlways(
     access: Access,
     presence: Presence,
@@ -134,7 +134,7 @@ export class FunctionHost {
     return accessOf(client)
   }
 
-  /** One round for each connection. The functions go on answering between two rounds. */
+  /** Follows the cluster's functions, and reconnects after each failure. The functions keep answering while it reconnects. */
   async #followAlways(presence: Presence): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const round = linkedSignal(this.#stop.signal)
@@ -158,7 +158,7 @@ export class FunctionHost {
     }
   }
 
-  /** After a renewal of the tokens. It signs only what this host accepted before the renewal. */
+  /** Signs the records again after a token rotation. It signs only those that this host accepted before the rotation. */
   async #signAnew({ client, adminToken }: Access): Promise<void> {
     for (const { deployment } of this.#functions.values()) {
       const { record, revision, access } = deployment

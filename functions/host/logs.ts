@@ -13,7 +13,7 @@ import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
 import { type Access, grantLease, keepLease } from './access.ts'
 
 export interface LogLine {
-  /** By the clock of its machine, in ISO form. */
+  /** The wall-clock time of the host that logged the line, in ISO 8601 form. */
   readonly at: string
   readonly text: string
 }
@@ -25,12 +25,12 @@ export interface LogBatch {
 
 interface LogRequest {
   readonly name: string
-  /** A client cannot put the request back after the reader has gone: its lease has ended. */
+  /** The reader's lease. It prevents a replay of the request after the reader has gone, because the lease has then ended. */
   readonly lease: number
 }
 
 export const READERS_PREFIX = `${FUNCTIONS_PREFIX}.readers/`
-/** With these two, a batch fits into a value of 1 MiB, whatever its characters are. */
+/** LINES_MAX and LINE_CHARS_MAX keep a batch within a value of 1 MiB, whatever its characters are. */
 const LINES_MAX = 100
 const LINE_CHARS_MAX = 1000
 const BATCH_MS = 200

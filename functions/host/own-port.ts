@@ -7,7 +7,7 @@ export interface OwnPortParts {
   readonly port: number
   /** Gets each connection paused, with nothing read. */
   readonly accept: (socket: Socket) => void
-  /** `isTried` or `problem` has changed. */
+  /** Called when `isTried` or `problem` has changed. */
   readonly changed: () => void
 }
 
@@ -15,7 +15,7 @@ const RETRY_MS = 1000
 
 export class OwnPort {
   isTried = false
-  /** Why it is not open. It is tried again until it is. */
+  /** Why the port is not open, or null. Listening is retried until it succeeds. */
   problem: string | null = null
   readonly #server: Server
   #retry: NodeJS.Timeout | undefined
@@ -43,7 +43,7 @@ export class OwnPort {
     return this.isTried && this.problem === null
   }
 
-  /** Its connections stay. */
+  /** Stops listening. Existing connections stay open. */
   close(): void {
     clearTimeout(this.#retry)
     this.#server.removeAllListeners('error').on('error', () => {})

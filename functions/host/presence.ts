@@ -8,12 +8,12 @@ export interface Presence {
   /** The name of the node beside the host. */
   readonly node: string
   readonly url: string
-  /** By name. A host of 0.1.0 does not report them. */
+  /** The status of each function, by name. A host of 0.1.0 does not report them. */
   readonly functions?: Readonly<Record<string, FunctionStatus>>
 }
 
 export interface FunctionStatus {
-  /** The version that answers new requests; null: none. */
+  /** The version that answers new requests, or null. */
   readonly version: number | null
   /** Where it answers on this host, the best address first. */
   readonly urls: readonly string[]
@@ -23,7 +23,7 @@ export interface FunctionStatus {
   readonly problems: readonly string[]
 }
 
-/** No function has such a name. */
+/** The leading dot keeps this prefix apart from function names. */
 const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 
 /** Resolves with the revision of the key. */
@@ -33,7 +33,7 @@ export async function announce(access: Access, presence: Presence, lease: number
   return (await access.client.put(key, value, { lease })).revision
 }
 
-/** A host that crashed stays in the list until its lease ends. */
+/** Lists the hosts. One that crashed stays in the list until its lease ends. */
 export async function hostsOf({ client, adminToken }: Access): Promise<Presence[]> {
   const { items } = await client.list(HOSTS_PREFIX)
   return items.flatMap(({ key, value }) => (decrypt(value, key, adminToken) as Presence) ?? [])

@@ -16,7 +16,7 @@ export interface RouterParts {
   readonly functions: ReadonlyMap<string, DeployedFunction>
   /** Resolves when the host knows the functions, with false if that takes too long. */
   readonly loaded: () => Promise<boolean>
-  /** An own port has opened, or could not. */
+  /** Called when a function's own port has opened, or failed to open. */
   readonly changed: () => void
 }
 
@@ -42,7 +42,7 @@ export class Router {
     })
   }
 
-  /** Resolves with the URL of the shared port. Port null: the default one, or any if that is in use. */
+  /** Resolves with the URL of the shared port. A null port means the default port, or any free one if that is in use. */
   async listen(host: string, port: number | null): Promise<string> {
     const { server } = this.#http
     const listen = (at: number) =>
@@ -67,13 +67,13 @@ export class Router {
     this.#http.server.closeAllConnections()
   }
 
-  /** After `close` it ends the connection, so that its caller turns to another machine. */
+  /** Serves a connection that was accepted elsewhere. After `close` it destroys the connection, so that the caller tries another host. */
   adopt(socket: Socket): void {
     if (this.#http.server.listening) this.#http.adopt(socket)
     else socket.destroy()
   }
 
-  /** Follows the functions' records. Of two that claim one address, the first by name has it, so that all machines agree. */
+  /** Updates ports and host names from the functions' records. If two claim one address, the first by name gets it, so that all hosts agree. */
   update(): void {
     const before = new Map(this.#owners)
     this.#owners.clear()
@@ -103,7 +103,7 @@ export class Router {
     }
   }
 
-  /** No own port is between its first attempt to listen and the result. */
+  /** Whether every function's own port has finished its first attempt to listen. */
   get isSettled(): boolean {
     return [...this.#ports.values()].every(({ isTried }) => isTried)
   }
@@ -129,7 +129,7 @@ export class Router {
     return { urls: [...urls, `${this.#urlOf(this.#port)}/fn/${name}/`], problems }
   }
 
-  /** Its new port is not open. The one before stays meanwhile, or a deploy with a taken port would take the function offline. */
+  /** Whether the function's new port is not open yet. Its old port stays open meanwhile, or a deploy with a taken port would take it offline. */
   #waitsForPort(name: string): boolean {
     const port = this.#parts.functions.get(name)?.record.port ?? null
     return port !== null && this.#owners.get(port) === name && !this.#ports.get(port)?.isOpen

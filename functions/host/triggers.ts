@@ -1,4 +1,4 @@
-/** A function's schedules and the changes that it hears of. The host follows them, so that they wake a function whose process is stopped. */
+/** Runs a function's cron schedules and its watch of keys. The host runs them, so that they can wake a function whose process is stopped. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import type { FunctionEvent } from '../messages.ts'
@@ -13,7 +13,7 @@ import {
 export interface TriggerParts {
   readonly client: Client
   readonly record: FunctionRecord
-  /** Of the record's key. */
+  /** The revision of the record's key. */
   readonly revision: number
   /** Rejects when no process could be given the event. */
   readonly run: (event: FunctionEvent) => Promise<void>
@@ -21,7 +21,7 @@ export interface TriggerParts {
   readonly signal: AbortSignal
 }
 
-/** Resolves after the signal has aborted, when another machine may hear of the changes. */
+/** Runs the triggers until the signal aborts. Resolves once the watch's lock is released, so that another host can take over. */
 export async function followTriggers(parts: TriggerParts): Promise<void> {
   const { client, record, run, failed, signal } = parts
   for (const cron of record.crons) {
@@ -36,7 +36,7 @@ export async function followTriggers(parts: TriggerParts): Promise<void> {
   if (record.watch !== null) await followChanges(record.watch, parts)
 }
 
-/** On one machine at a time, from where the last one has stopped. */
+/** Delivers key changes to the function. A lock keeps this on one host at a time, which resumes from the position that the last one stored. */
 async function followChanges(prefix: string, parts: TriggerParts): Promise<void> {
   const { client, record, run, failed, signal } = parts
   const { name } = record
@@ -51,7 +51,7 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
           const stored = (await client.get(place)) ?? start
           let [revision, done] = stored.split(' ').map(Number) as [number, number]
           let skip = done
-          // It aborts with `signal` too.
+          // `held.signal` also aborts when `signal` does.
           const until = held.signal
           for await (const event of client.watch(prefix, { from: revision, signal: until })) {
             const key = decodeRecordText(event.key)
@@ -68,7 +68,7 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
       )
     } catch (error) {
       failed(error)
-      // The history was too short for the time without a host: go on from now.
+      // The history no longer reaches back to the stored position, so resume from the current revision.
       if ((error as { code?: string }).code === 'compacted') {
         await client
           .append(place, '')

@@ -11,7 +11,7 @@ const TAG_BYTES = 16
 /** Padding hides the length of a password. */
 const BLOCK_BYTES = 256
 
-/** `place` names where the text is stored. A copy at another place cannot be decrypted. */
+/** Encrypts a value for `location`, the key under which it is stored. A copy at another location cannot be decrypted. */
 export function encrypt(value: unknown, place: string, adminToken: string): string {
   const json = encodeJson(value)
   const padded = Buffer.alloc(Math.ceil(json.length / BLOCK_BYTES) * BLOCK_BYTES, ' ')
@@ -22,7 +22,7 @@ export function encrypt(value: unknown, place: string, adminToken: string): stri
   return Buffer.concat(parts).toString('base64')
 }
 
-/** Undefined when the text was changed, or made for another place or token. */
+/** Returns undefined when the text was changed, or was encrypted for another location or token. */
 export function decrypt(text: string, place: string, adminToken: string): unknown {
   const bytes = Buffer.from(text, 'base64')
   if (bytes.length < NONCE_BYTES + TAG_BYTES) return undefined

@@ -10,16 +10,16 @@ import { decrypt, encrypt } from './cipher.ts'
 export type Variables = Readonly<Record<string, string>>
 
 export interface Cron {
-  /** As its author wrote it, and as the function gets it. */
+  /** The cron expression as its author wrote it, and as the function receives it. */
   readonly text: string
-  /** The same times for `Client.schedule`. Cloudflare counts weekdays differently. */
+  /** The equivalent expression for `Client.schedule`. Cloudflare numbers weekdays differently. */
   readonly expression: string
 }
 
 export interface Assets {
   /** Lists the files, each of which is a blob. */
   readonly manifest: BlobId
-  /** The name in `env`; null: none. */
+  /** The name of the assets binding in `env`, or null. */
   readonly binding: string | null
   readonly htmlHandling:
     | 'auto-trailing-slash'
@@ -38,7 +38,7 @@ export interface Compatibility {
   readonly flags: readonly string[]
 }
 
-/** From the project's configuration. They belong to the code, so a rollback restores them. */
+/** The bindings from the project's configuration. They belong to the code, so a rollback restores them. */
 export interface Bindings {
   /** JSON values. */
   readonly vars: Readonly<Record<string, unknown>>
@@ -52,19 +52,19 @@ export interface Bindings {
 export interface FunctionRecord {
   readonly name: string
   readonly version: number
-  /** The version that brought this code: an earlier one after a rollback or a new setting. */
+  /** The version that introduced this code. It is lower than `version` after a rollback or a change of settings. */
   readonly codeOf: number
-  /** One ES module; empty if there is a `bundle`. Read it with `sourceOf`. */
+  /** One ES module; empty if there is a `bundle`. Read it with `packedSourceOf`. */
   readonly code: string
   readonly bundle: BlobId | null
   readonly bindings: Bindings
   /** When `scheduled` runs. */
   readonly crons: readonly Cron[]
-  /** The function's own port on each machine; null: none. */
+  /** The function's own port on each machine, or null. */
   readonly port: number | null
   /** Host names, in lower case, whose requests to the shared port are the function's. */
   readonly hosts: readonly string[]
-  /** Of which keys `changed` hears; null: of none. */
+  /** The prefix of the keys whose changes go to the `changed` handler, or null. */
   readonly watch: string | null
   readonly settings: Variables
   /** Encrypted in the store. */
@@ -72,7 +72,7 @@ export interface FunctionRecord {
   readonly deployedAt: string
 }
 
-/** All keys of functions begin so. */
+/** The prefix of all keys that belong to functions. */
 export const FUNCTIONS_PREFIX = 'functions/'
 /** Leaves room for the record in a value of 1 MiB. */
 export const CODE_BYTES_MAX = 900_000
@@ -101,7 +101,7 @@ export function keyOf(name: string): string {
   return `${FUNCTIONS_PREFIX}${name}`
 }
 
-/** An earlier version, for a rollback. */
+/** The key under which a version is kept for a rollback. */
 export function keyOfVersion(name: string, version: number): string {
   return `${FUNCTIONS_PREFIX}${name}/versions/${version}`
 }
@@ -116,20 +116,20 @@ export function scheduleNameOf({ name, crons }: FunctionRecord, cron: Cron): str
   return crons.length === 1 ? keyOf(name) : `${keyOf(name)}/${cron.expression}`
 }
 
-/** The key of a present version has no further slash. */
+/** Returns the function's name if `key` holds its current record, or null. Such a key has no further slash. */
 export function nameIn(key: string): string | null {
   const name = key.slice(FUNCTIONS_PREFIX.length)
   return key.startsWith(FUNCTIONS_PREFIX) && isFunctionName(name) ? name : null
 }
 
-/** `adminToken`: the present one of the cluster. */
+/** Encrypts the secrets and signs the record. `adminToken` must be the cluster's current one. */
 export function sealRecord(record: FunctionRecord, adminToken: string): string {
   const secrets = encrypt(record.secrets, keyOf(record.name), adminToken)
   const json = JSON.stringify({ ...storedForm(record), secrets })
   return `${signatureOf(json, adminToken)}\n${json}`
 }
 
-/** Null when no administrator has signed this for this name, or the tokens were renewed since. */
+/** Verifies and decodes a record. Returns null when no administrator signed it for this name, or the tokens were rotated since. */
 export function openRecord(
   name: string,
   sealed: string,
@@ -152,7 +152,10 @@ export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
 }
 
 type Later = Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
-/** The command line of 0.1.0 keeps the fields that it does not know when it changes a setting or rolls back. */
+/**
+ * The stored form of a record. Its newer fields survive the command line of 0.1.0, which keeps unknown fields when it changes a setting or
+ * rolls back.
+ */
 type Stored = Omit<FunctionRecord, 'bundle' | 'bindings' | 'crons' | 'port' | 'hosts'> &
   Partial<Pick<FunctionRecord, 'port' | 'hosts'>> & {
     readonly cron: string | null

@@ -11,7 +11,7 @@ export function storedSecret(secret: string | Uint8Array): string {
   return isText ? secret : BYTES + Buffer.from(secret).toString('base64')
 }
 
-/** As the function gets it. */
+/** Decodes a stored secret into the text or bytes that the function receives. */
 export function secretValue(stored: string): string | Uint8Array {
   return stored.startsWith(BYTES) ? Buffer.from(stored.slice(BYTES.length), 'base64') : stored
 }

@@ -8,7 +8,7 @@ import type { FunctionRecord } from './record.ts'
 export interface Source {
   /** One ES module. */
   readonly code: string
-  /** Version 3, as JSON, with paths relative to the project. Null: the code is as its author wrote it. */
+  /** A version 3 source map as JSON, with paths relative to the project. Null when the code is as its author wrote it. */
   readonly sourceMap: string | null
 }
 

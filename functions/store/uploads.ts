@@ -10,7 +10,7 @@ export interface Upload extends BlobId {
   readonly bytes: () => Uint8Array
 }
 
-/** Under way at a time: enough to share an fsync, and little enough for other clients' writes to get through. */
+/** The bytes in flight at a time: enough to share an fsync, and few enough for other clients' writes to get through. */
 const BATCH_BYTES_MAX = 4 * CHUNK_BYTES
 const BATCH_WRITES_MAX = 500
 
@@ -47,7 +47,7 @@ export async function upload(
   await flush()
 }
 
-/** Also deletes what an interrupted deploy has left. */
+/** Deletes the function's blobs that no record in `kept` needs, including leftovers of an interrupted deploy. */
 export async function deleteBlobsExcept(
   access: Access,
   name: string,

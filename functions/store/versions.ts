@@ -15,7 +15,7 @@ import {
 } from './record.ts'
 import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
 
-/** Without `codeOf` the code is new. */
+/** A version before it is numbered and stored. Without `codeOf` its code counts as new. */
 export type Draft = Omit<FunctionRecord, 'name' | 'version' | 'deployedAt' | 'codeOf'> & {
   readonly codeOf?: number
 }
@@ -24,7 +24,7 @@ const VERSIONS_KEPT = 5
 /** How long a change waits for another deploy of the same function. */
 const TURN_MS_MAX = 5 * 60_000
 
-/** What a function is before its first deploy. */
+/** The record of a function before its first deploy. */
 const UNDEPLOYED = {
   version: 0,
   codeOf: 0,
@@ -40,7 +40,7 @@ const UNDEPLOYED = {
   deployedAt: '',
 }
 
-/** One change of a function at a time: n1 must not delete as unused the blobs that n2 has uploaded for its next version. */
+/** Runs `work` under the function's deploy lock. Example: n1 must not delete as unused the blobs that n2 has uploaded for its next version. */
 export function exclusively<T>(
   { client }: Access,
   name: string,
@@ -57,8 +57,8 @@ export async function presentOf(access: Access, name: string): Promise<FunctionR
 }
 
 /**
- * Nothing changes for the hosts until the record is written, after all its `blobs`. A draft whose `codeOf` is 0 has no code yet, and waits for
- * the first deploy.
+ * Adds a version. Nothing changes for the hosts until the record is written, after all its `blobs`. A draft whose `codeOf` is 0 has no code
+ * yet, and waits for the first deploy.
  */
 export function addVersion(
   access: Access,
@@ -121,7 +121,7 @@ async function writeVersion(
   }
 }
 
-/** If it fails, the next deploy deletes them. */
+/** Deletes the blobs that no kept version needs. If that fails, the next deploy deletes them. */
 async function deleteUnused(access: Access, name: string, signal: AbortSignal): Promise<void> {
   try {
     const present = await recordAt(access, name)
@@ -136,7 +136,7 @@ async function deleteUnused(access: Access, name: string, signal: AbortSignal): 
   }
 }
 
-/** The newest signed code before version `codeOf`. A rollback would sign any other code too. */
+/** Returns the newest signed code before version `codeOf`, or null. Unsigned records are skipped, because a rollback would sign them. */
 export async function earlierCode(
   access: Access,
   name: string,
@@ -150,7 +150,7 @@ export async function earlierCode(
   return null
 }
 
-/** Null also for a record that no administrator has signed. */
+/** Returns null when the key is missing, or no administrator has signed its record. */
 export async function recordAt(
   { client, adminToken }: Access,
   name: string,
@@ -160,7 +160,7 @@ export async function recordAt(
   return sealed === null ? null : openRecord(name, sealed, adminToken)
 }
 
-/** It skips the blobs, of which a function may have many thousands. */
+/** Lists the names of all functions. It skips over the blob keys, of which a function may have many thousands. */
 export async function functionNames({ client }: Access): Promise<string[]> {
   const names: string[] = []
   for (let after: string | undefined; ; ) {
@@ -171,7 +171,7 @@ export async function functionNames({ client }: Access): Promise<string[]> {
   }
 }
 
-/** The newest first. */
+/** Returns the numbers of the versions kept for a rollback, newest first. */
 async function keptVersions(access: Access, name: string): Promise<number[]> {
   const prefix = keyOfVersion(name, 0).slice(0, -1)
   const versions = (await keysWith(access, prefix)).map((key) => Number(key.slice(prefix.length)))

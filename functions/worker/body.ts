@@ -6,10 +6,13 @@ const NativeResponse = globalThis.Response
 
 export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | null
 
-/** Of streams whose length is known, such as an upload: passed on, they keep their Content-Length. */
+/** The lengths of streams whose length is known, such as uploads, so that they keep their Content-Length when passed on. */
 export const streamLengths = new WeakMap<ReadableStream, number>()
 
-/** Middleware often wraps `response.body` anew. If nobody has read that stream, its source is sent in one piece. */
+/**
+ * The content behind each stream that `body` created. Middleware often wraps `response.body` anew. If nobody has read that stream, its source
+ * is sent in one piece.
+ */
 const sources = new WeakMap<ReadableStream, Content>()
 
 export abstract class Body {
@@ -112,7 +115,7 @@ export function contentOf(given: unknown, headers: Headers): Content {
   return contentOf(`${given}`, headers)
 }
 
-/** In bytes. Undefined: it shows only at the end. */
+/** Returns the length in bytes, or undefined for a stream of unknown length. */
 export function lengthOf(content: NonNullable<Content>): number | undefined {
   if (typeof content === 'string') return Buffer.byteLength(content)
   if (content instanceof Uint8Array) return content.byteLength
@@ -127,7 +130,7 @@ export function streamOf(content: NonNullable<Content>): ReadableStream<Uint8Arr
   return stream
 }
 
-/** In workerd a body may also consist of ArrayBuffers and other views. */
+/** Converts a stream's chunks to Uint8Array. In workerd a body may also consist of ArrayBuffers and other views. */
 export function ofBytes(stream: ReadableStream): ReadableStream<Uint8Array> {
   return streamLengths.has(stream) ? stream : stream.pipeThrough(new IdentityTransformStream())
 }
@@ -163,12 +166,12 @@ export class FixedLengthStream extends TransformStream<BufferSource | string, Ui
   }
 }
 
-/** Deno tells only whether it is locked. */
+/** Whether the stream is locked or has been read from. Deno reveals only whether it is locked. */
 function isDisturbed(stream: ReadableStream): boolean {
   return stream.locked || Readable.isDisturbed(stream as never)
 }
 
-/** The runtime would make a stream of unknown length, and many servers refuse a chunked form. */
+/** Encodes a form as a Blob. The runtime would make a stream of unknown length, and many servers refuse a chunked form. */
 function multipart(form: FormData, boundary: string): Blob {
   const quoted = (name: string): string => `"${name.replace(/["\r\n]/g, encodeURIComponent)}"`
   const parts = [...form].flatMap(([name, value]) => [

@@ -34,7 +34,7 @@ export async function runEvent(handler: (ctx: ExecutionContext) => unknown): Pro
     open.push(noted)
   }
   keep((async () => handler(new ExecutionContext(keep)))())
-  // The array grows while it is walked.
+  // `waitUntil` may add to the array during the loop.
   for (const work of open) await work
   if (errors.length > 0) throw errors[0]
 }

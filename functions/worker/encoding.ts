@@ -8,7 +8,7 @@ import zlib from 'node:zlib'
 import { bodyBytes } from './body.ts'
 
 const { Z_SYNC_FLUSH, BROTLI_OPERATION_FLUSH, BROTLI_PARAM_QUALITY } = zlib.constants
-/** The default of 11 is for files that are compressed once. */
+/** Brotli's default quality of 11 is meant for files that are compressed once, and is too slow for responses. */
 const BROTLI_QUALITY = 4
 const SAMPLE_BYTES = 256
 
@@ -77,7 +77,8 @@ export function encoded(body: ReadableStream, encoding: string): ReadableStream<
 }
 
 function isCompressed(start: Uint8Array, coding: Coding): boolean {
-  // Brotli has no magic number, and some text is a valid start. The end may cut a character.
+  // Treat valid UTF-8 as plain: Brotli has no magic number, and some text is a valid start. `stream` allows for a character cut off at the
+  // end.
   if (!new TextDecoder().decode(start, { stream: true }).includes('\ufffd')) return false
   try {
     coding.tryOn(start)

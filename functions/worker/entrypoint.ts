@@ -7,7 +7,7 @@ type Handlers = Record<string, (...given: unknown[]) => unknown>
 
 export interface Entrypoint {
   readonly exports: readonly Name[]
-  /** `about`: the request or the event. */
+  /** Calls a handler. `about` is the request or the event. */
   readonly call: (name: Name, about: object, ctx: ExecutionContext) => unknown
 }
 
@@ -30,7 +30,7 @@ export function acceptListeners(globals: object): void {
   }
 }
 
-/** Never resolve a promise with `exported`: the Proxy of a router would be taken for a promise. */
+/** Finds the handlers of the default export. Never resolve a promise with `exported`: a router that is a Proxy would be taken for a thenable. */
 export function entrypointOf(exported: unknown, env: object): Entrypoint {
   if (typeof exported === 'function' && !('fetch' in exported) && exported.prototype) {
     const Class = exported as new (ctx: ExecutionContext, env: object) => Handlers
@@ -51,7 +51,7 @@ export function entrypointOf(exported: unknown, env: object): Entrypoint {
 }
 
 function handlersOf(handlers: Handlers): Name[] {
-  // The Proxy of a router has a method of every name, which adds a route.
+  // A router that is a Proxy returns a method for every name, which adds a route. Use `in` for such an object.
   const hasAll = handlers.noSuchHandler !== undefined
   return HANDLERS.filter((name) => (hasAll ? name in handlers : handlers[name] !== undefined))
 }

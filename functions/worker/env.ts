@@ -5,7 +5,7 @@ import { type Bound, bind } from '../bindings/bindings.ts'
 import type { StartMessage } from '../messages.ts'
 import { secretValue } from '../store/secret-value.ts'
 
-/** It does not wait for the cluster, so that a function also starts while no node answers. */
+/** Builds `env`. It does not wait for the cluster, so that a function also starts while no node answers. */
 export async function envOf(start: StartMessage): Promise<Bound> {
   const { name, bindings, settings, secrets, urls } = start
   const db = urls.length === 0 ? null : clientOf(start)
@@ -22,7 +22,7 @@ export async function envOf(start: StartMessage): Promise<Bound> {
 function clientOf({ urls, token, tls }: StartMessage): Client {
   const db = openClient(urls, { token, tls })
   const increment = db.increment.bind(db)
-  // In a text or a sum, the result stands for its value.
+  // Let the result coerce to its value in a string or an arithmetic expression.
   db.increment = async (...args) => {
     const result = await increment(...args)
     return Object.defineProperty(result, Symbol.toPrimitive, { value: () => result.value })

@@ -9,10 +9,10 @@ import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
 
 const nativeFetch = globalThis.fetch
 
-/** Given the bare word, Deno does not decompress what a server compresses all the same. */
+/** With a plain `identity`, Deno does not decompress a response that the server compresses anyway. */
 const IDENTITY = 'Deno' in globalThis ? 'identity;q=1' : 'identity'
 
-/** The runtime cancels a body once its response is garbage. */
+/** Keeps each native response alive as long as its body. The runtime cancels a body once its response is garbage-collected. */
 const owners = new WeakMap<ReadableStream, Response>()
 
 export async function workerFetch(
@@ -43,7 +43,10 @@ function isPassedOn(name: string): boolean {
   return !FRAMING.has(name) && !['host', 'expect', 'accept-encoding'].includes(name)
 }
 
-/** The runtime would ask for gzip, which the caller may not know; and only some runtimes decompress zstd. */
+/**
+ * Returns the Accept-Encoding to send. By default the runtime would ask for gzip, which the caller may not support. zstd is removed, because
+ * only some runtimes decompress it.
+ */
 function acceptedEncodings(headers: Headers): string {
   const asked = headers.get('accept-encoding')?.split(',') ?? []
   return asked.filter((one) => !/zstd/i.test(one)).join() || IDENTITY

@@ -27,7 +27,7 @@ export function guardFilesOnNode(): void {
   guard(Server.prototype, 'listen', ([where]) => {
     const { path, port } = Object(where) as { path?: unknown; port?: unknown }
     const name = port === undefined && path !== undefined ? path : where
-    // A numeric text is a port, and a name that begins with NUL is an abstract socket.
+    // A numeric string is a port, and a name that begins with NUL is an abstract socket.
     const isFile = typeof name === 'string' && !name.startsWith('\0')
     if (isFile && (name === path || !(Number(name) >= 0))) deny('listening on a Unix socket')
   })
@@ -64,7 +64,7 @@ function guardSqlite(sqlite: Record<string, unknown>): void {
   }
 }
 
-/** The first argument is a text, or the parts of a tagged template. */
+/** The first argument is a string, or the parts of a tagged template. */
 function checkSql([sql]: readonly unknown[]): void {
   const statement = fileStatementIn(Array.isArray(sql) ? sql.join('?') : String(sql))
   if (statement !== null) deny(`this ${statement} statement`)
@@ -83,7 +83,7 @@ function guard(owner: object, method: string, check: Check): void {
   Object.defineProperty(owner, method, { value, writable: true, configurable: true })
 }
 
-/** The code is that of Node's own refusals. */
+/** Throws with the same error code as Node's permission model. */
 function deny(what: string, advice = ''): never {
   const message = `a function has no access to files, but ${what} needs one${advice}`
   throw Object.assign(new Error(message), { code: 'ERR_ACCESS_DENIED' })

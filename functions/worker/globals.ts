@@ -40,9 +40,9 @@ export function installGlobals(bindings: Bindings): void {
     reportError: (error: unknown) => console.error(error),
     require: createRequire(MODULE_URL),
   })
-  // Libraries choose by this where they look for `env` and how they open sockets.
+  // Libraries check the user agent to decide where to look for `env` and how to open sockets.
   define(navigator, { userAgent: 'Cloudflare-Workers' })
-  // The runtime's own take only its own `Response`.
+  // The runtime's streaming WebAssembly functions accept only its native `Response`.
   const bytesIn = async (response: Response | Promise<Response>) => (await response).arrayBuffer()
   define(WebAssembly, {
     compileStreaming: async (response: Response) => WebAssembly.compile(await bytesIn(response)),
@@ -54,7 +54,7 @@ export function installGlobals(bindings: Bindings): void {
 
 let hasWarned = false
 
-/** A cache may drop an entry at any time, so code that uses one stays correct. */
+/** A cache that stores nothing. Any cache may drop an entry at any time, so code that uses one stays correct. */
 const EMPTY_CACHE = {
   match: async () => undefined,
   delete: async () => false,
@@ -80,7 +80,7 @@ function extendCrypto(): void {
   })
 }
 
-/** Also where the runtime has a getter or a constant. */
+/** Sets properties, even where the runtime has defined a getter or a constant. */
 function define(target: object, values: Readonly<Record<string | symbol, unknown>>): void {
   for (const key of Reflect.ownKeys(values)) {
     Object.defineProperty(target, key, { value: values[key], writable: true, configurable: true })

@@ -59,7 +59,7 @@ export class WorkerHeaders extends NativeHeaders {
   }
 }
 
-/** `raw`: names and values in turns, as node:http gives them. */
+/** Builds headers from `raw`, which alternates names and values as node:http gives them. */
 export function fromWire(raw: readonly string[]): WorkerHeaders {
   const headers = new WorkerHeaders()
   for (let at = 0; at < raw.length; at += 2) {

@@ -16,7 +16,7 @@ import { abandon, couple, MESSAGE_BYTES_MAX, type PairedSocket } from './web-soc
 
 export type FetchHandler = (request: Request) => unknown
 
-/** Until the response begins, counted from the last byte of the request. */
+/** The time limit for the response to begin, counted from the last byte of the request. */
 const ANSWER_SECONDS_MAX = 30
 
 /** The bytes after the head of each request for a WebSocket. */
@@ -26,11 +26,11 @@ export function httpHandlers(handler: FetchHandler): Pick<Handlers, 'request' | 
   const listener = getRequestListener(
     (adapted, { incoming, outgoing }) =>
       answer(handler, adapted, incoming as IncomingMessage, outgoing as ServerResponse),
-    // Its own cleanup closes the connection of an upload that takes longer than 500 ms.
+    // The adapter's own cleanup would close the connection of an upload that takes longer than 500 ms.
     { hostname: 'localhost', autoCleanupIncoming: false, overrideGlobalObjects: false },
   )
   const request = (incoming: IncomingMessage, outgoing: ServerResponse): unknown => {
-    // The adapter refuses what the URL parser would resolve.
+    // Normalize backslashes and encoded dots in the path first. The adapter refuses them, although the URL parser would resolve them.
     if (/^\/[^?]*(\\|%2e)/i.test(incoming.url ?? '')) {
       const { pathname, search } = new URL(`http://host${incoming.url}`)
       incoming.url = pathname + search
@@ -70,7 +70,7 @@ function failed(error: unknown): Response {
   return new AdapterResponse('the function failed\n', { status: 500 })
 }
 
-/** It counts ticks, so that a pause of the machine does not use up the time. */
+/** Answers with 502 if the handler takes too long. It counts timer ticks, so that a suspended machine does not use up the time. */
 function inTime(result: Promise<unknown>, { socket }: IncomingMessage): Promise<unknown> {
   return new Promise((resolve, reject) => {
     let [seconds, bytesRead] = [0, 0]
@@ -108,7 +108,7 @@ function sendable(
     content = content === null ? null : encoded(streamOf(content), encoding)
   }
   const length = announcedLength(response, content, incoming)
-  // Last, or node:http decodes a Content-Disposition once more.
+  // Set the length last: node:http decodes a Content-Disposition that follows it a second time.
   if (length !== undefined) headers['content-length'] = `${length}`
   if (content instanceof ReadableStream && incoming.method === 'HEAD') {
     content.cancel().catch(() => {})
@@ -123,7 +123,10 @@ function sendable(
   return new AdapterResponse(content as BodyInit, { status, headers: headers as never })
 }
 
-/** The header of the response counts only for HEAD: it is often copied from a response with another body. */
+/**
+ * Returns the Content-Length to send. The response's own header is used only for HEAD, because it is often copied from a response with another
+ * body.
+ */
 function announcedLength(
   { status, headers }: WorkerResponse,
   content: Content,
@@ -157,7 +160,7 @@ function switchProtocols(
   server.on('headers', (lines) => {
     for (const [name, values] of Object.entries(headers)) {
       if (name.startsWith('sec-websocket-')) continue
-      // ws writes them as UTF-8.
+      // Decode the value first, because ws encodes header lines as UTF-8.
       for (const value of [values].flat()) lines.push(`${name}: ${Buffer.from(value, 'latin1')}`)
     }
   })

@@ -67,7 +67,7 @@ export class WorkerRequest extends Body {
     return this.#signal
   }
 
-  /** An object, so that `request.cf.country` does not throw. */
+  /** An incoming request always has an object here, so that `request.cf.country` does not throw. */
   get cf(): unknown {
     this.#cf ??= this.#arrival && { httpProtocol: `HTTP/${this.#arrival.incoming.httpVersion}` }
     return this.#cf
@@ -103,7 +103,10 @@ function arrived(arrival: Arrival): Parts {
   return { url, method, redirect: 'manual', content, arrival }
 }
 
-/** The adapter's reason is a string, and code tells an abort by the name of its error. */
+/**
+ * Wraps the adapter's signal so that it aborts with an AbortError. The adapter's reason is a string, but code recognizes an abort by the
+ * error's name.
+ */
 function signalOf(left: AbortSignal | undefined): AbortSignal {
   const controller = new AbortController()
   const abort = (): void =>

@@ -6,11 +6,11 @@
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/'
 const SEGMENTS_PER_MARK = 1000
 
-/** The decoder's state after a segment. All count from 0. */
+/** The decoder's state after a segment. All positions count from 0. */
 interface Mark {
   offset: number
   line: number
-  /** The column, and the source with its line and column. */
+  /** The generated column, the index of the source, and the line and column in that source. */
   fields: number[]
 }
 
@@ -34,7 +34,7 @@ export class SourceLookup {
   find(line: number, column: number): string | null {
     const isBefore = ({ line: at, fields: [from = 0] }: Mark): boolean =>
       at < line - 1 || (at === line - 1 && from < column)
-    // One mark earlier, because a mark does not tell whether its own segment has a source.
+    // Start one mark earlier, because a mark does not tell whether its own segment has a source.
     const start = this.#marks[Math.max(0, this.#marks.findLastIndex(isBefore) - 1)]
     if (start === undefined) return null
     const mark = { ...start, fields: [...start.fields] }

@@ -10,7 +10,7 @@ export const MODULE_NAME = 'function.js'
 const PLACE = /(?:function\.js|\[source:\d+\]):(\d+):(\d+)/
 const PROGRAM = import.meta.url.replace(/^.*\//, '')
 
-/** Frames of this program are left out. The map is parsed when the first stack is read. */
+/** Installs source mapping for stack traces, and omits this program's own frames. The map is parsed when the first stack is read. */
 export function mapStacks(sourceMap: string | null): void {
   let lookup: SourceLookup | undefined
   const mapped = (_: string, line: string, column: string): string => {

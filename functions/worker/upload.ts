@@ -5,7 +5,10 @@ import { bodyBytes, streamLengths } from './body.ts'
 
 const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 128 * 1024 })
 
-/** After the response it waits for no reader, but discards the rest, so that the connection can take the next request. */
+/**
+ * Returns the request body as a stream. Once the response is sent, a body that is not being read is discarded, so that the connection can take
+ * the next request.
+ */
 export function uploadOf(incoming: IncomingMessage, outgoing: ServerResponse): ReadableStream {
   let output: ReadableStreamDefaultController<Uint8Array>
   const take = (chunk: Buffer): void => {

@@ -3,7 +3,7 @@ import type { WebSocket } from 'ws'
 import type { Bindings } from '../store/record.ts'
 import { bodyBytes } from './body.ts'
 
-/** As in workerd. */
+/** The size limit of a message, the same as in workerd. */
 export const MESSAGE_BYTES_MAX = 32 * 2 ** 20
 const BLOBS = { flag: 'websocket_standard_binary_type', since: '2026-03-17' }
 const REASON_BYTES_MAX = 123
@@ -18,7 +18,7 @@ interface Closing {
 }
 
 export class PairedSocket extends EventTarget {
-  /** Of new sockets. */
+  /** The `binaryType` that new sockets start with. */
   static binaryType: BinaryType = 'blob'
   readonly CONNECTING = 0
   readonly OPEN = OPEN
@@ -32,7 +32,7 @@ export class PairedSocket extends EventTarget {
   onclose: ((event: Event) => unknown) | null = null
   #peer: PairedSocket = this
   #state = OPEN
-  /** What came before `accept`. Null afterwards. */
+  /** The messages and close events that arrived before `accept`. Null afterwards. */
   #waiting: (Message | Closing)[] | null = []
 
   static pair(): [PairedSocket, PairedSocket] {
@@ -121,7 +121,7 @@ export class WebSocketPair {
   }
 }
 
-/** Without a date, as with the newest one. */
+/** Returns the default `binaryType` for the compatibility settings. A missing date counts as the newest one. */
 export function binaryTypeOf({ compatibility }: Bindings): BinaryType {
   const { date = null, flags = [] } = compatibility ?? {}
   if (flags.includes(`no_${BLOBS.flag}`)) return 'arraybuffer'
@@ -150,7 +150,7 @@ export function abandon(end: PairedSocket): void {
   PairedSocket.end(end, { code: BROKEN, reason: '' })
 }
 
-/** RFC 6455, 7.4. */
+/** Whether an application may send this close code (RFC 6455, 7.4). */
 function isSendable(code: number): boolean {
   if (code >= 3000) return code < 5000
   return code >= 1000 && code <= 1014 && ![1004, NO_CODE, BROKEN].includes(code)

@@ -66,9 +66,9 @@ export class FunctionLogs {
     const reader = new AbortController()
     this.#readers.set(key, reader)
     const send = (lines: readonly LogLine[]): Promise<unknown> => {
-      const place = `${key}/${node}`
-      const batch = encrypt({ node, lines }, place, access.adminToken)
-      return access.client.put(place, batch, { lease: request.lease })
+      const location = `${key}/${node}`
+      const batch = encrypt({ node, lines }, location, access.adminToken)
+      return access.client.put(location, batch, { lease: request.lease })
     }
     // A put fails when the reader has gone.
     this.#sendAlways(request.name, send, reader.signal).catch(() => {})

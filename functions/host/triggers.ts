@@ -41,14 +41,14 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
   const { client, record, run, failed, signal } = parts
   const { name } = record
   const start = `${parts.revision + 1} 0`
-  const place = `${keyOf(name)}/place`
+  const positionKey = `${keyOf(name)}/place`
   while (!signal.aborted) {
     try {
       await client.lock(
         `${keyOf(name)}/changes`,
         async (held) => {
-          await client.cas(place, null, start)
-          const stored = (await client.get(place)) ?? start
+          await client.cas(positionKey, null, start)
+          const stored = (await client.get(positionKey)) ?? start
           let [revision, done] = stored.split(' ').map(Number) as [number, number]
           let skip = done
           // `held.signal` also aborts when `signal` does.
@@ -61,7 +61,7 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
             if (key.startsWith(FUNCTIONS_PREFIX)) continue
             const value = event.type === 'put' ? decodeRecordText(event.value) : null
             await run({ event: 'changed', about: { type: event.type, key, value, revision } })
-            await client.put(place, `${revision} ${done}`)
+            await client.put(positionKey, `${revision} ${done}`)
           }
         },
         { signal },
@@ -71,8 +71,8 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
       // The history no longer reaches back to the stored position, so resume from the current revision.
       if ((error as { code?: string }).code === 'compacted') {
         await client
-          .append(place, '')
-          .then(({ revision }) => client.put(place, `${revision} 0`))
+          .append(positionKey, '')
+          .then(({ revision }) => client.put(positionKey, `${revision} 0`))
           .catch(failed)
       }
       if (!signal.aborted) await pause(1000)

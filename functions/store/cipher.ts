@@ -12,21 +12,25 @@ const TAG_BYTES = 16
 const BLOCK_BYTES = 256
 
 /** Encrypts a value for `location`, the key under which it is stored. A copy at another location cannot be decrypted. */
-export function encrypt(value: unknown, place: string, adminToken: string): string {
+export function encrypt(value: unknown, location: string, adminToken: string): string {
   const json = encodeJson(value)
   const padded = Buffer.alloc(Math.ceil(json.length / BLOCK_BYTES) * BLOCK_BYTES, ' ')
   padded.set(json)
   const nonce = randomBytes(NONCE_BYTES)
-  const cipher = createCipheriv(CIPHER, keyFor(place, adminToken), nonce)
+  const cipher = createCipheriv(CIPHER, keyFor(location, adminToken), nonce)
   const parts = [nonce, cipher.update(padded), cipher.final(), cipher.getAuthTag()]
   return Buffer.concat(parts).toString('base64')
 }
 
 /** Returns undefined when the text was changed, or was encrypted for another location or token. */
-export function decrypt(text: string, place: string, adminToken: string): unknown {
+export function decrypt(text: string, location: string, adminToken: string): unknown {
   const bytes = Buffer.from(text, 'base64')
   if (bytes.length < NONCE_BYTES + TAG_BYTES) return undefined
-  const cipher = createDecipheriv(CIPHER, keyFor(place, adminToken), bytes.subarray(0, NONCE_BYTES))
+  const cipher = createDecipheriv(
+    CIPHER,
+    keyFor(location, adminToken),
+    bytes.subarray(0, NONCE_BYTES),
+  )
   cipher.setAuthTag(bytes.subarray(-TAG_BYTES))
   try {
     const plain = cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES))
@@ -36,6 +40,6 @@ export function decrypt(text: string, place: string, adminToken: string): unknow
   }
 }
 
-function keyFor(place: string, adminToken: string): Buffer {
-  return createHmac('sha256', adminToken).update(`raft-p2p cipher\n${place}`).digest()
+function keyFor(location: string, adminToken: string): Buffer {
+  return createHmac('sha256', adminToken).update(`raft-p2p cipher\n${location}`).digest()
 }

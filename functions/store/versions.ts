@@ -22,7 +22,7 @@ export type Draft = Omit<FunctionRecord, 'name' | 'version' | 'deployedAt' | 'co
 
 const VERSIONS_KEPT = 5
 /** How long a change waits for another deploy of the same function. */
-const TURN_MS_MAX = 5 * 60_000
+const LOCK_WAIT_MS_MAX = 5 * 60_000
 
 /** The record of a function before its first deploy. */
 const UNDEPLOYED = {
@@ -46,7 +46,9 @@ export function exclusively<T>(
   name: string,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  return client.lock(`${keyOf(name)}/deploy`, ({ signal }) => work(signal), { waitMs: TURN_MS_MAX })
+  return client.lock(`${keyOf(name)}/deploy`, ({ signal }) => work(signal), {
+    waitMs: LOCK_WAIT_MS_MAX,
+  })
 }
 
 /** The present version; before the first deploy, version 0 with the settings and secrets so far. */

@@ -7,7 +7,7 @@ import { SourceLookup } from './source-lookup.ts'
 export const MODULE_NAME = 'function.js'
 
 /** Bun names a module by a number. */
-const PLACE = /(?:function\.js|\[source:\d+\]):(\d+):(\d+)/
+const LOCATION = /(?:function\.js|\[source:\d+\]):(\d+):(\d+)/
 const PROGRAM = import.meta.url.replace(/^.*\//, '')
 
 /** Installs source mapping for stack traces, and omits this program's own frames. The map is parsed when the first stack is read. */
@@ -21,7 +21,7 @@ export function mapStacks(sourceMap: string | null): void {
   if ('Bun' in globalThis) Object.assign(console, new Console(process.stdout, process.stderr))
   Error.prepareStackTrace = (error, sites) => {
     const frames = sites.map(String).filter((frame) => !frame.includes(PROGRAM))
-    const lines = frames.map((frame) => `\n    at ${frame.replace(PLACE, mapped)}`)
+    const lines = frames.map((frame) => `\n    at ${frame.replace(LOCATION, mapped)}`)
     return Error.prototype.toString.call(error) + lines.join('')
   }
 }

@@ -350,8 +350,8 @@ function promote(situation: Situation, count: number): Decision | null {
 /** Returns the active alarms. A problem that `changes` is about to fix raises none. */
 function alarmsIn(situation: Situation, changes: readonly ConfChange[]): AutopilotAlarm[] {
   const { voters, input } = situation
-  const mended = changes.flatMap((change) => (change.type === 'replace' ? change.memberId : []))
-  const left = voters.filter(({ memberId }) => !mended.includes(memberId))
+  const replaced = changes.flatMap((change) => (change.type === 'replace' ? change.memberId : []))
+  const left = voters.filter(({ memberId }) => !replaced.includes(memberId))
   const alarms: AutopilotAlarm[] = []
   const raise = (kind: AutopilotAlarm['kind'], detail: string) => alarms.push({ kind, detail })
   if (voters.length % 2 === 0 && !changes.some(({ type }) => type === 'promote')) {

@@ -23,7 +23,7 @@ import type { ChangeResult } from '../../protocol/status.ts'
 import { settingsOf } from '../raft/configuration.ts'
 
 /** The admin operations. `transfer` changes no member: `id` names the next leader, which defaults to the most up-to-date voter. */
-export const CHANGE_VERBS = [
+export const CHANGE_OPERATIONS = [
   'add',
   'remove',
   'promote',
@@ -33,7 +33,7 @@ export const CHANGE_VERBS = [
   'transfer',
   'access',
 ] as const
-export type ChangeVerb = (typeof CHANGE_VERBS)[number]
+export type ChangeOperation = (typeof CHANGE_OPERATIONS)[number]
 
 export type ChangeAnswer =
   | { readonly ok: true; readonly report: ChangeResult }
@@ -66,7 +66,7 @@ const isInvitation = objectOf({
 export type AccessChange = Checked<typeof isRotation> | Checked<typeof isInvitation>
 
 const isRequest = objectOf({
-  verb: oneOf(CHANGE_VERBS),
+  verb: oneOf(CHANGE_OPERATIONS),
   /** A memberId, a name or a unique prefix of a nodeId; for `add` those of an applicant. A `transfer` may leave it out. */
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */

@@ -115,7 +115,7 @@ export class Campaign {
     if (this.#core.role === 'leader') return
     if (isDue) this.wake()
     this.#timer.elapsed++
-    if (this.#timer.elapsed === this.#options.electionTicks) this.#takePlace()
+    if (this.#timer.elapsed === this.#options.electionTicks) this.#staggerTimeout()
     if (this.#timer.expired) this.#timedOut()
   }
 
@@ -123,12 +123,12 @@ export class Campaign {
    * The leader is silent. Its followers campaign in the order of their ids, and one with a better log goes ahead (rule 21). The order starts
    * after the leader's id, so that two nodes that often stall cannot keep passing the leadership to each other.
    */
-  #takePlace(): void {
+  #staggerTimeout(): void {
     const { leader, self, tracker } = this.#core
     if (leader === null || this.#options.drawsEveryWait) return
     const ring = [...new Set([leader, self, ...tracker.voters])].sort()
     const distance = (ring.indexOf(self) - ring.indexOf(leader) + ring.length) % ring.length
-    this.#timer.expireInTurn(distance - 1)
+    this.#timer.stagger(distance - 1)
   }
 
   wake(): void {
@@ -413,9 +413,9 @@ class ElectionTimer {
    * Staggers the timeouts by position. The first follower waits an extra tenth of an election timeout, because the others tick at other
    * moments and must have given up on the leader too. Each later one waits two tenths more.
    */
-  expireInTurn(place: number): void {
+  stagger(position: number): void {
     const ticks = this.#electionTicks
-    this.#timeout = ticks + Math.min(Math.ceil(ticks / 10) * (1 + 2 * place), ticks - 1)
+    this.#timeout = ticks + Math.min(Math.ceil(ticks / 10) * (1 + 2 * position), ticks - 1)
   }
 
   /** Keeps the timer expired, for a node that may not campaign. */

@@ -477,8 +477,8 @@ export class Replica {
         if (size > BATCH_BYTES_MAX && to > from) break
         to++
       }
-      const run = writes.slice(from, to)
-      this.#forward(leader, 'command', run, encodeCommandBatch(run.map(requestBody)))
+      const batch = writes.slice(from, to)
+      this.#forward(leader, 'command', batch, encodeCommandBatch(batch.map(requestBody)))
       from = to
     }
   }

@@ -31,7 +31,7 @@ const WAIT_MS = 5000
 const SWEEP_MS = 1000
 /** The limit on waiting watches, across all clients. Each takes the size of its key plus a few hundred bytes. */
 const WATCHES_MAX = 100_000
-const NO_CHANGES: Turn = { first: 1, revision: 0, byName: new Map() }
+const NO_CHANGES: AppliedChanges = { first: 1, revision: 0, byName: new Map() }
 /** The suffix that tells a watch of one key from a watch of a prefix. No packed key contains it, because its characters are bytes. */
 const WHOLE_KEY = '\u0100'
 
@@ -57,7 +57,7 @@ interface Waiting {
 }
 
 /** The most recently applied changes, grouped by watched target, so that a woken watch finds its own without scanning the others. */
-interface Turn {
+interface AppliedChanges {
   readonly first: number
   /** The last revision included. `byName` is valid until the state has a higher one. */
   readonly revision: number
@@ -70,7 +70,7 @@ export class Watches {
   /** How many different prefixes of each length are watched. */
   readonly #lengths = new Map<number, number>()
   #count = 0
-  #turn = NO_CHANGES
+  #latest = NO_CHANGES
   #nowMs = 0
   #sweptMs = 0
   /** Caches the last read: many watches of one target wake together and make the same read. */
@@ -83,7 +83,7 @@ export class Watches {
 
   /** The revision up to which `applied` has woken the watches. */
   get revision(): number {
-    return this.#turn.revision
+    return this.#latest.revision
   }
 
   /** Returns the events from the cursor on, or null when the history does not reach back that far. */
@@ -95,9 +95,9 @@ export class Watches {
       const { from, body, isIdle, isCurrent } = this.#last.read
       return { from, body, isIdle, isCurrent, scannedBytes: 0 }
     }
-    const { first, revision: turnRevision, byName } = this.#turn
-    const isOfTurn = revision === turnRevision && cursor.from >= first
-    const changes = isOfTurn ? byName.get(target) : undefined
+    const { first, revision: latestRevision, byName } = this.#latest
+    const isInLatest = revision === latestRevision && cursor.from >= first
+    const changes = isInLatest ? byName.get(target) : undefined
     const read = readChanges(history, cursor, changes)
     if (read !== null) this.#last = { name, revision, read }
     return read
@@ -122,11 +122,11 @@ export class Watches {
 
   /** Call after each turn in which something may have been applied. */
   applied(history: ChangeHistory): void {
-    const first = this.#turn.revision + 1
+    const first = this.#latest.revision + 1
     const { revision } = history
     if (revision < first) return
     const byName = new Map<string, Change[]>()
-    this.#turn = { first, revision, byName }
+    this.#latest = { first, revision, byName }
     if (this.#count === 0) return
     const changes = history.changesFrom(first)
     // A snapshot has replaced the state, and the history in it begins later.
@@ -155,12 +155,12 @@ export class Watches {
     this.#nowMs += elapsedMs
     if (this.#nowMs - this.#sweptMs < SWEEP_MS) return
     this.#sweptMs = this.#nowMs
-    this.#wakeWhere(({ sinceMs }) => sinceMs + WAIT_MS <= this.#nowMs, this.#turn.revision + 1)
+    this.#wakeWhere(({ sinceMs }) => sinceMs + WAIT_MS <= this.#nowMs, this.#latest.revision + 1)
   }
 
   /** Wakes every waiting watch, whether or not it has events. */
   wakeAll(): void {
-    this.#wakeWhere(() => true, this.#turn.revision + 1)
+    this.#wakeWhere(() => true, this.#latest.revision + 1)
   }
 
   #wakeWhere(isDue: (waiting: Waiting) => boolean, revision: number): void {

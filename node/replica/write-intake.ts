@@ -34,7 +34,7 @@ interface UnfitCommand {
  */
 const EXTRA_WORK_MAX = 20_000
 /** An entry is applied without yielding, so a batch ends once its extra work reaches this amount, which takes about 10 ms. */
-const RUN_WORK_MAX = 2000
+const BATCH_WORK_MAX = 2000
 
 interface WriteIntakeParts {
   readonly raft: Pick<Raft, 'propose' | 'proposalRefusal' | 'log' | 'term'>
@@ -85,7 +85,7 @@ export class WriteIntake {
     if (proposals.join(bytes, command, requester)) return null
     const size = bytesInBatch(bytes)
     const isFull = proposals.gatheredBytes + size > BATCH_BYTES_MAX
-    if (isFull || proposals.gatheredWork >= RUN_WORK_MAX) this.propose()
+    if (isFull || proposals.gatheredWork >= BATCH_WORK_MAX) this.propose()
     const refused = this.quota.refusal(command, size, proposals.gatheredBytes)
     if (refused !== null) return refused
     const reason = this.#parts.raft.proposalRefusal(proposals.gatheredBytes)

@@ -21,7 +21,7 @@ interface Waiting {
 interface WaitedQueue {
   readonly byLease: Map<number, Set<Waiting>>
   /** The highest number of permits that any waiter of this queue has specified. */
-  permitsMax: number
+  placesMax: number
 }
 
 export class ClaimWaiters {
@@ -40,9 +40,9 @@ export class ClaimWaiters {
   wait(request: ClaimRequest, wake: () => void): (() => void) | null {
     if (this.#count >= WAITS_MAX) return null
     const name = packBytes(request.queue)
-    const queue = this.#queues.get(name) ?? { byLease: new Map(), permitsMax: 0 }
+    const queue = this.#queues.get(name) ?? { byLease: new Map(), placesMax: 0 }
     this.#queues.set(name, queue)
-    queue.permitsMax = Math.max(queue.permitsMax, request.places)
+    queue.placesMax = Math.max(queue.placesMax, request.places)
     const waiting = { request, sinceMs: this.#nowMs, wake }
     queue.byLease.set(request.lease, (queue.byLease.get(request.lease) ?? new Set()).add(waiting))
     this.#count++
@@ -69,8 +69,8 @@ export class ClaimWaiters {
       leases.push(Number(packBytes(key.subarray(length))))
     }
     const due = [...changed].flatMap(([name, leases]) => {
-      const { byLease, permitsMax } = this.#queues.get(name) as WaitedQueue
-      const concerned = leases.concat(history.oldestClaims?.(unpackBytes(name), permitsMax) ?? [])
+      const { byLease, placesMax } = this.#queues.get(name) as WaitedQueue
+      const concerned = leases.concat(history.oldestClaims?.(unpackBytes(name), placesMax) ?? [])
       return concerned.flatMap((lease) => [...(byLease.get(lease) ?? [])]).filter(isDue)
     })
     this.#wake(due)

@@ -123,5 +123,5 @@ function sendHead(outgoing: ServerResponse): void {
 
 function problemOf({ code }: NodeJS.ErrnoException): string {
   if (code !== 'HPE_HEADER_OVERFLOW') return ENDED
-  return `the headers of a response have at most ${HEAD_BYTES_MAX} bytes together`
+  return `the headers of a response must total at most ${HEAD_BYTES_MAX} bytes, but the function sent more`
 }

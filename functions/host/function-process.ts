@@ -129,7 +129,10 @@ export class FunctionProcess {
     const id = ++this.#lastId
     const done = new Promise<string | null>((resolve) => this.#events.set(id, resolve))
     this.#tell({ type: 'event', id, ...event })
-    const cancel = this.limit(EVENT_MS_MAX, `${event.event} did not end in time`)
+    const cancel = this.limit(
+      EVENT_MS_MAX,
+      `${event.event} did not end within ${EVENT_MS_MAX / 60_000} minutes`,
+    )
     const error = await done
     cancel()
     this.#events.delete(id)
@@ -158,7 +161,7 @@ export class FunctionProcess {
   }
 
   #untilReady(): Promise<void> {
-    const cancel = this.limit(START_MS_MAX, 'it did not start in time')
+    const cancel = this.limit(START_MS_MAX, `it did not start within ${START_MS_MAX / 1000} s`)
     return new Promise((resolve, reject) => {
       void this.ended.then((reason) => {
         reject(new Error(reason))
@@ -191,7 +194,8 @@ export class FunctionProcess {
   #hear(message: Exclude<FromFunction, { type: 'ready' }>, socket: Socket | undefined): void {
     switch (message?.type) {
       case 'pong':
-        if (message.memoryMb > MEMORY_MB_MAX) this.kill(`it took more than ${MEMORY_MB_MAX} MB`)
+        if (message.memoryMb > MEMORY_MB_MAX)
+          this.kill(`it took more than ${MEMORY_MB_MAX} MB of memory`)
         else if (message.isUsed || this.#open > 0) this.#usedMs = this.#nowMs
         else this.#parts.idle(this.#nowMs - (this.#usedMs ?? this.#readyMs), this.#usedMs !== null)
         break
@@ -216,7 +220,8 @@ export class FunctionProcess {
   #tick(): void {
     this.#nowMs += PING_MS
     for (const { atMs, problem } of this.#deadlines) if (this.#nowMs > atMs) this.kill(problem)
-    if (this.#nowMs - this.#heardMs > SILENT_MS_MAX) this.kill('it did not answer any more')
+    if (this.#nowMs - this.#heardMs > SILENT_MS_MAX)
+      this.kill(`it did not answer for ${SILENT_MS_MAX / 1000} s: its event loop may be blocked`)
     else this.#tell({ type: 'ping' })
   }
 

@@ -46,7 +46,8 @@ export function entrypointOf(exported: unknown, env: object): Entrypoint {
       return { exports, call: (name, about, ctx) => handlers[name]?.(about, env, ctx) }
     }
   }
-  if (listeners.size === 0) throw new Error('the module has no default export with functions')
+  if (listeners.size === 0)
+    throw new Error('the module has no default export with a fetch, scheduled or changed handler')
   return { exports: HANDLERS.filter((name) => listeners.has(name)), call: dispatch }
 }
 

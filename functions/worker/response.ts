@@ -29,7 +29,9 @@ export class WorkerResponse extends Body {
     const status = Math.trunc(init?.status ?? 200)
     const webSocket = init?.webSocket ?? null
     if (webSocket === null ? !(status >= 200 && status <= 599) : status !== 101) {
-      throw new RangeError('The status must be from 200 to 599, or 101 with a webSocket.')
+      throw new RangeError(
+        `The status must be from 200 to 599, or 101 with a webSocket, but is ${status}.`,
+      )
     }
     const mayHaveBody = !WITHOUT_BODY.includes(status)
     if (!mayHaveBody && (body ?? '') !== '') {

@@ -77,7 +77,9 @@ export class PairedSocket extends EventTarget {
       throw new TypeError(`Invalid WebSocket close code: ${code}.`)
     }
     if (Buffer.byteLength(reason) > REASON_BYTES_MAX) {
-      throw new TypeError(`A WebSocket close reason has at most ${REASON_BYTES_MAX} bytes.`)
+      throw new TypeError(
+        `A WebSocket close reason must be at most ${REASON_BYTES_MAX} bytes, but is ${Buffer.byteLength(reason)}.`,
+      )
     }
     PairedSocket.end(this, { code: code ?? NO_CODE, reason })
   }

@@ -157,7 +157,7 @@ function clusterConditions(view: View): Condition[] {
       return [condition('info', 'cluster-seen', text)]
     }
     case 'none': {
-      const text = `Cluster ${seen} is not the one of the invitation.`
+      const text = `Cluster ${seen} is on this topic, but the invitation is for another cluster.`
       return [condition('alarm', 'other-cluster', text)]
     }
   }

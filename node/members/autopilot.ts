@@ -372,7 +372,7 @@ function alarmsIn(situation: Situation, changes: readonly ConfChange[]): Autopil
   if (overdue.length > 0) {
     const why = overdue.some((voter) => situation.isUnreachable(voter))
       ? 'start another node to take its place, or remove it with: raft-p2p members remove <id>'
-      : 'other members still reach it: the network of the leader is in doubt'
+      : "other members still reach it: check the leader's network"
     raise('voter-unreachable', `out of reach: ${namedMembers(overdue)}; ${why}`)
   }
   if (input.settings.admit === 'approve' && situation.admissible.length > 0) {

@@ -49,7 +49,8 @@ export function changedAccess(
 ): AccessRecord | string {
   const invites = access.invites.filter(({ untilMs }) => untilMs > nowMs)
   if (change.type === 'invite') {
-    if (invites.length >= INVITES_MAX) return `${INVITES_MAX} invitations wait already`
+    if (invites.length >= INVITES_MAX)
+      return `at most ${INVITES_MAX} invitations can be open at a time: wait until one is used or expires`
     const { hash, validMs, once } = change
     const made = { hash, untilMs: nowMs + validMs, once }
     return { ...access, changedAtMs: nowMs, invites: [...invites, made] }

@@ -66,7 +66,7 @@ const CODES: Record<Exclude<ChangeRefusal, 'not-leader'>, ErrorCode> = {
 const APPLICANTS_MAX = 128
 const NODE_ID_PREFIX_MIN = 4
 const RENEWED = 'the secret is renewed'
-const JUST_CHANGED = 'another change has only just been made'
+const JUST_CHANGED = 'another change is still taking effect: retry in a moment'
 
 export class MemberChanges<Requester> {
   readonly #parts: MemberChangesParts<Requester>
@@ -133,7 +133,11 @@ export class MemberChanges<Requester> {
     if (request.revoke !== undefined) {
       const { access } = before
       if (access === undefined || featureLevelOf(before) < REVOKING_LEVEL) {
-        return this.#refuse(requester, 'overloaded', 'the cluster cannot revoke in one step yet')
+        return this.#refuse(
+          requester,
+          'overloaded',
+          'the cluster cannot remove and revoke in one step yet: retry once every member is upgraded',
+        )
       }
       // If another revocation is under way, the shorter grace period applies.
       const graceMs = Math.min(request.revoke.graceMs, access.revoking?.graceMs ?? ACCESS_MS_MAX)
@@ -342,7 +346,10 @@ export class MemberChanges<Requester> {
       .filter(({ memberId }) => configuration.learners.includes(memberId))
       .filter((member) => progress.get(peerIdOf(member))?.active === true)
       .sort((a, b) => reached(b) - reached(a))
-    return learner ?? 'there is no stand-by alive that could take the place'
+    return (
+      learner ??
+      'a live stand-by is needed to replace the voter, but there is none: start another node'
+    )
   }
 }
 
@@ -361,7 +368,9 @@ export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: 
   })
   const [only] = meant
   if (only === undefined) return `there is no member ${id}`
-  return meant.length === 1 ? only : `${id} may be any of ${meant.length} members`
+  return meant.length === 1
+    ? only
+    : `${id} matches ${meant.length} members: give the member id or the whole key`
 }
 
 export function reportOf(

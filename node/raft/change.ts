@@ -108,7 +108,10 @@ export function nextRecord(
   const payload = encodeConfigurationRecord(made)
   if (payload.length > RECORD_BYTES_MAX) {
     mark('change: the new configuration is too large')
-    return refused('bad-request', 'names, addresses and settings are too long together')
+    return refused(
+      'bad-request',
+      `names, addresses and settings must total at most ${RECORD_BYTES_MAX} bytes, but take ${payload.length}`,
+    )
   }
   if (decodeConfigurationRecord(payload) === null) {
     mark('change: the new configuration is not valid')
@@ -163,13 +166,19 @@ function applyChange(draft: Draft, change: ConfChange): Fault | null {
       return null
     case 'featureLevel':
       if (change.level <= draft.featureLevel) {
-        return refused('bad-request', 'a feature level is never lowered')
+        return refused(
+          'bad-request',
+          `the feature level must rise above ${draft.featureLevel}, but ${change.level} was requested`,
+        )
       }
       draft.featureLevel = change.level
       return null
     case 'access':
       if (change.access.epoch < (draft.access?.epoch ?? 0)) {
-        return refused('bad-request', 'the epoch of the secret never falls')
+        return refused(
+          'bad-request',
+          `the epoch of the secret must be at least ${draft.access?.epoch}, but is ${change.access.epoch}`,
+        )
       }
       draft.access = change.access
       return null
@@ -202,7 +211,11 @@ function add(draft: Draft, member: Newcomer): Fault | null {
   if (invite !== undefined && draft.access !== undefined) {
     const { invites } = draft.access
     const known = invites.find(({ hash }) => hash === invite)
-    if (known === undefined) return refused('bad-request', `the invitation of ${member.name} ended`)
+    if (known === undefined)
+      return refused(
+        'bad-request',
+        `the invitation of ${member.name} has expired or was used: create a new one with raft-p2p invite`,
+      )
     // The same entry adds the member and uses up the invitation, so that a second node cannot use it.
     if (known.once)
       draft.access = { ...draft.access, invites: invites.filter((one) => one !== known) }

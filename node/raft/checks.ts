@@ -43,7 +43,7 @@ export function checkState(core: CoreView): void {
   invariant(log.appliedIndex <= log.commitIndex, 'applied beyond the commit index')
   invariant(log.commitIndex <= log.lastIndex, 'committed beyond the end of the log')
   invariant(log.stableIndex <= log.lastIndex, 'stable beyond the end of the log')
-  invariant(log.snapshotIndex >= log.base.index, 'the log begins behind the snapshot')
+  invariant(log.snapshotIndex >= log.base.index, 'there is a gap between the snapshot and the log')
   invariant(log.snapshotIndex <= log.appliedIndex, 'a snapshot beyond the applied index')
   invariant(
     log.stableIndex >= log.snapshotIndex || log.unsavedBase !== null,
@@ -107,7 +107,7 @@ export function checkDeeply(core: CoreView): void {
   }
   invariant((tracker.progress.size > 0 ? 'leader' : role) === role, 'only a leader keeps progress')
   for (const progress of tracker.progress.values()) {
-    invariant(progress.matchIndex < progress.nextIndex, 'nextIndex lies behind matchIndex')
+    invariant(progress.matchIndex < progress.nextIndex, 'nextIndex must be greater than matchIndex')
     invariant(progress.matchIndex <= log.lastIndex, 'a follower matches beyond the end of the log')
     invariant(progress.nextIndex <= log.lastIndex + 1, 'nextIndex lies beyond the log')
   }

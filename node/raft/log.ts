@@ -67,7 +67,7 @@ export class RaftLog {
     for (const { index, payload } of this.#entries) {
       if (index > this.#appliedIndex) this.#unappliedBytes += payload.length
     }
-    invariant(this.#snapshotIndex >= base.index, 'the log begins behind the snapshot')
+    invariant(this.#snapshotIndex >= base.index, 'there is a gap between the snapshot and the log')
     invariant(snapshot === null || this.matches(snapshot.id), 'the log does not know the snapshot')
     invariant(
       this.#commitIndex >= base.index && this.#commitIndex <= this.lastIndex,

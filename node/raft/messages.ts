@@ -21,7 +21,7 @@ const term = checked(u64, (value) => value <= TERM_MAX, 'a term is out of range'
 const snapshotTerm: Field<Term> = checked(
   u64,
   (value, offer) => value <= (offer as { readonly term: Term }).term,
-  'a snapshot of a later term',
+  "a snapshot's term must not exceed the term of its message",
 )
 
 /** The answer to a pre-vote is one byte: 1 granted, 2 refused because a leader is alive, 0 refused. */

@@ -25,7 +25,7 @@ const NOTHING = new Uint8Array(0)
 type ForwardRefusal = Exclude<ForwardReply['outcome'], 'done' | 'not-leader'>
 
 const REFUSALS: Readonly<Record<ForwardRefusal, string>> = {
-  'bad-request': 'the leader cannot read it',
+  'bad-request': 'the leader cannot decode the forwarded request',
   'too-large': 'the leader cannot take a write of this size',
   quota: 'the state has reached its limit (max-state): delete keys, or raise it',
   overloaded: 'the leader is overloaded',

@@ -328,7 +328,7 @@ export class Replica {
     this.#requests.add(pending)
     if (request.type === 'query' && request.consistency === 'stale') this.#answerQuery(pending)
     else if (count >= pendingRequestsMax || bytes >= pendingRequestBytesMax)
-      this.#answers.fail(pending, 'overloaded', 'too many requests wait here')
+      this.#answers.fail(pending, 'overloaded', 'too many requests wait at this node: retry later')
     else if (read !== null && 'code' in read) {
       // A node that is behind may not have applied the cluster's feature level yet, and the client tries again.
       const isUnsure = read.code === 'unsupported' && !this.caughtUp

@@ -73,7 +73,11 @@ export class WriteIntake {
     if (command === null) return { code: 'bad-request', message: 'the command is malformed' }
     const { applied, committed } = this.#parts
     if (applied().levelOf(command) <= featureLevelOf(committed())) return command
-    return { code: 'unsupported', message: 'not every member runs a version that knows this write' }
+    return {
+      code: 'unsupported',
+      message:
+        'not every member runs a version that supports this write: upgrade all members first',
+    }
   }
 
   /**
@@ -151,11 +155,11 @@ export class WriteIntake {
       case 'quota':
         return this.quota.explain()
       case 'overloaded':
-        return 'too much waits for the disks of a quorum, or to be applied'
+        return 'too many writes are waiting to be saved by a quorum or to be applied: retry later'
     }
   }
 }
 
 function tooLarge(command: Uint8Array): string {
-  return `a write has at most ${COMMAND_BYTES_MAX} bytes, not ${command.length}`
+  return `a write must be at most ${COMMAND_BYTES_MAX} bytes, but is ${command.length} bytes`
 }

@@ -1,6 +1,6 @@
 /**
- * The autopilot's rules as a table: a situation, what is proposed in it, and why. Then what must hold in any situation: quorum
- * safety, odd targets, the limit, and an end.
+ * The autopilot's rules as a table: a situation, what is proposed in it, and why. Then what must hold in any situation: quorum safety, odd
+ * targets, the limit, and termination.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -42,9 +42,9 @@ autopilot('nothing is proposed where nothing is wrong', () => {
     // One stand-by would make an even number.
     ['1* 2 3 | 4', '', ''],
     ['1* | 2', '', ''],
-    // 20 nodes: the rest listens.
+    // With 20 nodes, the rest stay learners.
     ['1* 2 3 4 5 | 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20', '', ''],
-    // More voters than an odd number within the limit has are not wanted.
+    // The target is the largest odd number within the limit.
     ['1* 2 3 | 4 5', '', '', at(3)],
     ['1* 2 3 | 4 5', '', '', at(4)],
   ])
@@ -65,7 +65,7 @@ autopilot('who knows the topic is admitted as a learner', () => {
     ['1* | | a', '+a', 'admitted'],
     // A silent voter is no reason to wait: learners count nowhere.
     ['1* 2 3- | | a', '+a', 'admitted'],
-    // So that the reason can name them.
+    // Admissions are limited per entry, so that the reason can name them all.
     ['1* 2 3 | | a b c d e f g h i j', '+a +b +c +d +e +f +g +h', 'admitted'],
     // Admission comes before growth, so that nobody waits for a vote to be given.
     ['1* 2 3 | 4 5 | a', '+a', 'admitted'],
@@ -81,7 +81,7 @@ autopilot('who must not come in', () => {
     // The key of a member that is alive: a clone.
     ['1* 2 3 | | a=2', '', ''],
     ['1* 2 3 | | a=1', '', ''],
-    // The same key, the member is silent: its new self.
+    // The same key as a silent member: that node is back with a new disk.
     ['1* 2 3- | | a=3', '+a', 'admitted: 00000003'],
     // Two with one key: nobody can tell which is right.
     ['1* 2 3- | | a=3 b=3', '', ''],
@@ -172,9 +172,9 @@ autopilot('a voter that lost its disk is swapped at once, by its own new self if
     ['1* 2 3x | 4<=3', '', ''],
     // Before the one that is only silent.
     ['1* 2 3 4-- 5x | 6 7', '6>>5', 'member 5'],
-    // Its own new self does not take the place of another.
+    // A node's new member does not replace another voter while its old one still votes.
     ['1* 2 3 4x 5-- | 6<=4', '', ''],
-    // What is left of the old self goes.
+    // The member with the lost disk is removed.
     ['1* 2 3 | 4x 5=4', '-4', 'lost their disks: member 4'],
     ['1* 2 3 | 4x 5x', '-4 -5', 'lost their disks: members 4, 5'],
     ['1* 2x 3x | 4=2 5=3', '', ''],
@@ -209,9 +209,9 @@ autopilot('what an operator should look at', () => {
     'voter-unreachable: out of reach: member 3; start another node to take its place, or remove it with: raft-p2p members remove <id>',
   ])
   assert.equal(alarmsOf('1* 2 3--~'), [
-    'voter-unreachable: out of reach: member 3; other members still reach it: the network of the leader is in doubt',
+    "voter-unreachable: out of reach: member 3; other members still reach it: check the leader's network",
   ])
-  // What is being mended is no alarm.
+  // A problem that is being fixed raises no alarm.
   for (const text of ['1* 2 | 3', '1* 2 3-- | 4', '1* 2 3x | 4']) assert.equal(alarmsOf(text), [])
   assert.equal(alarmsOf('1* 2 3x'), [
     'voter-lost: member 3 lost the disk; a stand-by that has caught up is needed',
@@ -262,7 +262,7 @@ function aliveIn(input: AutopilotInput): Set<MemberId> {
   return new Set([input.selfId, ...alive.map(({ memberId }) => memberId)])
 }
 
-/** Throws unless the change is one that may be proposed; the situation after it. */
+/** Throws unless the change may be proposed. Returns the situation after it. */
 function proceed(input: AutopilotInput, changes: readonly ConfChange[]): AutopilotInput {
   const { record, settings } = input
   const before = record.configuration.voters

@@ -221,7 +221,7 @@ log('an installed snapshot takes the place of the log once its save has ended', 
   assert.equal([one.firstIndex, one.lastIndex, one.lastTerm], [8, 7, 3])
   assert.equal([one.commitIndex, one.appliedIndex, one.snapshotIndex], [7, 7, 7])
   assert.is(one.stableIndex, 3, 'what was durable before is, and no more')
-  // The save that was in flight speaks of a log that is no more.
+  // The save that was in flight belongs to a log that has been replaced.
   one.stabilise(entries([1], 3))
   assert.is(one.stableIndex, 3)
   one.append(entry(3, 8))
@@ -250,8 +250,8 @@ log('a recovered log begins at its snapshot, which it must know', () => {
   assert.is(one.configuration?.index, 1)
   const refused = (snapshot: ReturnType<typeof snapshotAt> | null) => () =>
     new RaftLog({ base, entries: tail, commitIndex: 5, snapshot })
-  assert.throws(refused(null), /behind the snapshot/)
-  assert.throws(refused(snapshotAt(2, 3)), /behind the snapshot/)
+  assert.throws(refused(null), /gap between the snapshot and the log/)
+  assert.throws(refused(snapshotAt(2, 3)), /gap between the snapshot and the log/)
   assert.throws(refused(snapshotAt(2, 7)), /does not know/)
   assert.throws(refused(snapshotAt(3, 8)), /does not know/)
 })

@@ -55,9 +55,9 @@ records('a host of 0.1.0 sees a schedule only if it would run the version correc
 
 records('no changed byte and no other text is accepted', () => {
   const sealed = sealRecord(record, TOKEN)
-  const place = fc.nat({ max: sealed.length - 1 })
+  const position = fc.nat({ max: sealed.length - 1 })
   fc.assert(
-    fc.property(place, fc.string({ minLength: 1, maxLength: 1 }), (at, char) => {
+    fc.property(position, fc.string({ minLength: 1, maxLength: 1 }), (at, char) => {
       fc.pre(sealed[at] !== char)
       const changed = sealed.slice(0, at) + char + sealed.slice(at + 1)
       assert.is(openRecord('hello', changed, TOKEN), null)

@@ -1,4 +1,4 @@
-/** The reader of source maps, beside Node's own. */
+/** Compares the source map reader with Node's own. */
 import { SourceMap } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
@@ -29,11 +29,11 @@ for (const minify of [false, true]) {
       // Node answers with the last segment of an earlier line, too.
       const isMapped = entry.generatedLine === line
       const { originalSource, originalLine = 0, originalColumn = 0 } = entry
-      const place = `${originalSource}:${originalLine + 1}:${originalColumn + 1}`
-      assert.is(ours.find(line + 1, column + 1), isMapped ? place : null)
+      const location = `${originalSource}:${originalLine + 1}:${originalColumn + 1}`
+      assert.is(ours.find(line + 1, column + 1), isMapped ? location : null)
       if (isMapped) compared++
     }
-    assert.ok(compared > 100, `${compared} places`)
+    assert.ok(compared > 100, `${compared} positions`)
   })
 }
 

@@ -1,6 +1,6 @@
 // timeout: 120 s
 /**
- * Every interleaving of messages, saves, losses and crashes for a few nodes, on the real rules; the same with planted bugs,
+ * Every interleaving of messages, saves, losses and crashes for a few nodes, on the real rules; the same with mutants,
  * each of which must be found; and the reductions of the walk, against the walk without them. The worlds that take
  * longer: npx tsx test/sim/founding-exhaustive.ts (docs/internals/testing.md, "Founding, exhaustively").
  */

@@ -1,4 +1,4 @@
-/** What the rules of founding stand on: offers, their death, and who can be a set. */
+/** The helpers of the founding rules: offers, when an offer is dead, and which nodes can form a cluster. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { firstClique, unlinkedPairs } from '../../../../node/founding/candidates.ts'

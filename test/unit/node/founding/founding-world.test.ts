@@ -1,7 +1,7 @@
 // timeout: 120 s
 /**
- * Seeded worlds of founding nodes: loss, delay, reordering, cuts, crashes around every save, late and invited nodes. Never
- * two clusters; and once the world is kind, everybody is in one.
+ * Seeded worlds of founding nodes: loss, delay, reordering, cuts, crashes around every save, late and invited nodes. There must never be two
+ * clusters, and after the recovery phase every node must be in one.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -27,7 +27,7 @@ function optionsOf(seed: number): WorldOptions {
   }
 }
 
-/** Null when all went well, else what went wrong. */
+/** Returns a description of the failure, or null. */
 function live(options: WorldOptions): { wrong: string | null; world: World } {
   const world = new World(options)
   try {

@@ -97,7 +97,7 @@ changes(
     for (let i = 0; i < 1000; i++) one.applicantUp(newcomer(i), i)
     const waiting = one.applicants.length
     assert.ok(waiting >= 64 && waiting < 256, `${waiting} wait`)
-    // Whoever is known already may come with news.
+    // A known applicant may still update its details.
     one.applicantUp({ ...newcomer(0), name: 'new' }, 2000)
     assert.equal([one.applicants[0]?.name, one.applicants[0]?.sinceTick], ['new', 0])
     one.applicantDown(peerIdOf(newcomer(0)))

@@ -1,4 +1,4 @@
-/** Members come, change their part and go, in a whole simulated cluster: the production node, its founding, its log and its links. */
+/** Members join, change their role and leave, in a whole simulated cluster: the production node, its founding, its log and its links. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
@@ -212,7 +212,7 @@ members('a member that was removed when all voters it knew were gone says what t
   const fourth = replace(cluster, first, second)
   replace(cluster, second, fourth)
   cluster.changeMembers(fourth, { verb: 'remove', id: `n${asleep + 1}` })
-  // The leader still sends its entries for a moment to whom it has removed.
+  // The leader briefly keeps sending entries to a member that it has removed.
   cluster.run(10_000)
   cluster.start(asleep)
   // It also says that it reaches none of the voters it knew.

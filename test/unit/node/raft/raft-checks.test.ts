@@ -1,4 +1,4 @@
-/** What is asserted in every turn looks back to the turn before, also where nothing else has changed in between. */
+/** The invariant checks compare each event-loop turn with the previous one, even when nothing else has changed in between. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { InvariantError } from '../../../../base/pure/assert.ts'
@@ -7,7 +7,7 @@ import type { Role, Term } from '../../../../node/raft/types.ts'
 
 const SELF = 'self'
 
-/** A core in which everything can be set, as no real one lets it. */
+/** A fake core whose fields can all be set. */
 function coreAt() {
   const log = {
     base: { term: 0, index: 0 },
@@ -36,7 +36,7 @@ function coreAt() {
 
 type Setting = (at: ReturnType<typeof coreAt>) => void
 
-/** What happens first, which is allowed, and what then is not. */
+/** Each case is an allowed step, followed by a forbidden one. */
 const CASES: readonly (readonly [string, RegExp, ...Setting[]])[] = [
   [
     'the term falls',

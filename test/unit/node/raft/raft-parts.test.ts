@@ -274,7 +274,7 @@ terms('a term that no election reaches changes nothing, whatever message it come
     }
   }
   assert.is(cluster.leader, leader)
-  // As far as that an election may have gone.
+  // Real elections may have raised the term this far.
   const [message] = messages(term + TERM_LEAP_MAX) as [RaftMessage]
   leader.raft.step(cluster.node('n2').peer, message)
   assert.is(leader.raft.term, term + TERM_LEAP_MAX)

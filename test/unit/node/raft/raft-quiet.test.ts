@@ -1,4 +1,4 @@
-/** A leader with nothing to write speaks half as often, never so seldom that a follower could miss it. */
+/** An idle leader sends half as many heartbeats, but never so few that a follower could time out. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { bytesOf, Cluster, type ClusterNode } from '../../../support/raft/raft-cluster.ts'

@@ -18,7 +18,7 @@ type Identity = Omit<Member, 'memberId'>
 /** 100 ticks. */
 const REPLACE_AFTER_MS = 1000
 const REPLACE_AFTER_TICKS = 100
-/** A view, its answer, and the next look. */
+/** Enough ticks for a leader view, the answer to it, and the autopilot's next run. */
 const ROUNDS_TICKS = 30
 
 class Lab {
@@ -67,7 +67,7 @@ class Lab {
     )
   }
 
-  /** Ticks until it holds. */
+  /** Ticks until the condition holds. */
   until(what: string, holds: () => boolean, ticksMax = 600): void {
     for (let i = 0; i < ticksMax; i++) {
       if (holds()) return

@@ -1,4 +1,4 @@
-/** Comparing states: who is odd, who is told, and that only a minority can ever be in quarantine. */
+/** Comparing states: which member has diverged, which is told, and that only a minority can ever be in quarantine. */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -38,14 +38,14 @@ const TABLE: readonly (readonly [string, string, string])[] = [
   ['a=X/1 b=X/1', 'abc', 'X, odd: nobody'],
   ['a=X/1 b=X/1 c=Y/1', 'abc', 'X, odd: c'],
   ['a=Y/1 b=X/1 c=X/1', 'abc', 'X, odd: a'],
-  // Nobody knows who is right.
+  // No majority agrees on a hash.
   ['a=X/1 b=Y/1', 'ab', 'disputed'],
   ['a=X/1 b=Y/1', 'abc', 'disputed'],
   ['a=X/1 b=Y/1 c=Z/1', 'abc', 'disputed'],
   ['a=X/1 b=X/1 c=Y/1 d=Y/1', 'abcd', 'disputed'],
   ['a=X/1 b=X/1 c=Y/1', 'abcde', 'disputed'],
   ['a=X/1 b=X/1 c=X/1 d=Y/1 e=Z/1', 'abcde', 'X, odd: de'],
-  // Learners are judged and do not judge.
+  // A learner's hash is checked, but does not count towards the majority.
   ['a=X/1 b=X/1 l=Y/1', 'abc', 'X, odd: l'],
   ['a=X/1 l=Y/1 m=Y/1', 'abc', 'disputed'],
   ['l=Y/1 m=Y/1', 'abc', 'open'],

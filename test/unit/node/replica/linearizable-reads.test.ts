@@ -1,4 +1,4 @@
-/** What reads leave behind that nobody waits for any more: as good as nothing, however long a node is behind. */
+/** Abandoned reads use almost no memory, however long a node lags. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

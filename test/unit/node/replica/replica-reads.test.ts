@@ -222,7 +222,7 @@ reads('every member has the same hash at the same index', () => {
     assert.equal(node.replica.stateHashes, first.replica.stateHashes)
     assert.equal(node.replica.stateHash, first.replica.stateHash)
   }
-  // A restart makes the same of the same log, however far it replays at once.
+  // A restart computes the same state from the same log, however many entries it replays at once.
   cluster.crash(leader)
   const known = new Map(leader.replica.stateHashes.map(({ index, hash }) => [index, hash]))
   cluster.restart(leader)

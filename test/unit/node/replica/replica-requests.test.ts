@@ -166,7 +166,7 @@ forwarding('a slow leader is not buried under repetitions', () => {
   cluster.hold = isReply
   follower.replica.request(2, put({ session, sequence: 1 }, 'k', 'slow'))
   cluster.tick(100)
-  // Ten election timeouts without an answer: the patience grows with every repetition.
+  // Ten election timeouts without an answer: the retry timeout grows with every repetition.
   const copies = copiesInLog(leader, 'slow')
   assert.ok(copies >= 2 && copies <= 5, `${copies} copies`)
   cluster.hold = null
@@ -245,7 +245,7 @@ once('a proposal of a peer is answered not-leader when leadership ends', () => {
 })
 
 once('an answer to a request from before a restart answers nothing', () => {
-  // Request ids of two lives of a process must never match (rule 27).
+  // Request ids of two runs of a process must never match (rule 27).
   const { cluster, leader, follower, other, session } = start()
   cluster.crash(other)
   cluster.hold = ({ from, frame }) => from === follower.peer && frame.type === 'raft'

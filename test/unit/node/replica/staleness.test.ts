@@ -1,4 +1,4 @@
-/** How old a local read may be: only what was applied makes it younger. */
+/** How stale a local read may be. Only applying entries reduces the staleness. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Raft } from '../../../../node/raft/raft.ts'

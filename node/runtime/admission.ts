@@ -40,19 +40,19 @@ export interface AdmissionParts {
   readonly ownRemoval: Pick<OwnRemoval, 'committed'>
 }
 
-/** `invite`: the hash of the invitation that must be used up. */
+/** Whether a node may ask to enter. `invite` is the hash of the invitation that its admission uses. */
 type Permission =
   | { readonly may: true; readonly invite?: string }
   | { readonly may: false; readonly why: 'not-invited' | 'invitation-ended' }
 
-/** What a removed node says, when it is told and at every start afterwards. */
+/** The error message of a removed node, when it learns of its removal and at every later start. */
 export const REMOVED =
   'This node was removed from its cluster and takes no part any more. `raft-p2p rejoin` archives its data; its next start ' +
   'then enters as a new member.'
 
 /** A frame may be lost, so a removed node is told again after this many ticks. */
 const REMIND_TICKS = 40
-/** A new node sends its invitation this often, and must have shown it within this time. */
+/** A new node resends its invitation at this interval, and is disconnected if it has not shown one within this time. */
 const INVITATION_TICKS = 20
 
 export class Admission {
@@ -64,7 +64,7 @@ export class Admission {
   readonly #known: KnownPeers
   /** The hash of the invitation that each linked peer has shown. */
   readonly #invitations = new Map<PeerId, string>()
-  /** Linked peers that may not enter, by the tick of their arrival. Their invitation may still be on its way. */
+  /** Linked peers that may not enter, each with the tick at which it arrived. Their invitation may still be on its way. */
   readonly #uninvited = new Map<PeerId, number>()
   #access = ''
   #recovered: AccessRecord | undefined
@@ -100,8 +100,8 @@ export class Admission {
   }
 
   /**
-   * Whether a node may ask to enter. While the secret of the members was never renewed, the topic is enough. After that a node needs
-   * the present secret, the key of a member (it may have lost its disk), or an invitation. Null while this node has no configuration.
+   * Decides whether a node may ask to enter. Until the members' secret is first renewed, knowing the topic is enough. After that a node needs
+   * the present secret, the key of a member (it may have lost its disk), or an invitation. Returns null while this node has no configuration.
    */
   #permissionOf({ nodeKey, storageId }: Hello, { committed, logTime }: Replica): Permission | null {
     if (committed === null) return null
@@ -121,19 +121,20 @@ export class Admission {
     return counts ? { may: true, invite: shown } : { may: false, why: 'invitation-ended' }
   }
 
-  /** `record`: the newest configuration that a start has found on disk. */
+  /** Takes the newest configuration that was found on disk at startup. */
   recovered(record: ConfigurationRecord | null): void {
     this.#recovered = record?.access
   }
 
-  /** What clients must prove. */
+  /** The secrets that clients must prove knowledge of. */
   get clientAccess(): ClientAccess {
     const replica = this.#parts.replica()
     const applied = replica?.committed?.access
     const inForce = replica?.raft.log.configuration?.record.access
     const recovered = epochOf(this.#recovered)
-    // A start applies old configurations again, and what was revoked since must not count meanwhile. The log time of the recovered one
-    // is unknown, so that its earlier epoch does not count. If it was never committed and is truncated, it is forgotten.
+    // Startup replays old configurations, and secrets that were revoked since must not be accepted during the replay. So the recovered
+    // configuration decides until the replay reaches it. Its log time is unknown, so its previous secret gets no grace period. If it was
+    // never committed and is truncated, it is forgotten.
     if (replica === null || (epochOf(applied) < recovered && recovered <= epochOf(inForce))) {
       return this.#accessAt(this.#recovered, Number.POSITIVE_INFINITY)
     }
@@ -141,7 +142,7 @@ export class Admission {
     return this.#accessAt(applied, replica.logTime.logTimeMs)
   }
 
-  /** Until a revoked secret is renewed, one that only this process knows takes its place, for the commands on this machine. */
+  /** Until a revoked secret is renewed, substitutes an interim one that only this process knows, so that local commands still work. */
   #accessAt(access: AccessRecord | undefined, logTimeMs: number): ClientAccess {
     if (access?.revoking === undefined) return clientAccess(access, logTimeMs)
     this.#interimSecret ??= newSecret(this.#parts.node.founding.randomId)
@@ -163,7 +164,7 @@ export class Admission {
     this.#uninvited.delete(peer)
   }
 
-  /** False when the frame was handled here, or must be dropped because its sender is not a member. */
+  /** Returns false when the frame was handled here, or must be dropped because its sender is not a member. */
   admits(peer: PeerId, frame: PeerFrame): boolean {
     if (frame.type === 'removed') this.#hearRemoval(peer)
     else if (frame.type === 'memberProof') this.#known.hear(peer, frame.proofs)
@@ -212,7 +213,7 @@ export class Admission {
     for (const link of this.#parts.node.transport.links) this.consider(link)
   }
 
-  /** Repeated until this node is a member: a frame may be lost, and the leader may change. */
+  /** Sends this node's invitation. It is repeated until this node is a member, because a frame may be lost and the leader may change. */
   #showInvitation(): void {
     const { node, clusterId, send, replica } = this.#parts
     const { invitation = null, transport } = node
@@ -267,7 +268,7 @@ export class Admission {
   }
 }
 
-/** As clients see it: a revocation ends an epoch before the next secret is there. */
+/** Returns the epoch as clients see it: a revocation ends an epoch even before the next secret exists. */
 function epochOf(access: AccessRecord | undefined): number {
   return (access?.epoch ?? 0) + (access?.revoking === undefined ? 0 : 1)
 }

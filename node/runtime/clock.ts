@@ -1,20 +1,19 @@
 /**
- * The clock of a node: calls `tick` about every `tickMs`, at most once a turn of the event loop, and counts one tick after a stall,
- * however long it was (rule 47: timers run before sockets after a stall). The caller passes the timers, so that the simulator runs the
- * same clock.
+ * The clock of a node: calls `tick` about every `tickMs`, at most once per event-loop turn. A stall counts as one tick, however long it was
+ * (rule 47: timers run before sockets after a stall). The caller passes the timers, so that the simulator runs the same clock.
  */
 import { mark } from '../../base/pure/marks.ts'
 
 export interface Clock {
-  /** Called once in every turn with work: runs a tick that is nearly due, and restarts the timer. */
+  /** Runs a tick that is nearly due, and then restarts the timer. Call it once in every event-loop turn that has work. */
   turn(): void
   stop(): void
 }
 
 export interface Timers {
-  /** Monotonic. */
+  /** Reads the monotonic clock. */
   nowMs(): number
-  /** Calls `run` every `periodMs` until `stop`; `refresh` begins the period anew. */
+  /** Calls `run` every `periodMs` until `stop`; `refresh` restarts the period. */
   every(periodMs: number, run: () => void): { refresh(): void; stop(): void }
   /** Calls `run` once, in `delayMs`; the returned function cancels. */
   once(delayMs: number, run: () => void): () => void
@@ -33,12 +32,12 @@ export const systemTimers: Timers = {
     return () => clearTimeout(timer)
   },
   afterInputs(run) {
-    // The first turn of the loop reads the sockets, the second one comes behind what they brought.
+    // The first event-loop turn reads the sockets, so the second one runs after their input has been handled.
     setImmediate(() => setImmediate(run))
   },
 }
 
-/** From this part of a tick on, any turn runs the tick. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
+/** Once this fraction of a tick has passed, any event-loop turn runs the tick. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
 const EARLY = 0.9
 /** The timer is a little slow, so that it drifts until a heartbeat comes just before it. From then on that heartbeat runs the tick. */
 const DRIFT = 1.05
@@ -73,7 +72,7 @@ export function startClock(
     mark('clock: a stall counts as one tick')
     late = true
     timers.afterInputs(() => {
-      // To read the sockets may have taken long. No tick may follow another too early, or timeouts would be short.
+      // Reading the sockets may have taken long. Restart the timer, or the next tick would come too early and shorten the timeouts.
       if (!stopped) timer.refresh()
       run()
     })

@@ -1,6 +1,6 @@
 /**
- * Performs what founding asks for: saves the record, shows it to peers, writes the first log. Part of the runtime: callbacks, no
- * promises. It must never let a message that shows a record leave before that record is durable.
+ * Performs the effects of the founding protocol: saves the record, sends it to peers, writes the first log. Part of the runtime: callbacks,
+ * no promises. It must never let a message that shows a record leave before that record is durable.
  */
 
 import { decodeJson } from '../../base/json.ts'
@@ -29,7 +29,7 @@ export interface FoundingDriverParts {
   readonly peers: PeerBook
   readonly alarms: Alarms
   readonly options: FoundingOptions
-  /** An empty log, whatever an unfinished attempt left. Throws StorageError. */
+  /** Creates an empty log, discarding whatever an unfinished attempt left. Throws StorageError. */
   readonly openLog: () => LogStorage
   readonly log: (level: 'info' | 'warn', event: string, fields?: object) => void
   readonly fatal: (code: string, message: string) => void
@@ -59,7 +59,7 @@ export class FoundingDriver {
   /** The kinds of the alarms that founding has raised. They end when the node is bound. */
   readonly #alarmKinds = new Set<string>()
   #shownWaiting = ''
-  /** The log line `cluster.waiting` may have to be written again. */
+  /** Whether something has changed that may require logging `cluster.waiting` again. */
   #hasNews = true
 
   constructor(parts: FoundingDriverParts) {
@@ -90,7 +90,7 @@ export class FoundingDriver {
     this.#founding.linkDown(nodeKey)
   }
 
-  /** A linked peer belongs to this cluster now. */
+  /** Notes that a linked peer has become bound to the cluster `clusterId`. */
   belongs(nodeKey: string, clusterId: string): void {
     this.#founding.belongsTo(nodeKey, clusterId)
   }
@@ -106,7 +106,7 @@ export class FoundingDriver {
       return this.#parts.transport.disconnect(link, 'a founding message is malformed')
     }
     this.#hasNews = true
-    // A copy: the bytes may be a view of what the transport reads into.
+    // The bytes are copied, because they may be a view of the transport's read buffer.
     this.#lastReceived.set(nodeKey, { body: body.slice(), message })
     this.#founding.receive(nodeKey, message)
   }
@@ -149,7 +149,7 @@ export class FoundingDriver {
     return this.#lastSent.body
   }
 
-  /** One atomic, durable replacement of the identity file; only then may a message show the record. */
+  /** Saves the record by replacing the identity file atomically and durably. Only then may a message contain the record. */
   #save(record: NonNullable<FoundingDrain['save']>): void {
     const { identity, transport, log, founded } = this.#parts
     const clusterId = record.bound?.clusterId ?? null
@@ -170,8 +170,9 @@ export class FoundingDriver {
   }
 
   /**
-   * The log of a node that joins begins empty. It is made before the identity says so and before anything is promised, so that a
-   * crash in between starts this over, and a log that is missing later was lost. Throws StorageError: at a start it refuses that.
+   * Creates the empty log of a joining node. This happens before the identity file records `logCreated` and before anything is promised to a
+   * peer. So a crash in between repeats this step, and a log that is missing later must have been lost. Throws StorageError, which at startup
+   * makes the node refuse to start.
    */
   createJoinersLog(): void {
     const { identity, openLog, fatal, joined, wake } = this.#parts
@@ -187,7 +188,7 @@ export class FoundingDriver {
     })
   }
 
-  /** A StorageError here comes too late to refuse the start, so it ends the process. False: it did. */
+  /** Runs `use`, and ends the process on a StorageError, since it is too late to refuse the start. Returns false in that case. */
   #orFatal(use: () => void): boolean {
     try {
       use()
@@ -200,7 +201,7 @@ export class FoundingDriver {
     }
   }
 
-  /** F6: the log first, the bond last; Raft frames only then. A crash in between starts this over. */
+  /** Rule F6: write the log first, then record the binding to the cluster, and only then send Raft frames. A crash in between restarts this. */
   #writeFirstLog(payload: Uint8Array): void {
     const { identity, openLog, fatal, wake } = this.#parts
     const entry: Entry = { term: 1, index: 1, kind: 'configuration', payload }
@@ -226,7 +227,7 @@ export class FoundingDriver {
   }
 }
 
-/** Encodes a message as JSON. The records are large and change rarely, so the text of each is kept. */
+/** Encodes a message as JSON. The records are large and change rarely, so the JSON of each is cached. */
 function encodeMessage({ records, ...soft }: FoundingMessage): string {
   const shown = records.map(({ nodeKey, storageId, record }) => {
     const text = recordTexts.get(record) ?? JSON.stringify(record)

@@ -1,28 +1,28 @@
 /**
- * Holds back for a moment the Appends to one follower that no write waits for, and joins them with the next ones. Each Append costs both
- * ends a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Two kinds are held:
+ * Briefly delays those Appends to one follower that no write is waiting for, and merges them with the next ones. Each Append costs both ends
+ * a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Two kinds are held:
  *
  * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later.
  *
- * Entries for a *spare* follower, without which the last commit was reached, while entries follow each other closely.
- * Example: n1 leads, and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append.
- * If n2 stops, entry 8 is committed with n3 a few ms later, and from then on n2 is the spare one.
+ * Entries are held for a *spare* follower (one that the last commit did not need) while they arrive in quick succession. Example: n1 leads,
+ * and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is
+ * committed with n3 a few ms later, and from then on n2 is the spare one.
  *
- * Heartbeats are held too, for a follower without which the last read round was confirmed, while rounds follow each other closely. Only
- * the newest one leaves: its answer confirms all rounds before it.
+ * Heartbeats are held too, for a follower that the last read round did not need, while rounds come in quick succession. Only the newest one
+ * is sent: its answer confirms all earlier rounds.
  *
- * An Append never waits beside or behind another frame: that may be the answer to a read which needs it.
+ * An Append is never held when another kind of frame is sent with or after it: that frame may answer a read which needs the Append.
  */
 
 import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { Append, Heartbeat } from '../raft/messages.ts'
 
-/** One wait. A link is busy when the next entries followed its last notice within this time. */
+/** The length of one wait. A link is busy when the next entries followed its last notice within this time. */
 export const HOLD_MS = 4
 /** An Append waits again if the leader was still committing without it in the second half of its wait. */
 const WAITS_MAX = 3
-/** A larger Append gains nothing from company. */
+/** A larger Append gains nothing from being merged, and is sent at once. */
 export const HELD_BYTES_MAX = 128 * 1024
 
 interface Timers {
@@ -34,11 +34,11 @@ export class HeldAppends {
   readonly #timers: Timers
   readonly #send: (frames: readonly PeerFrame[]) => void
   #held: Append | null = null
-  /** Waits of the held Append that have ended. */
+  /** How many waits the held Append has completed. */
   #waits = 0
   #heartbeat: Heartbeat | null = null
   #heartbeatMs = Number.NEGATIVE_INFINITY
-  /** The timer runs on when an Append leaves early: setting one for each write would cost more. */
+  /** The timer keeps running when an Append is sent early: setting a new one for each write would cost more. */
   #hasTimer = false
   #noticeMs = Number.NEGATIVE_INFINITY
   #entriesMs = Number.NEGATIVE_INFINITY
@@ -52,7 +52,7 @@ export class HeldAppends {
     this.#send = send
   }
 
-  /** Takes the frames of a turn, in order. `isSpare`: for reads if they are a heartbeat, else for commits. */
+  /** Sends or holds the frames of one turn, in order. `isSpare` refers to read rounds if they are a heartbeat, and to commits otherwise. */
   send(frames: readonly PeerFrame[], isSpare: boolean): void {
     const heartbeat = heartbeatIn(frames)
     if (heartbeat !== null) return this.#sendHeartbeat(heartbeat, isSpare)
@@ -70,7 +70,7 @@ export class HeldAppends {
     else this.#release([])
   }
 
-  /** What is held is lost, as on a link that closes. */
+  /** Discards the held frames, as a closing link would. */
   drop(): void {
     this.#held = null
     this.#heartbeat = null
@@ -118,13 +118,13 @@ export class HeldAppends {
   }
 }
 
-/** Null unless it is the only frame. */
+/** Returns the heartbeat if it is the only frame, and null otherwise. */
 export function heartbeatIn(frames: readonly PeerFrame[]): Heartbeat | null {
   const frame = frames.length === 1 ? frames[0] : undefined
   return frame?.type === 'raft' && frame.message.type === 'heartbeat' ? frame.message : null
 }
 
-/** One Append that says what both do. Null: the second does not continue the first. */
+/** Merges two Appends into one. Returns null when the second does not continue the first. */
 function joined(first: Append, second: Append): Append | null {
   const { term, prevIndex, prevTerm, entries } = first
   if (second.term !== term || second.prevIndex !== prevIndex + entries.length) return null

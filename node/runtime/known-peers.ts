@@ -2,8 +2,8 @@
  * Decides which peers' frames are accepted. Every link proves its node key and the topic, but a stranger or a removed member may know
  * the topic too. So a frame counts only when its sender is in a configuration that this node holds, or has shown the members' secret.
  *
- * Example: n4 took the place of n1 while n2 was away, and leads now. n2 has never heard of n4, and must accept its entries to learn
- * of it. n4 shows the secret, which n2 has in its own log. Part of the runtime; it never decides which node becomes a member.
+ * Example: n4 replaced n1 while n2 was away, and leads now. n2 has never heard of n4, and must accept its entries to learn of it. n4 shows
+ * the secret, which n2 has in its own log. Part of the runtime; it never decides which node becomes a member.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -20,7 +20,7 @@ import { memberProofs, PROOF_BYTES, provesMember } from './member-proof.ts'
 
 export interface KnownPeersParts {
   readonly self: PeerId
-  /** Null while there is no consensus core. */
+  /** Returns the replica, or null while there is none. */
   readonly core: () => {
     readonly committed: ConfigurationRecord | null
     readonly raft: {
@@ -29,7 +29,7 @@ export interface KnownPeersParts {
     }
   } | null
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
-  /** A removed leader still hands over: its frames count for this long after its removal. */
+  /** A removed leader still has to transfer leadership, so a removed member's frames are accepted for this many ticks. */
   readonly departingTicks: number
 }
 
@@ -43,11 +43,11 @@ export class KnownPeers {
   readonly #parts: KnownPeersParts
   #tick = 0
   readonly #proofs = new Map<PeerId, Uint8Array>()
-  /** Whether each peer's frames count; cleared when the configuration changes. */
+  /** Caches whether each peer's frames are accepted. It is cleared when the configuration changes. */
   readonly #judged = new Map<PeerId, boolean>()
   #judgedBy: Configuration | null = null
   #members: ReadonlySet<PeerId> = new Set()
-  /** Members until lately, by the tick at which they left. */
+  /** Recently removed members, each with the tick at which it left. */
   readonly #departing = new Map<PeerId, number>()
   readonly #asked = new Map<PeerId, number>()
   readonly #told = new Map<PeerId, number>()
@@ -96,12 +96,12 @@ export class KnownPeers {
   hear(peer: PeerId, proofs: Uint8Array): void {
     if (proofs.length === 0) return this.tell(peer)
     if (proofs.length > (EARLIER_SECRETS_MAX + 1) * PROOF_BYTES) return
-    // A copy: it would keep the whole batch alive.
+    // The bytes are copied, because a view would keep the whole received batch in memory.
     this.#proofs.set(peer, proofs.slice())
     this.#judged.delete(peer)
   }
 
-  /** False: the frame must be dropped, and the sender has been asked for its proofs. */
+  /** Returns false when the peer's frame must be dropped. The peer is then asked for its proofs. */
   admits(peer: PeerId): boolean {
     const core = this.#parts.core()
     if (core === null) return true
@@ -133,7 +133,7 @@ export class KnownPeers {
     return isMember
   }
 
-  /** The peer has shown that it knows the present secret. */
+  /** Returns whether the peer has proved that it knows the current secret. */
   proves(peer: PeerId, access: AccessRecord): boolean {
     const proofs = this.#proofs.get(peer)
     return proofs !== undefined && provesMember(proofs, access, peer, this.#parts.self)

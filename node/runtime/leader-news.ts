@@ -1,4 +1,4 @@
-/** Tells clients and the program around the node who leads and at which address, whenever that changes. */
+/** Tells clients and the embedding program who leads and at which address, whenever that changes. */
 import type { PeerId, Term } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { LeaderInfo } from '../service.ts'
@@ -8,13 +8,13 @@ import { leaderInfo } from './status.ts'
 export class LeaderNews {
   readonly #peers: PeerBook
   readonly #urls: () => readonly string[]
-  /** As clients were last told. */
+  /** The leader that clients were last told about. */
   #leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** What `#leader` was made from; null when an address may have changed since. */
   #leaderSeen: { readonly peer: PeerId | null; readonly term: Term } | null = null
   readonly #leaderListeners = new Set<(leader: LeaderInfo) => void>()
 
-  /** `urls`: those of this node. */
+  /** `urls` returns this node's own URLs. */
   constructor(peers: PeerBook, urls: () => readonly string[]) {
     this.#peers = peers
     this.#urls = urls
@@ -35,7 +35,7 @@ export class LeaderNews {
     this.#leaderSeen = null
   }
 
-  /** Runs in every turn, and most turns change nothing here. */
+  /** Notifies the listeners if the leader, its URL or the term has changed. It runs in every turn, so the unchanged case is cheap. */
   tell(replica: Replica): void {
     const { leader: peer, term } = replica.raft
     if (this.#leaderSeen?.peer === peer && this.#leaderSeen.term === term) return

@@ -8,19 +8,19 @@ import type { Raft } from '../raft/raft.ts'
 import type { Index } from '../raft/types.ts'
 import type { LogStorage } from '../storage/storage.ts'
 
-/** Reads share the threads of the saves. */
+/** The limit of concurrent reads, which share the thread pool with saves. */
 const READS_MAX = 2
-/** After a read that failed. */
+/** How long to pause after a failed read. */
 const PAUSE_TICKS = 10
-/** Failures in a row that may pass, such as a lack of file descriptors. A wrong checksum does not pass. */
+/** How many consecutive transient failures, such as a lack of file descriptors, are retried. A wrong checksum is never retried. */
 const FAILURES_MAX = 3
 
 export interface LogLoaderParts {
   readonly raft: Pick<Raft, 'log' | 'loaded'>
   readonly storage: Pick<LogStorage, 'read'>
-  /** The entry cannot be read, so the follower needs a snapshot in its place. */
+  /** Reports that the entry cannot be read, so the follower needs a snapshot instead. */
   readonly unreadable: (index: Index, error: StorageError) => void
-  /** There is something to drain. */
+  /** Schedules a drain of the replica's effects. */
   readonly wake: () => void
 }
 
@@ -39,17 +39,17 @@ export class LogLoader {
     if (this.#pauseTicks > 0) this.#pauseTicks--
   }
 
-  /** May do nothing: the core asks again in every turn until it has the entries. */
+  /** Starts a read at `from`, unless paused or busy. Skipping is safe: the core asks again in every turn until it has the entries. */
   load(from: Index): void {
     if (this.#pauseTicks > 0 || this.#reading.size >= READS_MAX || this.#reading.has(from)) return
     const { raft, storage, unreadable, wake } = this.#parts
     this.#reading.add(from)
-    // Beyond `unloadedIndex`, which rises during the read.
+    // The range goes beyond `unloadedIndex`, because that index rises during the read.
     const to = Math.min(raft.log.appliedIndex, raft.log.stableIndex)
     storage.read({ from, to }, (result) => {
       this.#reading.delete(from)
       wake()
-      // Their segment may hold other batches by now.
+      // If the entries were compacted during the read, their segment may have been reused for other batches.
       if (from < raft.log.firstIndex) return mark('loader: entries are compacted during their read')
       this.#failures = result instanceof StorageError ? this.#failures + 1 : 0
       if (!(result instanceof StorageError)) return raft.loaded(result)

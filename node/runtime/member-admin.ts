@@ -1,6 +1,6 @@
 /**
- * The administrative verbs of Service.admin that change members and settings. Each becomes an ordinary request, which is forwarded to the
- * leader. Part of the runtime.
+ * The operations of Service.admin that change members and settings. Each becomes an ordinary request, which is forwarded to the leader. Part
+ * of the runtime.
  */
 import { decodeJson } from '../../base/json.ts'
 import { UsageError } from '../../options/config.ts'
@@ -29,7 +29,7 @@ const VERBS: Readonly<Record<string, ChangeRequest['verb']>> = {
 }
 /** A change may have to wait for a leader and for both majorities. */
 const TIMEOUT_MS = 10_000
-/** How long clients may go on with the earlier secret, and newcomers come with an invitation. */
+/** The defaults for how long clients may keep using the previous secret, and for how long an invitation is valid. */
 const GRACE_MS = 10 * 60_000
 const INVITATION_MS = 24 * 3_600_000
 const RETRY_MS = 250
@@ -40,9 +40,9 @@ const POLL_MS = 20
 
 export interface MemberAdminParts extends OwnRemovalParts {
   readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
-  /** Durable when it returns: this node has asked for its own removal, or was refused it. */
+  /** Durably records whether this node has asked for its own removal. It is called with false when that request was refused. */
   readonly noteLeaving: (leaving: boolean) => void
-  /** 32 random hex digits. */
+  /** Returns 32 random hex digits. */
   readonly randomId: () => string
 }
 
@@ -55,7 +55,7 @@ export class MemberAdmin {
     this.ownRemoval = new OwnRemoval(parts)
   }
 
-  /** Null when the verb is not one of these. Rejects with errors shaped as an ErrorBody. */
+  /** Runs an admin operation. Returns null when this class does not implement it. Rejects with errors shaped as an ErrorBody. */
   run(name: string, args: unknown): Promise<unknown> | null {
     if (name === 'leave') return this.#leave()
     if (name === 'config.get') return this.#config()
@@ -86,7 +86,7 @@ export class MemberAdmin {
     return this.ownRemoval.follow(request, asked)
   }
 
-  /** One entry removes the member and revokes the secret, and the leader renews it. So this node may be the one that goes. */
+  /** One entry removes the member and revokes the secret, and the leader renews it. So this node may be the one that is removed. */
   async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
     const { revoke: _revoke, graceMs, ...removal } = args
     const revoke = { graceMs: graceMs ?? 0 }
@@ -98,12 +98,12 @@ export class MemberAdmin {
     }
     const report = (await this.#change('members.remove', request)) as ChangeResult
     const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
-    // If it takes longer, the report is still true: the revocation is committed.
+    // If the renewal times out, the report is still true: the revocation is committed.
     if (stays && !report.dryRun) await this.#isRenewed(report.configIndex)
     return report
   }
 
-  /** While a member runs 0.1.0 these are two changes, and this node must live to ask for the second. */
+  /** While any member runs 0.1.0, removal and revocation are two changes, and this node must stay a member to request the second. */
   async #removeThenRevoke(
     { revoke, ...removal }: ChangeRequest,
     { configuration }: ConfigurationRecord,
@@ -123,13 +123,13 @@ export class MemberAdmin {
     return report
   }
 
-  /** For what is derived from the secret: it would be outdated in a moment. Rejects with `timeout`. */
+  /** Waits until a revoked secret is renewed: a token derived from it would be outdated in a moment. Rejects with `timeout`. */
   async untilRenewed(): Promise<void> {
     if (await this.#isRenewed(0)) return
     throw asError(errorBody('timeout', 'the secret is revoked, and no leader has renewed it yet'))
   }
 
-  /** Waits until this node has applied `index`, and no revocation is under way. False: that takes too long. */
+  /** Waits until this node has applied `index`, and no revocation is under way. Returns false on timeout. */
   async #isRenewed(index: Index): Promise<boolean> {
     for (let waitedMs = 0; waitedMs < RENEWAL_MS_MAX; waitedMs += POLL_MS) {
       const at = this.#parts.config()
@@ -139,7 +139,7 @@ export class MemberAdmin {
     return false
   }
 
-  /** Clients that connect with what they have now may do so for `graceMs` more. */
+  /** Renews the members' secret. Clients may connect with the previous one for another `graceMs`. */
   #rotate(args: unknown): Promise<unknown> {
     const { revoke = false, graceMs } = (args ?? {}) as Record<string, unknown>
     const secret = newSecret(this.#parts.randomId)
@@ -157,7 +157,7 @@ export class MemberAdmin {
     return { clusterId, key }
   }
 
-  /** Another change may be under way, such as the removal that made this one necessary: it is asked for again for a while. */
+  /** Retries for a while, because another change may be under way, such as the removal that made this one necessary. */
   async #changeAccess(access: unknown): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -175,7 +175,7 @@ export class MemberAdmin {
     return Promise.reject(asError(errorBody('not-founded', 'this node has no settings yet')))
   }
 
-  /** Checked here by the rules of the flags, so that what the leader gets is in range and in one unit. */
+  /** Validates the settings by the same rules as the flags, so that the leader gets values that are in range and in one unit. */
   #set(args: Readonly<Record<string, unknown>>): Promise<unknown> {
     try {
       const settings = readSettings(args.settings, this.#parts.config()?.record.settings ?? {})
@@ -186,7 +186,7 @@ export class MemberAdmin {
     }
   }
 
-  /** Asks to be removed. The process ends when that is committed, behind the answer (own-removal.ts). */
+  /** Asks to be removed. The process ends when that is committed, after the answer is sent (own-removal.ts). */
   #leave(): Promise<unknown> {
     const memberId = this.#parts.memberId()
     if (memberId === null) return rejected('this node is no member')
@@ -198,7 +198,7 @@ export class MemberAdmin {
     }
     const asked = this.#change('leave', { verb: 'remove', id: memberId, reason: 'leave' })
     return asked.catch((error: unknown) => {
-      // In doubt it stays noted: the removal may yet be committed.
+      // If the outcome is unknown, `leaving` stays recorded: the removal may yet be committed.
       if ((error as Partial<ErrorBody>).maybeApplied === false) noteLeaving(false)
       throw error
     })

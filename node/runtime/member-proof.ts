@@ -7,7 +7,7 @@ import type { AccessRecord, PeerId } from '../raft/types.ts'
 
 export const PROOF_BYTES = 32
 
-/** One for each epoch that the sender knows: a receiver that was away knows only an earlier one. */
+/** Returns one proof for each secret that the sender knows, because a receiver that was away knows only an earlier one. */
 export function memberProofs(access: AccessRecord, from: PeerId, to: PeerId): Uint8Array {
   const secrets = [access.secret, ...access.earlier]
   const proofs = new Uint8Array(secrets.length * PROOF_BYTES)
@@ -16,7 +16,7 @@ export function memberProofs(access: AccessRecord, from: PeerId, to: PeerId): Ui
   return proofs
 }
 
-/** Whether one of the proofs is of the newest secret that this node knows. */
+/** Returns whether one of the proofs matches the newest secret that this node knows. */
 export function provesMember(
   proofs: Uint8Array,
   access: AccessRecord,
@@ -36,7 +36,7 @@ function proofOf(secret: string, from: PeerId, to: PeerId): Uint8Array {
   return createHmac('sha256', secret).update(`raft-p2p/v1/member/${from}/${to}`).digest()
 }
 
-/** What the replicated state holds of an invitation. */
+/** Returns the hash under which the replicated state stores an invitation. */
 export function hashOfInvitation(key: string): string {
   return createHash('sha256').update(`raft-p2p/v1/invitation/${key}`).digest('hex')
 }

@@ -1,23 +1,23 @@
-/** The requests that the replica has and has not answered: who waits for each answer, and since when. */
+/** The requests that were handed to the replica and are not answered yet: who waits for each answer, and since when. */
 
 import { ChurnMap } from '../../base/churn-map.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 
-/** Requests that came together. */
+/** A batch of requests that arrived together. */
 interface Asked {
   readonly first: ServiceRequest | undefined
   readonly answer: (position: number, answer: ServiceAnswer) => void
-  /** How many have no answer. */
+  /** How many of them are still unanswered. */
   left: number
-  /** Null: they are no writes, or nothing is measured. */
+  /** Their arrival, for the metrics. It is null when they are not writes, or nothing is measured. */
   readonly arrival: Arrival | null
 }
 
 export class OpenRequests {
   readonly #meter: Meter | undefined
-  /** By request id. */
+  /** The open batches, by request id. */
   readonly #answers = new ChurnMap<number, Asked>()
   #nextRequestId = 1
 
@@ -25,7 +25,7 @@ export class OpenRequests {
     this.#meter = meter
   }
 
-  /** 0 when nothing is measured. */
+  /** The number of unanswered writes, or 0 when nothing is measured. */
   get pendingWrites(): number {
     const writes = [...this.#answers.values()].filter(({ arrival }) => arrival !== null)
     return writes.reduce((sum, { left }) => sum + left, 0)

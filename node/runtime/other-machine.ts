@@ -1,7 +1,7 @@
 /** A node must run the state machine that the settings of its cluster name. */
 import type { ConfigurationRecord } from '../raft/types.ts'
 
-/** Why this node must not apply the log of the cluster: its state would be another one. Null: it may. */
+/** Returns an error message if the cluster runs another state machine, so that applying its log would diverge. Returns null otherwise. */
 export function otherMachineIn(
   record: ConfigurationRecord | null,
   own: string | null = null,

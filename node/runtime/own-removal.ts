@@ -10,13 +10,13 @@ import { pick, reportOf } from '../members/membership.ts'
 import type { ConfigurationAt } from '../raft/log.ts'
 import type { ConfigurationRecord, Index, MemberId } from '../raft/types.ts'
 
-/** After an answer that leaves the outcome open: time for an election, and for the next leader to finish the change. */
+/** How long to keep waiting after a `timeout`: enough for an election, and for the next leader to finish the change. */
 const DOUBT_MS = 5000
 
 export interface OwnRemovalParts {
   readonly memberId: () => MemberId | null
   readonly wakeIn: (delayMs: number, run: () => void) => () => void
-  /** The settings that are committed and applied here, and where; null before there are any. */
+  /** Returns the configuration that is committed and applied here, with its index, or null before there is one. */
   readonly config: () => { readonly index: Index; readonly record: ConfigurationRecord } | null
 }
 
@@ -55,7 +55,7 @@ export class OwnRemoval {
     })
   }
 
-  /** The removal of this node is committed. `newest`: of its log, which may not reach as far. */
+  /** Reports that this node's removal is committed. `newest` is the newest configuration in its own log, which may predate the removal. */
   committed(newest: ConfigurationAt): void {
     for (const removed of this.#waiting) removed(newest)
     this.#waiting.clear()

@@ -1,4 +1,4 @@
-/** What a Runtime gets from the world around it: from local-node.ts in production, from the simulator in tests. */
+/** What a Runtime gets from its environment: from local-node.ts in production, from the simulator in tests. */
 
 import type { LIMITS } from '../../options/config.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
@@ -18,14 +18,14 @@ import type { StatusParts } from './status.ts'
 export interface RuntimeParts {
   readonly identity: Identity
   readonly transport: Transport
-  /** `create`: an empty log in place of whatever an unfinished founding left. Throws StorageError. */
+  /** Opens the log. `create` makes an empty one, discarding whatever an unfinished founding left. Throws StorageError. */
   readonly openLog: (how: 'create' | 'open') => LogStorage
   /** Throws StorageError. */
   readonly openSnapshots: () => SnapshotStorage
-  /** Between members, for the program around the node. */
+  /** The byte streams between members, which the embedding program uses. */
   readonly streams?: Pick<MemberStreams, 'receive' | 'linkDown'>
   readonly machine: StateMachine
-  /** What the settings of the cluster call the machine. Absent: nothing, as with the key-value store. */
+  /** The name of the state machine in the cluster's settings. It is absent for the key-value store, which has none. */
   readonly machineName?: string | null
   readonly founding: Omit<FoundingOptions, 'self' | 'record'>
   readonly urls: () => readonly string[]
@@ -34,15 +34,15 @@ export interface RuntimeParts {
   /** The simulator passes small limits, so that batches split and windows fill. */
   readonly limits?: Partial<RuntimeLimits>
   readonly seed: number
-  /** Used where the cluster's settings say nothing. Null: members change only on request. */
+  /** The defaults for what the cluster's settings leave open. With null, members change only on request. */
   readonly autopilot: AutopilotDefaults | null
-  /** Runs `run` when the inputs of this turn are in. */
+  /** Calls `run` after all inputs of this event-loop turn have been handled. */
   readonly defer: (run: () => void) => void
-  /** Calls `run` in about `delayMs`, behind everything that has come in by then; the returned function cancels. */
+  /** Calls `run` in about `delayMs`, after all input that has arrived by then; the returned function cancels. */
   readonly wakeIn: (delayMs: number, run: () => void) => () => void
-  /** Called once a turn before the effects are drained: a tick that is nearly due may ride along. */
+  /** Called once per turn before the effects are drained, so that a tick that is nearly due can run in the same turn. */
   readonly turn: () => void
-  /** Monotonic, ms. No rule of consensus depends on it. */
+  /** Reads the monotonic clock, in ms. No rule of consensus depends on it. */
   readonly nowMs: () => number
   readonly wallClock: () => Date
   /** The alarm text about this node's certificate; null when it is valid. Absent without TLS. */
@@ -54,21 +54,21 @@ export interface RuntimeParts {
   readonly fatal: (code: string, message: string) => void
   /** The invitation that this node was started with: 32 hex digits. */
   readonly invitation?: string | null
-  /** `Runtime.clientAccess` has changed. */
+  /** Called when `Runtime.clientAccess` has changed. */
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
-  /** Both are absent in the simulator, which measures nothing. */
+  /** `meter` and `report` are absent in the simulator, which measures nothing. */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
-  /** Of the data directory's disk. Null or absent: unknown. */
+  /** Returns the free space on the data directory's disk. Null or absent means unknown. */
   readonly freeBytes?: () => number | null
-  /** Absent: this node neither sends nor keeps reports. */
+  /** When absent, this node neither sends nor keeps reports. */
   readonly gauges?: Gauges
-  /** Absent: this node says nothing about NAT. */
+  /** When absent, this node reports nothing about NAT. */
   readonly surroundings?: Surroundings
 }
 
-/** Each as in limits.ts. */
+/** Each limit means the same as in limits.ts. */
 export type RuntimeLimits = Record<keyof typeof LIMITS, number> &
   Partial<Record<'sessionTtlMs' | 'keyTtlMs', number>>

@@ -14,14 +14,14 @@ import type { Identity } from '../storage/identity.ts'
 import type { Link, Transport } from '../transport/transport.ts'
 import type { SideFiles } from './side-files.ts'
 
-/** After these reasons the peer may still be alive. A missing pong is not among them, though this node closes that link too. */
+/** The close reasons after which the peer may still be alive. A missing pong is not among them, though this node closes that link too. */
 export const CLOSED_BY_US: ReadonlySet<string> = new Set([
   'closed-by-us',
   'protocol-error',
   'relay-lost',
 ])
 
-/** Peers whose addresses are remembered: four times what a cluster has members. */
+/** How many peers' addresses are remembered: four times the maximum number of members. */
 const PEERS_KEPT_MAX = 256
 
 export class PeerBook {
@@ -34,7 +34,7 @@ export class PeerBook {
     for (const member of remembered) this.#urls.set(peerIdOf(member), member.urls)
   }
 
-  /** Returns whether the peer's addresses are news. */
+  /** Records the link. Returns whether the peer's addresses have changed. */
   linkUp(link: Link): boolean {
     const peer = peerIdOf(link.hello)
     this.#links.set(peer, [...(this.#links.get(peer) ?? []), link])
@@ -42,7 +42,7 @@ export class PeerBook {
     return this.noteUrls(link)
   }
 
-  /** Of the link's newest hello. Returns whether they are news. */
+  /** Records the URLs from the link's newest hello. Returns whether they have changed. */
   noteUrls(link: Link): boolean {
     const peer = peerIdOf(link.hello)
     const before = this.#urls.get(peer)
@@ -135,7 +135,7 @@ export class MemberMemory {
     this.keep(members)
   }
 
-  /** The transport dials these nodes again whenever a link ends. */
+  /** Tells the transport to redial these nodes whenever a link ends. */
   keep(members: readonly Member[] = this.#parts.identity.record.members): void {
     const { self, transport, peers } = this.#parts
     const others = members.filter((member) => member.nodeKey !== self.nodeKey)

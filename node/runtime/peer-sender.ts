@@ -1,4 +1,4 @@
-/** The way of frames to peers: over the link that a peer has now, in the form that its feature level knows. Without a link they are dropped. */
+/** Sends frames over a peer's current link, in the form that its feature level understands. Without a link they are dropped. */
 
 import { framesFor } from '../members/feature-level.ts'
 import type { PeerId } from '../raft/types.ts'
@@ -25,7 +25,7 @@ export class PeerSender {
     this.#parts.transport.send(link.hello, framesFor(link.hello.featureLevel, frames))
   }
 
-  /** For the frames of the replica, whose Appends may wait to be joined. */
+  /** Returns the sender for the replica's frames to this peer, which may delay Appends to merge them. */
   heldFor(peer: PeerId): HeldAppends {
     let held = this.#held.get(peer)
     if (held === undefined) {

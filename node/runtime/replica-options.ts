@@ -27,7 +27,7 @@ export function replicaOptions(
 ): ReplicaOptions {
   // The length of a tick follows this node's flag. The number of ticks follows the settings of the cluster.
   const tickMs = tickMsFor(flags.heartbeatMs)
-  // If the configuration never commits, wrong times do no harm until the next start.
+  // The newest configuration may be uncommitted. If it never commits, its timeouts apply until the next start, which is harmless.
   const settings =
     newestRecord(entries, null)?.settings ?? snapshot?.configuration.record.settings ?? {}
   const heartbeatMs = positive(settings.heartbeatMs) ?? flags.heartbeatMs

@@ -1,6 +1,6 @@
 /**
- * The only driver: performs the effects that founding and replica ask for and feeds the results back. Callbacks, no promises: the
- * simulator drives it too. It must never decide anything about consensus, and never report a save that is not durable.
+ * The only driver of the pure logic: performs the effects that founding and the replica ask for and feeds the results back. Callbacks, no
+ * promises: the simulator drives it too. It must never decide anything about consensus, and never report a save that is not durable.
  *
  * All inputs of one turn of the event loop are taken in first; then, once, the effects are drained: that is the group commit.
  * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
@@ -105,7 +105,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #outbox: PeerSender
   readonly #watches = new Watches()
   readonly #turns = new ClaimWaiters()
-  /** Of the last heartbeat that came. */
+  /** The read round of the last heartbeat received. */
   #readRound = 0
   #isLogFull = false
   #draining = false
@@ -201,7 +201,7 @@ export class Runtime implements Service, TransportEvents {
     this.#members.keep()
   }
 
-  /** Null while blank. Read by the simulator's checks. */
+  /** The replica, or null while this node is blank. The simulator's checks read it. */
   get replica(): Replica | null {
     return this.#replica
   }
@@ -218,7 +218,7 @@ export class Runtime implements Service, TransportEvents {
     return this.#replica?.raft.role === 'leader'
   }
 
-  /** What clients must prove. */
+  /** The secrets that clients must prove knowledge of. */
   get clientAccess(): ClientAccess {
     return this.#admission.clientAccess
   }
@@ -228,7 +228,7 @@ export class Runtime implements Service, TransportEvents {
     return this.#replica?.committed?.settings ?? null
   }
 
-  /** This node has a link to every member, so discovery may rest. */
+  /** This node has a link to every member, so discovery may slow down. */
   get meshed(): boolean {
     if (this.#replica === null) return false
     return this.#replica.raft.tracker.peers.every((peer) => this.#peers.linkTo(peer) !== null)
@@ -262,12 +262,12 @@ export class Runtime implements Service, TransportEvents {
     this.#watches.tick(elapsedMs)
     this.#turns.tick(elapsedMs)
     this.#contact?.tick(this.#watches.count + this.#turns.count > 0)
-    // No change can come: the clients go to another node.
+    // This node can learn of no changes, so end the long polls and let the clients move to another node.
     if (this.#contact?.refusal) this.#wakePolls()
     this.#wake()
   }
 
-  /** No peer may hear of a start before it is counted on the disk (rule 39). Unless that is full, `connect` is called at once. */
+  /** Calls `connect` once this start is counted on disk, since no peer may hear of it before (rule 39). That is at once, unless the disk is full. */
   whenStartCounted(connect: () => void): void {
     const { identity } = this.#parts
     this.sideFiles.write('the count of starts', () => {
@@ -293,7 +293,7 @@ export class Runtime implements Service, TransportEvents {
     this.#greeted(link, news)
   }
 
-  /** `news`: the hello names other addresses than the one before. */
+  /** Handles a peer's hello. `news` is true when it names other addresses than the previous one. */
   #greeted(link: Link, news: boolean): void {
     this.#leaderNews.addressesChanged()
     this.#admission.consider(link)
@@ -339,7 +339,10 @@ export class Runtime implements Service, TransportEvents {
     this.#wake()
   }
 
-  /** A read waits for the answer to a new round, so it leaves at once. True: the frame has changed nothing else, and needs no turn. */
+  /**
+   * Passes a frame to the replica. A heartbeat of a new read round is answered at once, because a read waits for it. Returns true when the
+   * frame has changed nothing else, so that no drain is needed.
+   */
   #receive(replica: Replica, peer: PeerId, frame: PeerFrame): boolean {
     const { raft } = replica
     const { term, leader } = raft
@@ -531,7 +534,7 @@ export class Runtime implements Service, TransportEvents {
 
   // --- stopping -----------------------------------------------------------------------------------------------------
 
-  /** Asks the best follower to take over. False when there is nothing to hand over. */
+  /** Asks the best follower to take over. Returns false when there is no leadership to transfer. */
   handOver(): boolean {
     if (this.#closed) return false
     const begun = this.#replica?.handOver() ?? false
@@ -539,7 +542,7 @@ export class Runtime implements Service, TransportEvents {
     return begun
   }
 
-  /** After an exception the state may be half changed: nothing of it leaves this node any more. Only `close` may follow. */
+  /** Stops all output after an exception, which may have left the state half changed. Only `close` may follow. */
   halt(): void {
     this.#closed = true
     this.#cancelWake()
@@ -577,7 +580,7 @@ export class Runtime implements Service, TransportEvents {
     this.#founding.drain()
     const replica = this.#replica
     if (replica === null) return
-    // In front of the writes of this turn: the first ones after an upgrade get the corrected behaviour too.
+    // This comes before the writes of this turn, so that even the first writes after an upgrade get the new level's behaviour.
     raiseFeatureLevel(replica, this.#peers)
     const { appliedIndex, commitIndex } = replica.raft.log
     if (appliedIndex < commitIndex) this.#drainUrgent(replica)

@@ -36,8 +36,8 @@ export class SideFiles {
   }
 
   /**
-   * `write` throws StorageError when it fails. It takes the place of an earlier write of this name that still waits.
-   * `isElsewhere`: the file may be on another disk than the log, so it raises no alarm.
+   * Runs `write`, which throws StorageError when it fails. It replaces an earlier write of this name that still awaits a retry. `isElsewhere`
+   * means that the file may be on another disk than the log, so a failure raises no alarm.
    */
   write(name: string, write: () => void, { isElsewhere = false } = {}): void {
     const hasFailed = this.#unwritten.has(name)

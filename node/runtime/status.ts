@@ -34,7 +34,7 @@ const BLANK = {
 
 type OfReplica = Pick<NodeStatus, keyof typeof BLANK | 'keys' | 'logTimeMs'>
 
-/** What the runtime knows, as it is shown, and what the rest is made of. */
+/** The status fields that the runtime supplies directly, and the objects from which the others are computed. */
 export interface StatusParts extends Omit<NodeStatus, keyof OfReplica> {
   readonly ownUrl: string | null
   readonly peers: PeerBook
@@ -43,7 +43,7 @@ export interface StatusParts extends Omit<NodeStatus, keyof OfReplica> {
 
 export function buildStatus(parts: StatusParts): NodeStatus {
   const { ownUrl: _, peers: __, replica, ...shown } = parts
-  // Not `{ ...a, ...b }`: that gives every status object a hidden class of its own.
+  // Object.assign is used because `{ ...a, ...b }` gives every status object a V8 hidden class of its own.
   if (replica !== null) return Object.assign(shown, replicaStatus(parts, replica))
   const quorum = { needed: parts.founding?.need ?? 0, alive: 0 }
   return Object.assign(shown, BLANK, {
@@ -96,12 +96,15 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
 /** A node whose consensus core has not started. */
 interface Blank extends Pick<StatusParts, 'clusterId'> {
   readonly isLoading: boolean
-  /** Why other nodes do not come, if that is known. */
+  /** Why other nodes cannot be reached, if that is known. */
   readonly cause: string | null
   readonly founding: NonNullable<StatusParts['founding']>
 }
 
-/** Null when this node may serve clients. `lost`: what a member has told this node, which waits for admission. */
+/**
+ * Returns why this node cannot serve clients, or null when it can. `lost` is a lost quorum that a member reported while this node awaits
+ * admission.
+ */
 export function whyNotReady(
   replica: Replica | Blank,
   lost: LostQuorum | null = null,

@@ -1,4 +1,4 @@
-/** What an operator should look at, as `status` shows it and the log announces it once. */
+/** The alarms of a node. `status` lists them, and the log announces each one once. */
 
 import type { Replica } from '../../replica/replica.ts'
 import type { Alarm } from '../../service.ts'
@@ -49,7 +49,7 @@ export class Alarms {
     if (!members.some(({ memberId }) => memberId === this.#regressed)) this.clear('restored-copy')
   }
 
-  /** For the event `member.regressed`. The alarm stands until that member is removed. */
+  /** Raises `restored-copy` for the event `member.regressed`. The alarm stays raised until that member is removed. */
   regressed(fields: Readonly<Record<string, unknown>>): void {
     this.#regressed = fields.member
     this.raise('restored-copy', restoredCopy(fields))
@@ -78,7 +78,7 @@ export class Alarms {
     if (alarm !== undefined) this.#raised.set(kind, { ...alarm, detail })
   }
 
-  /** Of the given kinds, exactly these alarms stay raised. */
+  /** Raises `alarms`, and clears every other alarm of the given kinds. */
   replace(kinds: readonly string[], alarms: readonly Omit<Alarm, 'since'>[]): void {
     for (const kind of kinds) {
       if (!alarms.some((alarm) => alarm.kind === kind)) this.clear(kind)
@@ -86,7 +86,7 @@ export class Alarms {
     for (const { kind, detail } of alarms) this.raise(kind, detail)
   }
 
-  /** Raised with this detail, or cleared. */
+  /** Raises the alarm with this detail, or clears it when `detail` is null. */
   show(kind: string, detail: string | null): void {
     if (detail === null) this.clear(kind)
     else this.raise(kind, detail)
@@ -106,8 +106,8 @@ function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): stri
 }
 
 /**
- * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node, a version that does not fit.
- * A refused peer tries again every few seconds. When it stops, the cause is gone and the alarm ends. Pure.
+ * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node, an incompatible version. A refused peer
+ * tries again every few seconds. When it stops, the cause is gone and the alarm ends. Pure.
  */
 export const KIND_OF: Readonly<Record<string, string>> = {
   'wrong-cluster': 'second-cluster',
@@ -117,7 +117,7 @@ export const KIND_OF: Readonly<Record<string, string>> = {
   'invitation-ended': 'not-invited',
 }
 
-/** A refused peer that still runs is met about every 5 s. */
+/** An alarm ends after this long without a refusal. A refused peer that is still running reconnects about every 5 s. */
 const QUIET_MS = 60_000
 /** One refused peer is enough for an alarm; this only bounds the memory. */
 const PEERS_MAX = 64
@@ -133,8 +133,8 @@ interface Refusal {
 export class RefusalAlarms {
   readonly #alarms: Alarms
   /**
-   * Oldest first. The alarm of a kind shows its first entry, so that the text does not change with each peer. Example: the three nodes
-   * of another cluster are refused in turn.
+   * The refused peers, oldest first. The alarm of a kind shows its first entry, so that the text does not change with each peer. Example: the
+   * three nodes of another cluster are refused one after another.
    */
   #refused: Refusal[] = []
 
@@ -157,7 +157,7 @@ export class RefusalAlarms {
     }
   }
 
-  /** The peer is accepted now. An alarm `clone` stays: of two processes with one key, one is always linked. */
+  /** Forgets the refusals of a peer that has been accepted. `clone` stays raised, because one of two processes with the same key is always linked. */
   linked(nodeKey: string): void {
     this.#keep((one) => one.nodeKey !== nodeKey || one.kind === 'clone')
   }

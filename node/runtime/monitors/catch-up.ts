@@ -1,4 +1,4 @@
-/** Measures on the leader which linked members are behind, by how many bytes, and how fast they catch up. It is only shown. */
+/** Measures on the leader which linked members are behind, by how many bytes, and how fast they catch up. The result is for display only. */
 import type { MemberBehind } from '../../../protocol/status.ts'
 import type { RaftLog } from '../../raft/log.ts'
 import type { Progress } from '../../raft/progress.ts'
@@ -11,7 +11,7 @@ const PATIENCE_SAMPLES = 2
 /** An entry of 1 MiB takes seconds on a slow line, so the speed is measured over many samples. */
 const SPEED_SAMPLES = 20
 
-/** Of the snapshot that a member gets, or will get. */
+/** The progress of the snapshot that a member is receiving, or will receive. */
 export interface Transfer {
   readonly index: Index
   readonly sizeBytes: number
@@ -28,7 +28,7 @@ interface Sample {
   /** The member needs the entries after this one. */
   readonly index: Index
   readonly snapshotBytes: number
-  /** Of entries and snapshots, since the first sample. */
+  /** The bytes of entries and snapshots that the member has stored since the first sample. */
   readonly storedBytes: number
   readonly link: Pick<Link, 'linkId' | 'sentBytes'>
 }
@@ -56,7 +56,7 @@ export class CatchUp {
       const transfer = progress.state === 'snapshot' ? this.#parts.transferTo(peer) : null
       const now = sampleOf({ log, progress, transfer, link, nowMs }, earlier?.at(-1))
       all.set(peer, [...(earlier ?? []), now].slice(-SPEED_SAMPLES))
-      // A member that has just returned gets one sample's time.
+      // A member that has just reconnected is not reported until its second sample.
       if (earlier?.[0] === undefined) continue
       const snapshotBytes = transfer === null ? 0 : transfer.sizeBytes - transfer.sentBytes
       const isLineBusy = (link.queuedBytes ?? 0) > 0
@@ -97,7 +97,10 @@ function sampleOf({ log, progress, transfer, link, nowMs }: Seen, last?: Sample)
   }
 }
 
-/** While frames wait for the line, its speed is the limit, and it is known before a large entry is acknowledged. */
+/**
+ * Returns bytes per second. While frames are queued, the link is the bottleneck, and its throughput is known before a large entry is
+ * acknowledged.
+ */
 function speedOf(first: Sample, last: Sample, isLineBusy: boolean): number {
   const bytes = isLineBusy
     ? (last.link.sentBytes ?? 0) - (first.link.sentBytes ?? 0)
@@ -105,7 +108,7 @@ function speedOf(first: Sample, last: Sample, isLineBusy: boolean): number {
   return Math.round((1000 * bytes) / Math.max(1, last.atMs - first.atMs))
 }
 
-/** Of the entries after `from`, up to and with `to`. */
+/** Returns the total size of the entries after `from`, up to and including `to`. */
 function bytesBetween(log: RaftLog, from: Index, to: Index): number {
   let bytes = 0
   for (let index = Math.max(from, log.base.index) + 1; index <= to; index++) {

@@ -13,9 +13,9 @@ import type { Replica } from '../../replica/replica.ts'
 import type { Service } from '../../service.ts'
 import type { PeerBook } from '../peer-book.ts'
 
-/** In election timeouts: between two reads, and how long an applied entry excuses a late read. */
+/** The pause between two reads, in election timeouts. An entry applied within this time also excuses a late read. */
 const PAUSE = 0.25
-/** In election timeouts: how long a read may take. An election after a silent failure takes up to two; with PAUSE it stays under three. */
+/** How long a read may take, in election timeouts. An election after a silent failure takes up to two; with PAUSE it stays under three. */
 const PATIENCE = 2.1
 const NO_QUERY = new Uint8Array(0)
 
@@ -41,10 +41,10 @@ export class LeaderContact {
   readonly #patienceTicks: number
   readonly #tickMs: number
   #appliedIndex = 0
-  /** Since an entry was applied, and since a read has succeeded. */
+  /** The ticks since an entry was last applied, and since a read last succeeded. */
   #idleTicks = 0
   #confirmedTicks = 0
-  /** Since the first read after that success began; null: there was none. */
+  /** The ticks since the first read after that success began, or null if none has begun. */
   #waitedTicks: number | null = null
   /** How many of those ticks in a row this node has had links to a majority, and the peers that it has heard in them. */
   #linkedTicks = 0
@@ -58,7 +58,7 @@ export class LeaderContact {
     this.#tickMs = times.tickMs
   }
 
-  /** Why a watch must not wait at this node; null: it may. */
+  /** Why a watch must not wait at this node; null when it may. */
   get refusal(): ErrorBody | null {
     const { raft, quorumLost } = this.#parts.replica
     if (quorumLost !== null) {
@@ -81,7 +81,7 @@ export class LeaderContact {
     )
   }
 
-  /** A frame has come. A link that is cut silently looks whole for seconds. */
+  /** Notes a frame from the peer. An open link is no evidence, because a silently cut link looks healthy for seconds. */
   hear(peer: PeerId): void {
     if (this.#waitedTicks !== null) this.#heard.add(peer)
   }

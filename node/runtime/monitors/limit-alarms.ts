@@ -1,9 +1,9 @@
-/** The alarms that come before a limit is reached. Their texts hold no counts, so that the log announces each one once. Pure. */
+/** The alarms that warn before a limit is reached. Their texts hold no counts, so that the log announces each one once. Pure. */
 import { MEMBERS_MAX } from '../../raft/configuration.ts'
 import type { Replica } from '../../replica/replica.ts'
 
 const RAISED_FROM = 0.8
-/** Lower, so that an alarm does not come and go with each write. */
+/** Clearing uses a lower threshold (hysteresis), so that an alarm does not flap with each write. */
 const CLEARED_BELOW = 0.75
 
 const DETAILS = {
@@ -24,7 +24,7 @@ const DETAILS = {
 
 type LimitAlarm = keyof typeof DETAILS
 
-/** What each alarm says now; null: it does not stand. `clientsShare`: of this node's limit. */
+/** Returns each alarm's text, or null if it is not raised. `clientsShare` is the used fraction of this node's client limit. */
 export function limitAlarms(
   replica: Replica | null,
   clientsShare: number,
@@ -32,7 +32,7 @@ export function limitAlarms(
 ): [kind: LimitAlarm, detail: string | null][] {
   const { state = 0, leases = 0, sessions = 0, idempotencyKeys = 0 } = replica?.usedShares ?? {}
   const shares: Record<LimitAlarm, number> = {
-    // The alarm `quota` says more.
+    // The alarm `quota` supersedes this one.
     'limit-state': stands('quota') ? 0 : state,
     'limit-leases': leases,
     'limit-sessions': sessions,

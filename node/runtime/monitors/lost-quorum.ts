@@ -1,6 +1,6 @@
 /**
- * Describes a lost quorum, and tells it to the nodes that wait for admission: they have no configuration, and would wait without knowing
- * why. Example: n2 and n3 return with empty disks, and n1 tells them that only `recover` on n1 helps. It is only shown.
+ * Describes a lost quorum, and tells it to the nodes that wait for admission: they have no configuration, and would wait without knowing why.
+ * Example: n2 and n3 return with empty disks, and n1 tells them that only `recover` on n1 helps. The result is for display only.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -58,7 +58,7 @@ export function describeLostQuorum(
   }
 }
 
-/** The highest term of the last entry, then the highest index. Null unless all have reported theirs. */
+/** Returns the member whose last entry has the highest term, then the highest index. Returns null unless all have reported theirs. */
 function withLongestLog(
   members: readonly Member[],
   reports: readonly MemberReport[],
@@ -92,7 +92,7 @@ export class LostQuorumNews {
     return this.#heard?.lostQuorum ?? null
   }
 
-  /** `own`: what this node sees as a member. */
+  /** `own` is the lost quorum that this node sees as a member, if any. */
   tick(replica: Replica | null, own: LostQuorum | null): void {
     const { nowMs, send, alarms } = this.#parts
     if (this.#heard !== null && (!waits(replica) || nowMs() - this.#heard.atMs > VALID_MS)) {
@@ -101,7 +101,7 @@ export class LostQuorumNews {
     }
     if (own === null || nowMs() < this.#dueMs) return
     this.#dueMs = nowMs() + TELL_MS
-    // An older node drops a report unless it has a configuration that names the sender.
+    // This is safe to send to older versions: they drop a report unless their configuration names the sender.
     const frame = { type: 'report', body: encodeAsciiJson({ lostQuorum: own }) } as const
     for (const applicant of replica?.applicants ?? []) send(peerIdOf(applicant), [frame])
   }

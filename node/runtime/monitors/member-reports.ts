@@ -1,7 +1,6 @@
 /**
- * Each member tells the others how it is: its alarms, links, disk, load and time of day. So the
- * status of any node shows the faults of all. Reports are only shown. They must never decide
- * anything: a member may be wrong about itself.
+ * Each member reports its health to the others: its alarms, links, disk, load and wall clock. So the status of any node shows the faults of
+ * all. Reports are for display only. They must never decide anything: a member may be wrong about itself.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -33,7 +32,7 @@ const PAUSE_MS_MIN = 1000
 const PAUSE_MS_PER_PEER = 100
 /** A report is not shown when this many later ones are overdue. */
 const MISSED_MAX = 5
-/** A late report looks like a clock that is behind, so the smallest of these offsets counts. */
+/** A delayed report looks like a clock that is behind, so the smallest offset among this many samples is used. */
 const CLOCK_SAMPLES = 3
 const ALARMS_MAX = 8
 const TEXT_CHARS_MAX = 600
@@ -56,7 +55,7 @@ const isBehind = objectOf({
   isLineBusy: flag,
 })
 const isSentReport = objectOf({
-  /** The sender's time of day, since 1970. */
+  /** The sender's wall clock, in ms since the Unix epoch. */
   timeMs: integer(0),
   leaderId: orNull(integer(1)),
   appliedIndex: integer(0),
@@ -76,7 +75,7 @@ const isSentReport = objectOf({
 })
 export type SentReport = Checked<typeof isSentReport>
 
-/** Null when it is malformed. Drops unknown fields: the status passes the rest on to clients. */
+/** Returns null when the report is malformed. Drops unknown fields: the status passes the rest on to clients. */
 export function decodeReport(body: Uint8Array): SentReport | null {
   const report = body.length > REPORT_BYTES_MAX ? null : decodeAsciiJson(body)
   if (!isSentReport(report)) return null
@@ -91,7 +90,7 @@ export function decodeReport(body: Uint8Array): SentReport | null {
   }
 }
 
-/** What only a node on a real machine knows. */
+/** The measurements that only a node on a real host can take. */
 export interface Gauges {
   /** Called once for each report. */
   readonly sample: () => Load & Pick<SentReport, 'directory' | 'freeBytes' | 'clients'>
@@ -104,7 +103,7 @@ export interface MemberReportsParts {
   readonly alarms: Pick<Alarms, 'list'>
   readonly nowMs: () => number
   readonly wallClock: () => Date
-  /** Grows while a snapshot arrives: that is progress, although no entry is applied. */
+  /** Returns the snapshot bytes received so far. Their growth counts as progress, although no entry is applied. */
   readonly snapshotBytes: () => number
   readonly transferTo: CatchUpParts['transferTo']
   readonly isLogFull: () => boolean

@@ -1,7 +1,7 @@
 /**
- * Watches whether this node has links to a majority of the voters. While it has not, the alarm `no-quorum` names the missing voters
- * and what to do, requests that need a majority are refused at once, and elections, which no candidate can win, are logged at level
- * debug only. Part of the runtime; it decides nothing about consensus.
+ * Monitors whether this node has links to a majority of the voters. While it does not, the alarm `no-quorum` names the missing voters and
+ * what to do, requests that need a majority are refused at once, and elections, which no candidate can win, are logged at level debug only.
+ * Part of the runtime; it decides nothing about consensus.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -20,11 +20,11 @@ export type QuorumMonitorOptions = Pick<
   'electionMs' | 'heartbeatMs' | 'wallClock' | 'log'
 >
 
-/** In election timeouts, which are drawn from one to two: a broken link has had time to come back, and another voter to win. */
+/** The delay of `no-quorum`, in election timeouts (randomized from one to two): time for a broken link to return, and for another voter to win. */
 const PATIENCE = 2
-/** ... and after a start, when the other machines may be starting too. */
+/** The same delay after a start, when the other machines may be starting too. */
 const PATIENCE_AT_START = 5
-/** With enough voters and no leader, several elections in a row have failed by then. */
+/** The delay of `no-leader`, in election timeouts. With enough voters, several elections in a row have failed by then. */
 const PATIENCE_WITHOUT_LEADER = 20
 
 const WHAT_TO_DO =
@@ -61,9 +61,9 @@ export class QuorumMonitor {
   readonly #lastSeen = new Map<PeerId, Date>()
   /** This process has reached a majority at least once. */
   #wasReached = false
-  /** How many ticks this node has reached too few voters, ... */
+  /** For how many ticks this node has reached too few voters. */
   #ticksWithoutQuorum = 0
-  /** ... and when that began. */
+  /** When this node began to reach too few voters. */
   #withoutQuorumSince: Date
   /** How many ticks this node has reached enough voters without a leader. */
   #ticksLeaderless = 0
@@ -82,7 +82,7 @@ export class QuorumMonitor {
     this.#lastSeen.set(peer, this.#options.wallClock())
   }
 
-  /** Once a tick. Null: this node takes part in no cluster yet. `reach` may know what keeps the missing voters away. */
+  /** Runs once per tick. `replica` is null while this node is in no cluster. `reach` may know why the missing voters are unreachable. */
   tick(replica: Replica | null, reach: { readonly cause: string | null } | null = null): void {
     if (replica === null || replica.raft.tracker.voters.length === 0) return
     const { leader, tracker, self } = replica.raft
@@ -98,7 +98,7 @@ export class QuorumMonitor {
     this.lost = isLost ? this.#describeLost(replica) : null
     const disks = this.lost?.lostDisks.length ? lostQuorumText(this.lost) : null
     const cause = isLost ? (disks ?? reach?.cause ?? null) : null
-    // The fate of the request follows it, after a semicolon.
+    // The final period is dropped, because the error message goes on with a semicolon and what happened to the request.
     const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
     replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : null
     if (isLost)

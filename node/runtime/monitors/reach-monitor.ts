@@ -1,7 +1,7 @@
 /**
- * Tells which nodes of the topic no carrier reaches, and raises the alarm `unreachable` with the remedy. The DHT names the nodes, and
- * keeps the record of a killed one for 20 minutes. So a node counts as running only while it answers through the DHT. Part of the
- * runtime; it decides nothing.
+ * Finds the nodes of the topic that no carrier reaches, and raises the alarm `unreachable` with the remedy. The DHT names the nodes, and
+ * keeps the record of a killed one for 20 minutes. So a node counts as running only while it answers through the DHT. Part of the runtime; it
+ * decides nothing.
  */
 import { overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
 import type { NetworkStatus, UnreachedStatus } from '../../../protocol/status.ts'
@@ -9,9 +9,9 @@ import type { Member } from '../../raft/types.ts'
 import type { PeerBook } from '../peer-book.ts'
 import { type Alarms, KIND_OF } from './alarms.ts'
 
-/** A punch takes a few seconds. */
+/** Hole punching takes a few seconds. */
 const PATIENCE_MS = 8000
-/** A node that cannot be punched is asked again within 45 s. */
+/** An answer counts for this long. A node that hole punching cannot reach is asked again within 45 s. */
 const ANSWER_MS_MAX = 60_000
 /** A refusal is reported every 30 s while it lasts. */
 const REFUSED_MS = 60_000
@@ -45,7 +45,7 @@ export interface ReachMonitorParts {
 
 interface Unlinked {
   readonly sinceMs: number
-  /** Since when it answers through the DHT; null: it does not. */
+  /** Since when the node has been answering through the DHT, or null if it does not answer. */
   answersSinceMs: number | null
 }
 
@@ -68,7 +68,7 @@ export class ReachMonitor {
     return { nat: nat.kind, outsideAddress: nat.address, ...surroundings.listener(), unreached }
   }
 
-  /** Why nodes that this one waits for do not come, and what helps. Null: routers are not known to be the reason. */
+  /** Explains why the awaited nodes cannot be reached, and what helps. It is null unless NAT is known to be the reason. */
   get cause(): string | null {
     if (this.#unreached.length === 0) return null
     const speaker = this.#speaker
@@ -77,12 +77,12 @@ export class ReachMonitor {
     return others.length === 0 ? null : unreachedText(speaker, others)
   }
 
-  /** That node was reached: the network is not at fault. */
+  /** Notes a refusal. It proves that the node was reached, so the network is not at fault. */
   refused({ reason, nodeKey }: { readonly reason: string; readonly nodeKey: string | null }): void {
     if (nodeKey !== null && reason in KIND_OF) this.#refusedMs.set(nodeKey, this.#parts.nowMs())
   }
 
-  /** `members`: none while this node is in no cluster, or not admitted. */
+  /** `members` is empty while this node is in no cluster, or not admitted. */
   tick(members: readonly Member[]): void {
     const nowMs = this.#parts.nowMs()
     if (nowMs < this.#dueMs) return
@@ -96,7 +96,7 @@ export class ReachMonitor {
     const overdue = this.#overdueKeys
     const detail = overdue.length > 0 ? this.cause : null
     const { alarms } = this.#parts
-    // It is announced again only when it names a further node.
+    // The alarm is announced again only when it names an additional node.
     if (detail !== null && overdue.every((key) => before.includes(key)))
       alarms.restate('unreachable', detail)
     else alarms.show('unreachable', detail)
@@ -124,7 +124,8 @@ export class ReachMonitor {
       const isElsewhere = nat.address !== null && nat.address !== own.address
       const isAwaited = name !== null || members.length === 0
       if (!isRunning && !(isAwaited && (isElsewhere || answers))) return []
-      // Bun and Deno neither ask nor answer. In a cluster, the findings about a missing member name both possibilities.
+      // A silent node may be stopped, or run on Bun or Deno, which neither ask nor answer through the DHT. In a cluster, the findings about a
+      // missing member name both possibilities.
       const isOverdue = isRunning || (members.length === 0 && !answers && forMs >= PATIENCE_MS)
       const where = { nat: nat.kind, outsideAddress: nat.address }
       return [{ nodeId: nodeKey, name, ...where, forMs: Math.round(forMs), isRunning, isOverdue }]

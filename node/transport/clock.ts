@@ -1,8 +1,8 @@
-/** Time, as links see it: the simulator brings its own. */
+/** The clock of the transport. The simulator supplies its own. */
 export interface Clock {
-  /** Monotonic. */
+  /** Reads the monotonic clock. */
   nowMs(): number
-  /** Runs `run` once after `delayMs`; the returned function calls it off. */
+  /** Runs `run` once after `delayMs`; the returned function cancels it. */
   later(delayMs: number, run: () => void): () => void
   /** Runs `run` right after the present call. Default: as a microtask. */
   soon?(run: () => void): void

@@ -1,20 +1,20 @@
 /** The times and sizes that bound links and dials. */
 
 export const TRANSPORT_LIMITS = {
-  /** From the first byte to the accepted hello. */
+  /** The time limit from the first byte to the accepted hello. */
   handshakeMs: 4000,
-  /** A link on which nothing was heard for this long, pings notwithstanding, is dead. */
+  /** A link on which nothing was heard for this long, despite pings, is dead. */
   linkTimeoutMs: 2000,
-  /** How often links are looked at, and the silence after which one is pinged. */
+  /** How often links are checked, and the silence after which one is pinged. */
   pingMs: 900,
   /**
-   * Inbound connections that have proved neither the topic nor the key of a member. The gateway closes them earlier where it counts
-   * connections.
+   * The limit of inbound connections that have proved neither the topic nor the key of a member. Where the gateway counts connections, it
+   * closes them earlier.
    */
   unprovenMax: 1024,
   queueBytesMax: 64 * 1024 * 1024,
   batchBytesMax: 1024 * 1024,
-  /** First pause after a failed dial, doubled up to the maximum, with jitter of half. */
+  /** First pause after a failed dial, doubled up to the maximum, with ±50% jitter. */
   redialMsMin: 100,
   redialMsMax: 2000,
   /** Pause before a node is dialled again that refused this one, or was refused. */
@@ -25,12 +25,12 @@ export const TRANSPORT_LIMITS = {
   hintFailuresMax: 8,
   /** The longest pause between dials of an address whose node is linked over a worse carrier. */
   upgradeMsMax: 10_000,
-  /** What this node forwards as a relay, in all circuits together. 0: it does not relay. */
+  /** The relay bandwidth of this node, over all circuits together. 0 turns relaying off. */
   relayBytesPerSecond: 64 * 1024 * 1024,
   circuitsMax: 2048,
-  /** Circuits with an end that is no member. Before founding no node is. */
+  /** The limit of circuits in which at least one end is not a member. Before founding, that is every circuit. */
   strangerCircuitsMax: 512,
-  /** Circuits that one node has opened. */
+  /** The limit of open circuits per opening node. */
   circuitsPerNodeMax: 64,
 }
 

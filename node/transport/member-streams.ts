@@ -1,8 +1,8 @@
 /**
- * Byte streams between two members over the link that they have, for bulk data that does not belong in the log. Each end says how far the other may
- * write, so a slow reader costs no memory. On the link the data waits behind everything of consensus (peer-link.ts).
+ * Byte streams between two members over their existing link, for bulk data that does not belong in the log. Each end says how far the other
+ * may write, so a slow reader costs no memory. On the link the data has lower priority than all consensus traffic (links/send-queue.ts).
  *
- * A `reset` destroys what its receiver has not read yet, in version 0.1.0 even behind the `end`. So it is sent only when data is lost.
+ * A `reset` destroys what its receiver has not read yet, in version 0.1.0 even after the `end`. So it is sent only when data is lost.
  */
 import { Duplex } from 'node:stream'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -10,20 +10,20 @@ import type { PeerFrame } from './transport.ts'
 
 export type StreamFrame = PeerFrame & { readonly type: 'stream' }
 
-/** `from`: the memberId of the node that has opened the stream. */
+/** `from` is the memberId of the node that opened the stream. */
 export type StreamHandler = (stream: Duplex, from: number) => void
 
 export interface StreamsParts {
-  /** False: there is no link, or its queue is full. */
+  /** Returns false when there is no link, or its queue is full. */
   readonly send: (to: PeerIdentity, frame: StreamFrame) => boolean
   readonly memberIdOf: (peer: PeerIdentity) => number | null
 }
 
-/** What one end may have written and the other not have read. */
+/** The flow-control window: how many bytes one end may write before the other has read them. */
 export const WINDOW_BYTES = 512 * 1024
 /** Small enough that a heartbeat waits for a few milliseconds at most. */
 const PIECE_BYTES = 64 * 1024
-/** One member may have so many open to another. With full windows they take a quarter of the queue of a link. */
+/** The limit of streams that one member may have open to another. With full windows they take a quarter of the queue of a link. */
 export const STREAMS_MAX = 32
 const PROTOCOL_CHARS_MAX = 100
 const REASON_CHARS_MAX = 200
@@ -46,7 +46,7 @@ export class MemberStreams {
     this.#parts = parts
   }
 
-  /** Calls `handler` for each stream that a member opens with this name. Null: refuses them. */
+  /** Calls `handler` for each stream that a member opens with this name. With null, such streams are refused. */
   handle(protocol: string, handler: StreamHandler | null): void {
     if (handler === null) this.#handlers.delete(protocol)
     else this.#handlers.set(protocol, handler)
@@ -82,7 +82,7 @@ export class MemberStreams {
     if (isLost && event !== 'reset') this.#refuse(from, frame, 'this stream has ended')
   }
 
-  /** What was on its way is lost, so the streams to this peer end. */
+  /** Ends all streams to this peer, because the frames in flight are lost. */
   linkDown(peer: PeerIdentity): void {
     const id = peerIdOf(peer)
     for (const stream of [...this.#streams.values()]) {
@@ -111,7 +111,7 @@ export class MemberStreams {
     const stream = this.#add(from, frame.streamId, false)
     stream.receive(frame)
     stream.say('accept', WINDOW_BYTES)
-    // In a turn of its own: what the program throws is not the node's.
+    // The handler runs in its own event-loop turn, so that its exceptions do not unwind through the node.
     setImmediate(() => handler(stream, memberId))
   }
 
@@ -136,7 +136,7 @@ export class MemberStreams {
   }
 }
 
-/** A member that connects to itself has both ends. */
+/** The key includes `isOpener`, because a member that connects to itself holds both ends. */
 function keyOf(peer: PeerIdentity, streamId: number, isOpener: boolean): string {
   return `${peerIdOf(peer)}/${streamId}/${isOpener}`
 }
@@ -145,11 +145,11 @@ interface StreamParts {
   readonly peer: PeerId
   readonly isOpener: boolean
   readonly send: (event: StreamFrame['event'], at: number, body: Uint8Array) => boolean
-  /** Called once, when the stream needs the link no more. Not `isTold`: the other end still waits for it. */
+  /** Called once, when the stream is done with the link. `isTold` is false if the other end could not be told, and is still waiting. */
   readonly release: (isTold: boolean) => void
 }
 
-/** One end. */
+/** One end of a stream. */
 class MemberStream extends Duplex {
   readonly peer: PeerId
   readonly isOpener: boolean
@@ -164,7 +164,7 @@ class MemberStream extends Duplex {
   /** How far the other end has written, and may write. */
   #receivedBytes = 0
   #mayReceiveBytes = WINDOW_BYTES
-  /** The other end has said its last. */
+  /** The other end has sent its `end`. */
   #hasEnded = false
   #hasSaidEnd = false
   /** No frame comes or leaves any more. What has arrived can still be read. */
@@ -216,7 +216,7 @@ class MemberStream extends Duplex {
     this.#release(isTold)
   }
 
-  /** A member that has written everything and then closes has lost nothing, unless this end still writes to it. */
+  /** Handles a `reset`. It is no error if the member wrote everything and then closed, unless this end is still writing to it. */
   #wasReset(reason: string): void {
     this.#leaveLink()
     const isAnswering = !this.isOpener && this.#writtenBytes > 0 && this.readableLength === 0
@@ -295,15 +295,15 @@ class MemberStream extends Duplex {
     else {
       const reason = (error?.message ?? CLOSED).slice(0, REASON_CHARS_MAX)
       const isSent = this.send('reset', 0, new TextEncoder().encode(reason))
-      // Until the member has accepted, it waits for nothing.
+      // Before the member has accepted the stream, a lost `reset` leaves nobody waiting.
       this.#leaveLink(isSent || this.#mayWriteBytes === 0)
     }
     done(error)
   }
 
   /**
-   * A handler that has answered closes as TCP does: the opener hears of it if it writes again. An opener always tells, because its stream
-   * counts towards STREAMS_MAX at the other end.
+   * Whether this end may close without a `reset`. A handler that has answered may, as in TCP: the opener finds out if it writes again. An
+   * opener always sends one, because its stream counts towards STREAMS_MAX at the other end.
    */
   get #mayCloseSilently(): boolean {
     const isBlocked = this.#receivedBytes === this.#mayReceiveBytes

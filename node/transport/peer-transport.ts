@@ -1,6 +1,6 @@
 /**
  * The Transport over any network: dials the addresses that the dialer chooses, accepts connections, sends pings, and cuts links without an
- * answer. The network (WebSockets, or queues in memory for tests) brings channels and a clock.
+ * answer. The network (WebSockets, or queues in memory for tests) provides channels and a clock.
  */
 
 import type { WorkingAddresses } from '../../discovery/addresses.ts'
@@ -49,11 +49,11 @@ export interface TransportOptions
   /** The topic's link capability, 32 bytes. */
   readonly capability: Uint8Array
   readonly urls: (working?: WorkingAddresses) => readonly string[]
-  /** The highest that this node supports. Default: that of this build. */
+  /** The highest feature level that this node supports. Default: that of this build. */
   readonly featureLevel?: number
-  /** Clients that know the topic come the same way as nodes. Default: they are turned away. */
+  /** Takes over clients, which connect and prove the topic as nodes do. By default they are turned away. */
   readonly acceptClient?: AcceptClient
-  /** Jitter, in [0, 1). */
+  /** Returns a random number in [0, 1), for jitter. */
   readonly random: () => number
   readonly log?: (event: string, fields: Readonly<Record<string, unknown>>) => void
   readonly limits?: Partial<TransportLimits>
@@ -185,7 +185,7 @@ export class PeerTransport implements Transport {
     this.#scheduleBeat()
   }
 
-  /** Its nodes are dialled side by side with their addresses. The transport closes the network when it closes itself. */
+  /** Adds a carrier. Its nodes are dialled by key, in parallel with their addresses. Closing the transport also closes the network. */
   addNetwork(network: KeyedNetwork): KeyedNetworkEvents {
     const { carrier } = network
     const dialer = new KeyDialer({
@@ -227,7 +227,7 @@ export class PeerTransport implements Transport {
       if (!this.#members.has(nodeKey)) this.#unreached.named(nodeKey)
     this.#members = new Set(others.map(({ nodeKey }) => nodeKey))
     if (isOnlyHere(this.#options.urls())) return this.#dialer.keep(others)
-    // What a member says of itself may not lead to services of this machine. Members on this machine are found by local discovery.
+    // An address that a member announces must not lead to services on this machine. Members on this machine are found by local discovery.
     this.#dialer.keep(
       others.map(({ nodeKey, urls }) => ({ nodeKey, urls: urls.filter((url) => !namesHere(url)) })),
     )
@@ -273,7 +273,7 @@ export class PeerTransport implements Transport {
     return this.#closing
   }
 
-  /** A connection that a peer has made. `proved` is called when the peer has proved the topic, or the key of a member. */
+  /** Accepts an inbound connection. `proved` is called when the peer has proved the topic, or the key of a member. */
   accept(channel: Channel, proved?: () => void, carrier: Carrier = 'direct'): void {
     this.#table.makeRoom(this.#limits.unprovenMax)
     const how = { isInitiator: false, carrier, url: null, expectedKey: null, dialEnded: () => {} }
@@ -292,7 +292,7 @@ export class PeerTransport implements Transport {
     await Promise.all([this.#network, ...this.#keyed.keys()].map((network) => network.close()))
   }
 
-  /** What is queued should still leave, such as answers to requests and the name of the next leader. */
+  /** Waits briefly until the queues are empty, so that answers to requests and the name of the next leader are still sent. */
   #flushed(): Promise<void> {
     const { clock } = this.#network
     const endMs = clock.nowMs() + FLUSH_MS_MAX
@@ -373,7 +373,7 @@ export class PeerTransport implements Transport {
   #scheduleBeat(): void {
     this.#cancelBeat = this.#network.clock.later(this.#limits.pingMs, () => {
       this.#beat()
-      // A list that met a full queue is sent again.
+      // A list of neighbours that was dropped by a full queue is sent again.
       this.#relaying.announce()
       // A peer on this machine may have been told an address before any was known to work.
       if (this.#addresses.haveChanged()) for (const link of this.#table.all) link.sendHello()
@@ -382,8 +382,8 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Cuts links on which nothing comes back: TCP would take a half-open link for alive for many minutes. An end that receives nothing sends a
-   * ping, and closes when no pong comes. A link that is busy with heartbeats needs pings only to measure the round trip.
+   * Cuts links on which nothing comes back: TCP would consider a half-open connection alive for many minutes. An end that receives nothing
+   * sends a ping, and closes when no pong comes. A link that is busy with heartbeats needs pings only to measure the round trip.
    */
   #beat(): void {
     const { pingMs, linkTimeoutMs } = this.#limits
@@ -395,7 +395,7 @@ export class PeerTransport implements Transport {
       // After a stall of this very process the pongs may lie unread in the sockets.
       if (stalled) link.receivedMs = nowMs
       link.noteReceived(nowMs)
-      // A lost packet is repeated after a few round trips, and holds up all that follow it.
+      // A lost packet is retransmitted after a few round trips, and holds up all that follow it.
       const repeatMs = Math.min(linkTimeoutMs, 4 * (link.rttMs ?? 0))
       if (nowMs - link.receivedMs > linkTimeoutMs + repeatMs)
         this.#table.close(link, 'ping-timeout')

@@ -21,20 +21,20 @@ export interface Link {
   readonly carrier: Carrier
   /** The node key of the relay; null unless the carrier is `relayed`. */
   readonly relayKey: string | null
-  /** What waits to be sent, and what has left so far. Absent on a link without a queue. */
+  /** The bytes that are queued, and those sent so far. Both are absent on a link without a queue. */
   readonly queuedBytes?: number
   readonly sentBytes?: number
   /** How many parts of large frames have arrived. */
   readonly receivedParts?: number
 }
 
-/** Of this node as a relay. */
+/** The load of this node as a relay. */
 export interface RelayLoad {
-  /** Open now. */
+  /** The circuits that are open. */
   readonly circuits: number
-  /** Since the start. */
+  /** The bytes forwarded since the node started. */
   readonly forwardedBytes: number
-  /** Since the start, because a limit was reached. */
+  /** The circuits refused at a limit since the node started. */
   readonly refusedCircuits: number
 }
 
@@ -43,14 +43,14 @@ export type LinkDownReason =
   | 'reset'
   | 'ping-timeout'
   | 'replaced'
-  /** To a better link, which is up. Unlike after every other reason, no frame was lost. */
+  /** Traffic has moved to a better link, which is up. Unlike after every other reason, no frame was lost. */
   | 'moved'
   /** The circuit has failed, which says nothing about the peer. */
   | 'relay-lost'
   | 'closed-by-us'
   | 'protocol-error'
 
-/** A link says them by their place in this list. */
+/** The wire format encodes a reason as its index in this list. */
 export const REFUSAL_REASONS = [
   'wrong-topic',
   'wrong-key',
@@ -61,7 +61,7 @@ export const REFUSAL_REASONS = [
   'version',
   /** The cluster has renewed its secret, and the node has no invitation. */
   'not-invited',
-  /** It has one, which is wrong, used up or over. */
+  /** The node's invitation is wrong, used up or expired. */
   'invitation-ended',
 ] as const
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
@@ -72,7 +72,7 @@ export interface Refusal {
   readonly url: string | null
   readonly nodeKey: string | null
   readonly detail: string
-  /** Set for `wrong-cluster`: what the other side said it is. */
+  /** Set for `wrong-cluster`: the cluster that the other side belongs to. */
   readonly clusterId: string | null
   /** The other side has refused this node, and not the other way round. */
   readonly isByPeer: boolean
@@ -88,13 +88,13 @@ export interface TransportEvents {
   helloChanged(link: Link): void
   refused(info: Refusal): void
   /**
-   * A frame for `peer` is larger than a link carries. `send` took nothing of that call, and never will: unlike a full queue this does
-   * not pass.
+   * A frame for `peer` is larger than a link carries. `send` took nothing of that call, and never will: unlike a full queue, this is
+   * permanent.
    */
   oversized(info: { peer: PeerIdentity; frame: PeerFrame['type']; bytes: number }): void
 }
 
-/** An address where a node might be. Never believed, only dialled. */
+/** An address where a node might be. It is never trusted: the handshake shows who is there. */
 export type DialHint = Pick<Hint, 'nodeKey' | 'url'> & { readonly source: string }
 
 export interface Transport {
@@ -107,7 +107,7 @@ export interface Transport {
    * Replaces the earlier list.
    */
   keep(peers: readonly { nodeKey: string; urls: readonly string[] }[]): void
-  /** Number of hints that were never yet dialled to an end (success or failure): founding waits for 0 (F9). */
+  /** Number of hints whose first dial has not finished (with success or failure): founding waits for 0 (F9). */
   readonly pendingDials: number
   /** All links up now. */
   readonly links: readonly Link[]
@@ -124,7 +124,7 @@ export interface Transport {
   requireLevel(featureLevel: number): void
   /** This node runs on a copy of a data directory. It ends its links, accepts no more, and its hello tells the peers why. */
   withdrawAsCopy(): void
-  /** `refusal`: the reason that the other end gets. */
+  /** Closes the link. `refusal` is the reason that is sent to the other end. */
   disconnect(link: Link, reason: string, refusal?: RefusalReason): void
   /** Idempotent; resolves when every socket is closed. */
   close(): Promise<void>

@@ -41,7 +41,7 @@ const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
 export interface WebSocketTransport extends Transport, Pick<PeerTransport, 'addNetwork'> {
   /** For upgrades of the HTTP server on PEER_PATH. `proved` is called when the peer has proved the topic, or the key of a member. */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
-  /** How the last dial of this address failed. Null: it did not, or earlier, or in another way. */
+  /** Returns how the last dial of this address failed. Returns null if it succeeded, failed more than `withinMs` ago, or failed in another way. */
   dialFailure(url: string, withinMs: number): DialFailure | null
   readonly workingAddresses: WorkingAddresses
 }
@@ -106,7 +106,7 @@ class WebSocketNetwork implements Network {
     let socket: WebSocket | null = null
     let ended = false
     let failure: DialFailure | null = null
-    /** What it means if the time runs out now. Bun does not show its sockets: it stays null. */
+    /** The failure to report if the dial times out at this stage. It stays null on Bun, which does not expose its sockets. */
     let ifLate: DialFailure | null = null
     let route: Route | null = null
     const end = (channel: Channel | null): void => {
@@ -117,7 +117,7 @@ class WebSocketNetwork implements Network {
       if (channel === null) socket?.terminate()
       connected(channel)
     }
-    // Its own timer, because the one of ws is missing on Bun.
+    // A separate timer is needed, because the handshake timeout of `ws` is not implemented on Bun.
     const cancel = this.clock.later(this.#handshakeMs, () => {
       failure = ifLate
       end(null)
@@ -210,7 +210,7 @@ function routeAt({ localAddress, remoteAddress }: Route): Route {
   return { localAddress, remoteAddress }
 }
 
-/** For a runtime that does not show its sockets. The kernel's routing table fills it in a moment later. */
+/** Builds the route where the runtime does not expose its sockets. The local address is filled in later, from the kernel's routing table. */
 function routeTowards(url: string): Route {
   const { hostname, port } = new URL(url)
   const route: Route = { remoteAddress: hostname }

@@ -22,22 +22,22 @@ export interface DialerOptions
     | 'dialsMax'
     | 'hintFailuresMax'
   > {
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly clock: Clock
-  /** Must lead to `ended` once for each call, later than the call. */
+  /** Starts a dial. Each call must cause exactly one call of `ended`, asynchronously. */
   readonly dial: (target: DialTarget) => void
-  /** A link to this node is up, or the key is this node's own. */
+  /** Returns whether a link to that node is up, or the key is this node's own. */
   readonly isLinked: (nodeKey: string) => boolean
-  /** The same, over a direct link. */
+  /** Like `isLinked`, but only a direct link counts. */
   readonly isLinkedDirectly: (nodeKey: string) => boolean
 }
 
 export interface DialTarget {
   readonly url: string
-  /** The node that is expected there; null: any node. */
+  /** The node that is expected there; null accepts any node. */
   readonly expectedKey: string | null
-  /** The operator or this machine has named the address: a name in it may lead anywhere. */
+  /** Whether the address came from the operator or from this machine. Only then may its host name resolve to this machine. */
   readonly isTrusted: boolean
 }
 
@@ -51,17 +51,17 @@ interface Target extends DialTarget {
   failures: number
   nextMs: number
   dialling: boolean
-  /** Never yet dialled to an end. */
+  /** True until its first dial has finished. */
   isNew: boolean
 }
 
-/** Members are dialled beyond the limit of hints, up to this many times as much: a flood of hints must not keep them apart. */
+/** Members may be dialled concurrently up to this multiple of `dialsMax`, so that a flood of hints cannot keep them apart. */
 const MEMBER_DIALS_FACTOR = 4
-/** A link that lived this long was a good one: its loss is no reason for patience. */
+/** A link that lived this long counts as stable: its loss resets the back-off. */
 export const STEADY_MS = 5000
 /**
- * Limits of what strangers can make a node dial: attempts at once, and then attempts a second. Addresses of members and of the operator
- * do not count.
+ * A token bucket for the dials that strangers can cause: the burst size, and the refill per second. Addresses of members and those from the
+ * operator do not count.
  */
 const STRANGER_DIALS_MAX = 256
 const STRANGER_DIALS_PER_SECOND = 20
@@ -86,7 +86,7 @@ export class Dialer {
     this.#countedMs = options.clock.nowMs()
   }
 
-  /** Hints that were never yet dialled to an end. */
+  /** The number of hints whose first dial has not finished. */
   get pending(): number {
     let count = 0
     for (const target of this.#targets.values()) {
@@ -130,7 +130,7 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** The members' addresses, in place of the earlier list. */
+  /** Replaces the list of the members' addresses. */
   keep(peers: readonly { readonly nodeKey: string; readonly urls: readonly string[] }[]): void {
     for (const target of this.#targets.values()) target.isMember = false
     for (const { nodeKey, urls } of peers) {
@@ -144,7 +144,7 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** A dial came to its end. `nodeKey`: the node that answered, if Noise got that far. */
+  /** Reports that a dial has finished. `nodeKey` is the node that answered, if the Noise handshake got that far. */
   ended({ url, expectedKey }: DialTarget, result: DialResult, nodeKey: string | null): void {
     const target = this.#targets.get(targetId(url, expectedKey))
     this.#busyUrls.delete(url)
@@ -163,7 +163,7 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** This node and that one cannot be linked as they are. */
+  /** Postpones dials of a node that has refused this one, or was refused by it. */
   refused(nodeKey: string): void {
     for (const target of this.#targetsOf(nodeKey)) {
       this.#postpone(target, this.#jittered(this.#options.refusedMs))
@@ -175,7 +175,7 @@ export class Dialer {
     target.dialling = false
     target.isNew = false
     if (nodeKey !== null) target.foundKey = nodeKey
-    // Whether it was a good link shows when it is lost.
+    // The failure count is updated in `lost`, when the link's lifetime is known.
     if (result === 'linked') return
     if (result === 'self') {
       if (!isKept(target)) return
@@ -218,14 +218,14 @@ export class Dialer {
     return target
   }
 
-  /** Addresses that are kept do not count: when all of them are old, hints are all there is. */
+  /** Counts the hints. Member and `--peer` addresses do not count: if all of those are stale, hints are the only way to find a peer. */
   get #hints(): number {
     let count = 0
     for (const target of this.#targets.values()) if (!isKept(target)) count++
     return count
   }
 
-  /** Room for a new hint: the one with most failures goes, of equals the oldest. */
+  /** Evicts the hint with the most failures, and the oldest among equals. Returns false when none can be evicted. */
   #evictHint(): boolean {
     let worst: Target | null = null
     for (const target of this.#targets.values()) {
@@ -309,7 +309,7 @@ export class Dialer {
   }
 }
 
-/** `isUpgrade`: the node is linked over a worse carrier, so there is no hurry. */
+/** Returns the exponential back-off. `isUpgrade` means that the node is already linked over a worse carrier, so the cap is higher. */
 export function redialPauseMs(
   limits: Pick<TransportLimits, 'redialMsMin' | 'redialMsMax' | 'upgradeMsMax'>,
   failures: number,
@@ -319,7 +319,7 @@ export function redialPauseMs(
   return Math.min(msMax, limits.redialMsMin * 2 ** Math.max(0, failures - 1))
 }
 
-/** Such a target is neither given up nor evicted. */
+/** Returns whether the target is exempt from being given up or evicted. */
 function isKept({ isMember, isConfigured }: Target): boolean {
   return isMember || isConfigured
 }

@@ -12,20 +12,20 @@ export interface KeyDialerOptions
     TransportLimits,
     'redialMsMin' | 'redialMsMax' | 'upgradeMsMax' | 'refusedMs' | 'hintsMax'
   > {
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly clock: Clock
-  /** Must call `ended` once, later than the call. */
+  /** Starts a dial. It must call `ended` exactly once, asynchronously. */
   readonly dial: (nodeKey: string, ended: (result: DialResult) => void) => void
-  /** No link to this node is as good as one over this carrier. */
+  /** Returns true while that node has no link over this carrier or a better one. */
   readonly isWanted: (nodeKey: string) => boolean
-  /** Members are dialled beyond the limit of hints. */
+  /** Offers of members are accepted even beyond `hintsMax`. */
   readonly isMember: (nodeKey: string) => boolean
 }
 
 interface Offer {
   failures: number
-  /** Never yet dialled to an end. */
+  /** True until its first dial has finished. */
   isNew: boolean
   /** Null while no dial is scheduled. */
   cancel: (() => void) | null
@@ -42,7 +42,7 @@ export class KeyDialer {
     this.#options = options
   }
 
-  /** Offered nodes that were never yet dialled to an end. */
+  /** The offered nodes whose first dial has not finished. */
   get untried(): string[] {
     return [...this.#offers].flatMap(([nodeKey, { isNew }]) => (isNew ? [nodeKey] : []))
   }
@@ -57,7 +57,7 @@ export class KeyDialer {
     for (const nodeKey of [...this.#offers.keys()]) this.withdraw(nodeKey)
   }
 
-  /** Also for a node that is offered already, when there is a new way to it: that ends the back-off. */
+  /** Schedules a dial of the node. Call it again when there is a new route to an offered node: that resets the back-off. */
   offer(nodeKey: string, delayMs = 0): void {
     const known = this.#offers.get(nodeKey)
     const { clock, hintsMax, isMember } = this.#options
@@ -81,7 +81,7 @@ export class KeyDialer {
     this.#schedule(nodeKey, this.#jittered(redialPauseMs(this.#options, offer.failures)))
   }
 
-  /** This node and that one cannot be linked as they are. */
+  /** Postpones dials of a node that has refused this one, or was refused by it. */
   refused(nodeKey: string): void {
     this.#schedule(nodeKey, this.#jittered(this.#options.refusedMs))
   }
@@ -112,7 +112,7 @@ export class KeyDialer {
     const offer = this.#offers.get(nodeKey)
     if (offer === undefined) return
     offer.isNew = false
-    // Whether it was a good link shows when it is lost.
+    // The failure count is updated in `lost`, when the link's lifetime is known.
     if (result === 'linked' || offer.cancel !== null) return
     if (result === 'failed') this.lost(nodeKey, 0)
     else this.refused(nodeKey)

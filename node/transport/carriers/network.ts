@@ -9,7 +9,7 @@ import type { DialTarget } from './dialer.ts'
 
 export interface Network {
   readonly clock: Clock
-  /** Calls back exactly once, later than the call, with a channel or null. Returns a function that gives up: null comes then. */
+  /** Calls back exactly once, asynchronously, with a channel or null. The returned function aborts the dial, which then yields null. */
   connect(target: DialTarget, connected: (channel: Channel | null) => void): () => void
   /** Makes a channel, with this node's key, over the bytes of a circuit. */
   secure(bytes: ByteStream, isInitiator: boolean): Channel
@@ -24,7 +24,7 @@ export interface Network {
 /** A further carrier, which reaches nodes by key instead of by address. */
 export interface KeyedNetwork {
   readonly carrier: Carrier
-  /** As `Network.connect`, within a time limit of its own. This end is the initiator of the channel. */
+  /** Works like `Network.connect`, with a time limit of its own. This end is the initiator of the channel. */
   connect(nodeKey: string, connected: (channel: Channel | null) => void): () => void
   /** Idempotent; resolves when nothing of it is open any more. */
   close(): Promise<void>
@@ -32,9 +32,9 @@ export interface KeyedNetwork {
 
 /** What a KeyedNetwork tells the transport. */
 export interface KeyedNetworkEvents {
-  /** The node can be dialled from now on. Repeat it when there is a new way to the node: that ends the back-off. */
+  /** The node can be dialled from now on. Repeat it when there is a new route to the node: that resets the back-off. */
   offer(nodeKey: string, delayMs?: number): void
   withdraw(nodeKey: string): void
-  /** A channel that a node or a client has opened. `proved` as in `PeerTransport.accept`. */
+  /** Accepts a channel that a node or a client has opened. `proved` is as in `PeerTransport.accept`. */
   accept(channel: Channel, proved?: () => void): void
 }

@@ -1,5 +1,5 @@
 /**
- * The punched carrier: the WebSocket of a link over a hole-punched UDP stream, which discovery brings. It must never decide whether the
+ * The punched carrier: the WebSocket of a link over a hole-punched UDP stream, which discovery provides. It must never decide whether the
  * other end may have a link.
  */
 import { createServer } from 'node:http'
@@ -16,10 +16,10 @@ import {
 import { TRANSPORT_LIMITS } from '../limits.ts'
 import type { KeyedNetwork, KeyedNetworkEvents } from './network.ts'
 
-/** Within a LAN the direct link is up by then, and nothing is punched. */
+/** The delay before hole punching starts. Within a LAN the direct link is up by then, so nothing is punched. */
 const DIRECT_HEAD_START_MS = 100
 
-/** Returns what discovery is to tell. */
+/** Adds the punched carrier to the transport, and returns the callbacks for discovery. */
 export function addPunchedCarrier(
   transport: { addNetwork(network: KeyedNetwork): KeyedNetworkEvents },
   keyPair: KeyPair,
@@ -45,7 +45,7 @@ export function addPunchedCarrier(
     perMessageDeflate: false,
     maxPayload: MESSAGE_BYTES_MAX,
   })
-  /** It listens nowhere, and only parses requests. */
+  /** This server listens on no port. It only parses the upgrade requests. */
   const http = createServer((request) => request.socket.destroy())
   const deadlines = new WeakMap<Duplex, NodeJS.Timeout>()
   http.on('upgrade', (request, socket, head) => {

@@ -1,8 +1,8 @@
-/** Since when this node has had no link, over any carrier, to each node that it has heard of. */
+/** Tracks since when this node has had no link, over any carrier, to each node that it has heard of. */
 import type { Clock } from '../clock.ts'
 import { dropOldest } from '../links/known-starts.ts'
 
-/** A node that no source has named for this long, has left. */
+/** A node that no discovery source has named for this long is assumed to have left. */
 const FORGET_MS = 120_000
 const NODES_MAX = 256
 
@@ -29,7 +29,7 @@ export class UnreachedNodes {
     this.named(nodeKey)
   }
 
-  /** For how long the node has been without a link, if it has none. */
+  /** Returns how long the node has been without a link. The result is meaningful only while it has none. */
   forMs(nodeKey: string): number {
     const nowMs = this.#clock.nowMs()
     return nowMs - (this.#nodes.get(nodeKey)?.sinceMs ?? nowMs)

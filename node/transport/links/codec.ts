@@ -3,8 +3,8 @@
  *
  *   u8 version (1), 16 bytes clusterId (zeros while blank), then frames: u8 type, u32 length, body
  *
- * Integers are big-endian. Bodies are fixed layouts, written with one DataView; entries as in raft/entry-codec.ts. Decoding checks
- * every length before it slices and returns a MalformedFrame for anything else: a peer is hostile until its bytes were read.
+ * Integers are big-endian. Bodies are fixed layouts, written with one DataView; entries as in raft/entry-codec.ts. Decoding checks every
+ * length before it slices and returns a MalformedFrame for anything else: a peer's bytes are untrusted.
  */
 
 import { toHex, writeHex } from '../../../base/pure/hex.ts'
@@ -34,9 +34,9 @@ export { MalformedFrame } from '../../raft/fields.ts'
 export const WIRE_VERSION = 1
 export const BATCH_HEADER_BYTES = 1 + 16
 const FRAME_HEADER_BYTES = 1 + 4
-/** Frames in one batch: bounds what decoding allocates beyond the bytes themselves. */
+/** The limit of frames in one batch. It bounds what decoding allocates beyond the bytes themselves. */
 export const FRAMES_MAX = 16 * 1024
-/** A frame that is larger never leaves: Noise messages end at 16 MiB. */
+/** A larger frame is never sent, because Noise messages are limited to 16 MiB. */
 export const FRAME_BYTES_MAX = 15 * 1024 * 1024
 
 /** Frames of the transport itself, which the runtime never sees. */
@@ -45,7 +45,7 @@ const CONTROL_FRAMES = {
   hello: { code: 2, fields: { body: rest } },
   ping: { code: 3, fields: { nonce: u32 } },
   pong: { code: 4, fields: { nonce: u32 } },
-  /** The last frame of a link that its sender refuses to keep: why. Only after the proofs. */
+  /** The last frame on a link that the sender refuses, with the reason. It is sent only after the topic proof. */
   goodbye: { code: 5, fields: { reason: oneOf(REFUSAL_REASONS) } },
   /** The next bytes of a large frame, which has `sizeBytes` in all (frame-parts.ts). */
   part: { code: 6, fields: { isChunk: flag, sizeBytes: u32, body: rest } },
@@ -75,7 +75,7 @@ export function frameBytes(frame: WireFrame): number {
   return FRAME_HEADER_BYTES + encodedSize(layoutOf(frame), value)
 }
 
-/** One batch in one buffer. `clusterId` is 32 hex digits, null while blank. */
+/** Encodes one batch into one buffer. `clusterId` is 32 hex digits, or null while this node is blank. */
 export function encodeBatch(
   clusterId: string | null,
   frames: readonly WireFrame[],
@@ -98,7 +98,7 @@ export function encodeBatch(
   return bytes
 }
 
-/** A node has one clusterId, and its peers have the same: the last one is remembered in both directions. */
+/** A node has one clusterId, and its peers have the same: the last one is cached for encoding and decoding. */
 let knownId = ''
 let knownBytes: Uint8Array = new Uint8Array(16)
 

@@ -1,6 +1,6 @@
 /**
- * A large frame in parts, between which other frames travel. The parts of a frame are the bytes of a batch that holds only that frame.
- * Each of the two lanes that are not urgent (send-queue.ts) may have one frame under way.
+ * Splits a large frame into parts, so that other frames can be sent between them. The parts of a frame are the bytes of a batch that holds
+ * only that frame. Each of the lanes `bulk` and `chunks` (send-queue.ts) may have one frame under way.
  */
 import {
   BATCH_HEADER_BYTES,
@@ -12,12 +12,12 @@ import {
   type WireFrame,
 } from './codec.ts'
 
-/** The feature level from which a peer reads them. */
+/** The lowest feature level that understands `part` frames. */
 export const PARTS_LEVEL = 2
 
 export type Part = WireFrame & { readonly type: 'part' }
 
-/** The frame as a single part. */
+/** Wraps the whole frame in one part, which `splitPart` can then cut. */
 export function firstPart(clusterId: string | null, frame: WireFrame, isChunk: boolean): Part {
   const body = encodeBatch(clusterId, [frame])
   return { type: 'part', isChunk, sizeBytes: body.length, body }
@@ -32,10 +32,10 @@ export function splitPart(part: Part, atBytes: number): [Part, Part] {
 }
 
 export class PartJoiner {
-  /** By `isChunk`. */
+  /** The frame that is being reassembled in each lane, keyed by `isChunk`. */
   readonly #open = new Map<boolean, { readonly bytes: Uint8Array; filled: number }>()
 
-  /** Null until the last part has come. Throws MalformedFrame. */
+  /** Returns the reassembled batch, or null until the last part has arrived. Throws MalformedFrame. */
   add({ isChunk, sizeBytes, body }: Part): Batch | null {
     if (sizeBytes > BATCH_HEADER_BYTES + FRAME_BYTES_MAX) {
       throw new MalformedFrame('a frame in parts is too large')

@@ -1,13 +1,13 @@
 /**
- * Limits the processor time that topic proofs cost. An exchange takes almost a millisecond, and every machine that reaches the port can ask
- * for one. Beyond a number in each second they wait. Noise has proved the caller's key by then, so a member never waits behind
+ * Limits the CPU time that topic proofs cost, with a token bucket. A key exchange takes almost a millisecond, and any machine that reaches
+ * the port can ask for one. Exchanges beyond the rate wait. Noise has proved the caller's key by then, so a member never waits behind
  * strangers.
  */
 import type { Clock } from '../clock.ts'
 
-/** At most a sixth of one core. */
+/** This rate takes at most a sixth of one core. */
 const EXCHANGES_PER_SECOND = 200
-/** All clients of a node that has just died may come at once. */
+/** The burst size: all clients of a node that has just died may connect at once. */
 const EXCHANGES_AT_ONCE = 200
 
 export class HandshakeLimit {
@@ -15,7 +15,7 @@ export class HandshakeLimit {
   /** Exchanges that may start now. */
   #left = EXCHANGES_AT_ONCE
   #countedMs: number
-  /** Each in the order in which they came. The link table bounds how many strangers can wait here. */
+  /** Two FIFO queues of waiting exchanges. The link table bounds how many strangers can wait here. */
   readonly #members = new Set<() => void>()
   readonly #strangers = new Set<() => void>()
   #cancelTimer: (() => void) | null = null
@@ -25,7 +25,7 @@ export class HandshakeLimit {
     this.#countedMs = clock.nowMs()
   }
 
-  /** Runs `exchange` at once or when its turn has come: members go first. The returned function gives the turn up. */
+  /** Runs `exchange` at once, or queues it until the rate allows it. Members go first. The returned function removes it from the queue. */
   take(exchange: () => void, isMember = false): () => void {
     this.#count()
     const ahead = this.#members.size + (isMember ? 0 : this.#strangers.size)

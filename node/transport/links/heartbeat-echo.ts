@@ -5,7 +5,7 @@
  */
 import type { WireFrame } from './codec.ts'
 
-/** A follower answers every third heartbeat. */
+/** An older frame is not repeated. The limit allows for a follower answering only every third heartbeat. */
 const AGE_MS_MAX = 400
 const SPACING_BYTES_MIN = 16 * 1024
 
@@ -25,7 +25,7 @@ export class HeartbeatEcho {
     this.#bytesSince = 0
   }
 
-  /** The frame to send behind these bytes, at most once in `spacingBytes`. */
+  /** Returns the frame to repeat after `bytes` more of data, or null. It repeats at most once per `spacingBytes`. */
   after(bytes: number, spacingBytes: number, nowMs: number): WireFrame | null {
     this.#bytesSince += bytes
     if (this.#bytesSince < Math.max(spacingBytes, SPACING_BYTES_MIN)) return null

@@ -27,7 +27,7 @@ const isHello = objectOf({
   clusterId: orNull(hex(32)),
   // Names end up in logs and on terminals.
   name: (value): value is string => text(NAME_CHARS_MAX)(value) && !/\p{Cc}/u.test(value),
-  /** The highest that the sender supports (feature-level.ts). */
+  /** The highest feature level that the sender supports (feature-level.ts). */
   featureLevel: isFeatureLevel,
   /** Where the sender can be reached, best first. */
   urls: listOf(isUrl, URLS_MAX),
@@ -36,16 +36,16 @@ const isHello = objectOf({
 /** What each side says about itself right after the topic proof. */
 export interface Hello extends PeerIdentity, Omit<Checked<typeof isHello>, 'protocol'> {}
 
-/** Without the nodeKey: that is what Noise has proved. */
+/** Encodes the hello without the nodeKey, which Noise has already proved. */
 export function encodeHello({ nodeKey: _, name, urls, ...rest }: Hello): Uint8Array {
   const shown = name.replace(/\p{Cc}/gu, '?').slice(0, NAME_CHARS_MAX)
   return encodeJson({ protocol: 1, ...rest, name: shown, urls: urls.slice(0, URLS_MAX) })
 }
 
-/** Null when it is no valid hello. */
+/** Returns null when the body is not a valid hello. */
 export function decodeHello(body: Uint8Array, nodeKey: string): Hello | null {
   if (body.length > HELLO_BYTES_MAX) return null
-  // The first version said nothing of its feature level.
+  // The hello of the first release has no `featureLevel`.
   const value = { featureLevel: FEATURE_LEVEL_FIRST, ...decodeJsonObject(body) }
   if (!isHello(value)) return null
   const { protocol, ...hello } = isHello.pick(value)

@@ -1,5 +1,5 @@
 /**
- * Tells a node from a copy of its data directory, by the starts that this process has met (rules 37 and 39). Pure.
+ * Tells a node from a copy of its data directory, by the boot counters that this process has seen (rules 37 and 39). Pure.
  *
  * Example: the directory of n3 is copied during its start 4, so the copy has start 5. It is refused because n3 answers. When n3 restarts,
  * it has start 5 too, and the copy dials first. The copy must stay refused: otherwise n3 would be the one whose count does not rise.
@@ -16,12 +16,12 @@ export class KnownStarts {
   readonly #accepted = new Map<PeerId, Hello>()
   readonly #refused = new Map<string, true>()
 
-  /** This process was refused before, or says itself that it is a copy. */
+  /** Returns whether the peer's process was refused before, or itself declares that it is a copy. */
   isCopy(hello: Hello): boolean {
     return hello.bootCounter === COPY_BOOT_COUNTER || this.#refused.has(processOf(hello))
   }
 
-  /** Another process has had this start of the directory, or a later one. So this directory lacks votes and entries of that process. */
+  /** Returns whether another process has used this boot counter or a higher one. Then this directory lacks votes and entries of that process. */
   isOutdated(hello: Hello): boolean {
     const seen = this.#accepted.get(peerIdOf(hello))
     return (
@@ -47,7 +47,7 @@ function processOf(hello: Hello): string {
   return `${peerIdOf(hello)} ${hello.bootId}`
 }
 
-/** A Map keeps the order of insertion: the first is the oldest. */
+/** Deletes the oldest entries, in insertion order, until at most `max` remain. */
 export function dropOldest<K, V>(map: Map<K, V>, max: number): void {
   for (const key of map.keys()) {
     if (map.size <= max) return

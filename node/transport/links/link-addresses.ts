@@ -1,11 +1,11 @@
 /**
- * Which addresses of this machine its links use. An interface does not show whether others can reach it: the bridge of LXD or libvirt has
- * the same address on every host. A link from another machine does.
+ * Tracks which local addresses the links use. An interface does not show whether others can reach it: the bridge of LXD or libvirt has the
+ * same address on every host. A link from another machine does.
  */
 import { isLoopback, type WorkingAddresses } from '../../../discovery/addresses.ts'
 import type { Link } from '../transport.ts'
 
-/** The IP addresses of a connection. Absent where the runtime does not tell, or not yet. */
+/** The IP addresses of a connection. They are absent while the JavaScript runtime has not reported them. */
 export interface Route {
   localAddress?: string | undefined
   remoteAddress?: string | undefined
@@ -14,7 +14,7 @@ export interface Route {
 export class LinkAddresses {
   readonly #routes = new WeakMap<Link, Route>()
   readonly #links: () => readonly Link[]
-  /** Kept while no link leaves the machine, so that an outage does not rename the node. */
+  /** The local addresses of links to other machines. They are kept while there is no such link, so that an outage does not change the node's URLs. */
   #ofLinks: readonly string[] = []
   #told = ''
 
@@ -26,7 +26,7 @@ export class LinkAddresses {
     this.#routes.set(link, route)
   }
 
-  /** `route`: of the link whose peer is to be told. */
+  /** Returns the addresses that are known to work. `route` belongs to the link on which they will be announced. */
   working(route: Route = {}): WorkingAddresses {
     const used = this.#links().flatMap((link) => outwardAddress(this.#routes.get(link)) ?? [])
     if (used.length > 0) this.#ofLinks = used.sort()
@@ -41,7 +41,7 @@ export class LinkAddresses {
   }
 }
 
-/** Null for a link within this machine: every address works there. */
+/** Returns the route's local address, or null for a link within this machine, where every address works. */
 function outwardAddress({ localAddress, remoteAddress }: Route = {}): string | null {
   if (localAddress === undefined || localAddress === remoteAddress) return null
   const address = localAddress.replace(/^::ffff:/, '')

@@ -1,7 +1,7 @@
 /**
- * How both ends leave a link for a better one without losing a frame. Each end sends a `leave` frame behind the last frame of each lane.
- * Its answer shows that the lane has arrived, so that the lane can go on over the other link, in order. The link closes when both ends
- * have said `done`.
+ * How both ends leave a link for a better one without losing a frame. Each end sends a `leave` frame after the last frame of each lane. Its
+ * answer shows that the lane has arrived, so that the lane can go on over the other link, in order. The link closes when both ends have said
+ * `done`.
  */
 import { type FrameOf, flag, oneOf } from '../../raft/fields.ts'
 
@@ -17,7 +17,7 @@ type Leave = FrameOf<typeof EXIT_FRAMES>
 export interface ExitEvents {
   /** The other end has all frames of this lane. */
   arrived(lane: OrderedLane): void
-  /** It has those of all lanes. */
+  /** The other end has all frames of all lanes. */
   emptied(): void
 }
 
@@ -33,7 +33,7 @@ export class LinkExit {
     this.#close = close
   }
 
-  /** This end takes no further frame for the link, ever. */
+  /** Whether this end has begun to leave. From then on it never queues new frames on this link. */
   get hasBegun(): boolean {
     return this.#events !== null
   }
@@ -45,7 +45,7 @@ export class LinkExit {
 
   receive({ lane, isAnswer }: Leave): void {
     if (!isAnswer) {
-      // Answered once: answers are not subject to the limit of the queue.
+      // Each `leave` is answered only once, because answers bypass the queue limit.
       if (this.#heard.has(lane)) return
       this.#heard.add(lane)
       if (lane !== 'done') this.#send({ type: 'leave', lane, isAnswer: true })

@@ -1,6 +1,6 @@
 /**
- * Chooses the links that the runtime sees: one to each peer process, and none to another cluster, to a copy of a node or to this node
- * itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
+ * Chooses the links that the runtime sees (the *shown* links): one to each peer process, and none to another cluster, to a copy of a node or
+ * to this node itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
  *
  * Two nodes may have several links for a while: both dialled at once, or a better carrier has come up. Both ends rank them alike, and
  * leave the others once the best has answered a ping (link-exit.ts). Until then a link that is not shown is a *spare*: its frames count,
@@ -30,14 +30,17 @@ export interface LinkTableOptions {
   readonly lost: (nodeKey: string, livedMs: number) => void
   /** This node and that one refuse each other. */
   readonly refused: (nodeKey: string) => void
-  /** Another link to this node is shown, or none if `isLast`. `reason`: why the one before is not; null: there was none. */
+  /**
+   * Called when the shown link to that node changes, or is gone (`isLast`). `reason` says why the previous one ended, and is null if there
+   * was none.
+   */
   readonly changed: (nodeKey: string, reason: LinkDownReason | null, isLast: boolean) => void
   readonly relayFrame: (link: PeerLink, frame: RelayFrame) => void
-  /** A dial has reached another node than the expected one, and that is no fault. */
+  /** Returns whether a dial reached an unexpected node for a harmless reason, so that it need not be reported. */
   readonly isStrayDial: (link: PeerLink) => boolean
 }
 
-/** How long an older link has to answer before a newcomer with its key takes its place. */
+/** How long an older link has to answer before a newcomer with its key replaces it. */
 const CONFLICT_MS = 1000
 /** A dialler has a few addresses of one process; more links than that are no accident. */
 const LINKS_PER_PEER_MAX = 16
@@ -50,7 +53,7 @@ export class LinkTable implements LinkEvents {
   #events: TransportEvents | null = null
   /** Every link that is not closed, in any stage. */
   readonly #all = new Set<PeerLink>()
-  /** By node key, links to one process; the first is the one shown, the others are spares. */
+  /** The links to each peer process, by node key. The first is the shown link, and the others are spares. */
   readonly #peers = new Map<string, PeerLink[]>()
   /** Shown links that are being left, each with its successor. */
   readonly #moves = new Map<PeerLink, PeerLink>()
@@ -65,7 +68,7 @@ export class LinkTable implements LinkEvents {
   readonly #refusedMs = new Map<string, number>()
   // Above 0 inside a call to the transport or inside a callback. Events wait until it is 0 again.
   #depth = 0
-  /** What the cluster uses, as far as this node knows. */
+  /** The feature level that the cluster uses, as far as this node knows. */
   #levelInUse = FEATURE_LEVEL_FIRST
   #waiting: ((events: TransportEvents) => void)[] = []
 
@@ -136,7 +139,7 @@ export class LinkTable implements LinkEvents {
     for (const link of [...this.#all]) this.close(link, 'closed-by-us')
   }
 
-  /** Calls into the transport run in here. The events that they cause are reported after the call. */
+  /** Runs a call into the transport, and reports the events that it causes only after it has returned. */
   deferEvents<T>(call: () => T): T {
     this.#depth++
     try {
@@ -151,8 +154,8 @@ export class LinkTable implements LinkEvents {
   // --- events of links ----------------------------------------------------------------------------------------------
 
   /**
-   * The other end knows the topic; it may turn out to be a client. Also called when it has the key of a member: a flood of strangers
-   * must not take the place of a member that has just come back.
+   * Called when the other end has proved the topic; it may turn out to be a client. Also called when it has the key of a member: a flood of
+   * strangers must not evict a member that is reconnecting.
    */
   proved(link: PeerLink): void {
     this.#unproven.get(link)?.()
@@ -232,7 +235,7 @@ export class LinkTable implements LinkEvents {
   /** A frame that was to be sent is larger than any link carries. */
   oversized(link: PeerLink, frame: PeerFrame['type'], bytes: number): void {
     const peer = link.hello
-    // Told afterwards: this happens inside a call to `send`.
+    // The event is deferred, because this happens inside a call to `send`.
     this.deferEvents(() => this.#emit((events) => events.oversized({ peer, frame, bytes })))
   }
 
@@ -255,7 +258,10 @@ export class LinkTable implements LinkEvents {
     return false
   }
 
-  /** Only if it answers: the hello of a process that has ended may arrive after that of its successor, for example through a slow relay. */
+  /**
+   * Refuses the peer as a copy, but only if it answers a ping. The hello of a process that has ended may arrive after that of its successor,
+   * for example through a slow relay.
+   */
   #refuseCopy(link: PeerLink, detail: string): void {
     link.probe(null, (alive) => {
       if (!alive) return
@@ -299,11 +305,11 @@ export class LinkTable implements LinkEvents {
     this.#settle(links)
   }
 
-  /** The better carrier, then the link that the node with the lower key has dialled, then the lower hash. */
+  /** Picks the best link: by carrier, then the one dialled by the node with the lower key, then by the lower handshake hash. */
   #bestOf(links: readonly PeerLink[]): PeerLink | undefined {
     const rank = ({ carrier, isInitiator, hello }: PeerLink): number =>
       2 * CARRIERS.indexOf(carrier) + Number(isInitiator !== this.#options.nodeKey < hello.nodeKey)
-    // A peer that cannot leave links keeps the oldest of equals.
+    // A peer that does not know `leave` frames keeps the oldest of equal links.
     const tie = (a: PeerLink, b: PeerLink): number =>
       canLeave(a) ? Buffer.compare(a.handshakeHash, b.handshakeHash) : 0
     return links.filter(isUsable).sort((a, b) => rank(a) - rank(b) || tie(a, b))[0]
@@ -334,7 +340,7 @@ export class LinkTable implements LinkEvents {
     }
   }
 
-  /** New frames go to `to` at once. It is shown when all earlier ones have arrived. */
+  /** Migrates to the link `to`. New frames are queued on it at once, and it is shown when all earlier frames have arrived. */
   #move(links: PeerLink[], from: PeerLink, to: PeerLink): void {
     this.#moves.set(from, to)
     to.hold()
@@ -391,7 +397,7 @@ export class LinkTable implements LinkEvents {
 
   // --- telling ------------------------------------------------------------------------------------------------------
 
-  /** Before the proof a peer has no identity: all strangers share one key for each reason. */
+  /** Rate-limits reports of refusals. Before the proof a peer has no identity, so all inbound strangers share one entry per reason. */
   #isNewRefusal(link: PeerLink, reason: RefusalReason): boolean {
     const peer = link.hasHello ? link.nodeKey : (link.url ?? 'stranger')
     const key = `${reason} ${peer}`
@@ -431,7 +437,7 @@ export class LinkTable implements LinkEvents {
   }
 }
 
-/** Where the operator finds a refused peer. Only printable characters: the text goes into logs. */
+/** Returns " at URL", so that the operator can find a refused peer. It keeps only printable characters, because the text goes into logs. */
 function at({ hello: { urls } }: Link): string {
   return urls[0] === undefined ? '' : ` at ${urls[0].replace(/[^!-~]/g, '?')}`
 }

@@ -34,18 +34,18 @@ export interface LinkOptions {
   readonly capability: Uint8Array
   readonly makeProof: MakeProof
   readonly hello: () => Hello
-  /** This node's own, now. */
+  /** Returns this node's current clusterId. */
   readonly clusterId: () => string | null
   readonly clock: Clock
   /** Whether the cluster has a member with this key, as far as this node knows. */
   readonly isMember: (nodeKey: string) => boolean
-  /** Shared by all links: what strangers may cost. */
+  /** The rate limit of topic proofs, shared by all links. */
   readonly exchanges: HandshakeLimit
   readonly acceptClient: AcceptClient
   readonly handshakeMs: number
-  /** Bytes that wait to be handed to the system; beyond it `send` refuses. */
+  /** The limit of bytes that wait to be handed to the OS. Beyond it `send` refuses. */
   readonly queueBytesMax: number
-  /** One write, unless a single frame is larger: what an urgent frame may have to wait for. */
+  /** The size limit of one write, unless a single frame is larger. An urgent frame may have to wait for one such write. */
   readonly batchBytesMax: number
 }
 
@@ -68,13 +68,13 @@ const GOODBYES: Partial<Record<RefusalReason, string>> = {
   'invitation-ended':
     'this invitation is wrong, used up or over: ask for another one with `raft-p2p invite`',
 }
-/** A refused peer gets what was already written to it, so that it can tell its operator the reason. */
+/** How long a refused link stays open, so that the peer receives the `goodbye` and can tell its operator the reason. */
 const GOODBYE_MS = 300
 
-/** `leaving`: refused, and open only so that the other end can learn why. */
+/** A link in the stage `leaving` is refused, and stays open only so that the other end can learn why. */
 type Stage = 'noise' | 'proof' | 'hello' | 'up' | 'leaving' | 'closed'
 
-/** The other end knows the topic, and frames travel. */
+/** The stages in which the other end has proved the topic, so that frames may be exchanged. */
 const PROVED: ReadonlySet<Stage> = new Set(['hello', 'up'])
 
 /** What a link tells the table of links. */
@@ -94,7 +94,7 @@ export class PeerLink implements Link {
   readonly isInitiator: boolean
   /** The address that was dialled; null for an inbound link. */
   readonly url: string | null
-  /** The node that was dialled; null: any, or the link is inbound. */
+  /** The node that was dialled. It is null when any node is accepted, or the link is inbound. */
   readonly expectedKey: string | null
   readonly carrier: Carrier
   readonly relayKey: string | null
@@ -105,7 +105,7 @@ export class PeerLink implements Link {
   receivedMs: number
   receivedParts = 0
   #receivedBytes = 0
-  /** When it was greeted. */
+  /** When the peer's first hello arrived. */
   upMs = 0
   /** The other end or the network cut it off, instead of closing. */
   wasReset = false
@@ -125,7 +125,7 @@ export class PeerLink implements Link {
   #handshakeHash: Uint8Array = new Uint8Array()
   /** Set once Noise has proved the key. */
   #proof: Proof | null = null
-  /** Set while the other end waits for an exchange that this node may not afford yet. */
+  /** Set while the peer's key exchange waits in the HandshakeLimit. */
   #cancelExchange: (() => void) | null = null
   #hello: Hello | null = null
   readonly #queue: SendQueue
@@ -194,12 +194,12 @@ export class PeerLink implements Link {
     return this.#nodeKey
   }
 
-  /** The same at both ends. */
+  /** The hash of the Noise handshake, which is the same at both ends. */
   get handshakeHash(): Uint8Array {
     return this.#handshakeHash
   }
 
-  /** Only asked for after `helloAccepted`. */
+  /** The peer's hello. It must not be read before `helloAccepted`. */
   get hello(): Hello {
     if (this.#hello === null) throw new Error('bug: a link without hello was shown')
     return this.#hello
@@ -229,8 +229,8 @@ export class PeerLink implements Link {
   }
 
   /**
-   * False: not up, the queue is full, or a frame is too large, which `oversized` reports. Then nothing was taken. The frames' bytes must not
-   * change any more.
+   * Returns false, and queues nothing, when the link is not up, the queue is full, or a frame is too large (which `oversized` reports). The
+   * caller must not modify the frames' bytes afterwards.
    */
   send(frames: readonly WireFrame[]): boolean {
     if (!PROVED.has(this.#stage)) return false
@@ -248,7 +248,7 @@ export class PeerLink implements Link {
     return true
   }
 
-  /** While this link takes over from another one: see `SendQueue.hold`. */
+  /** Holds back the ordered lanes while this link takes over from another one. See `SendQueue.hold`. */
   hold(): void {
     this.#queue.hold()
   }
@@ -259,7 +259,7 @@ export class PeerLink implements Link {
 
   ping(): void {
     this.#pingNonce = (this.#pingNonce + 1) >>> 0
-    // Bounded by the link's own timeout, after which it is closed.
+    // This map is bounded by the link timeout, which closes a link that does not answer.
     this.#pingsSent.set(this.#pingNonce, this.#options.clock.nowMs())
     this.#sendControl({ type: 'ping', nonce: this.#pingNonce })
   }
@@ -275,7 +275,7 @@ export class PeerLink implements Link {
     const { clock } = this.#options
     const cancel = timeoutMs === null ? null : clock.later(timeoutMs, () => finish(false))
     this.#probes.push(finish)
-    // An answer to an earlier ping proves only that the peer was alive before the question came up.
+    // An answer to an earlier ping proves only that the peer was alive before this probe began.
     this.#pingsSent.clear()
     this.ping()
   }
@@ -392,7 +392,7 @@ export class PeerLink implements Link {
     this.sendHello()
   }
 
-  /** The dialler is a client: this was never a link, and the connection is the gateway's from now on. */
+  /** The dialler is a client: hands the connection to the gateway, without ever treating it as a link. */
   #handOver(bytes: Uint8Array): void {
     const hello = decodeClientHello(bytes)
     if (hello === null) return this.refuse('malformed', 'the hello of a client is malformed')
@@ -456,7 +456,7 @@ export class PeerLink implements Link {
       case 'founding':
         return this.#events.frame(this, frame)
       default: {
-        // Everything of the cluster travels only between nodes that both belong to it, now.
+        // Cluster traffic is accepted only if both nodes currently belong to the same cluster.
         const own = this.#options.clusterId()
         if (own !== null && clusterId === own) this.#events.frame(this, frame)
       }
@@ -484,13 +484,13 @@ export class PeerLink implements Link {
 
   // --- sending ------------------------------------------------------------------------------------------------------
 
-  /** The link's own frames: few, small, and not subject to the limit of the queue. */
+  /** Sends one of the link's control frames. They are few and small, and bypass the queue limit. */
   #sendControl(frame: WireFrame): void {
     if (PROVED.has(this.#stage)) this.#queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
   }
 }
 
-/** A link leads to one process of one replica, and a node never changes its cluster. */
+/** Returns whether `after` is a valid later hello on the same link: it comes from the same process, and a node never changes its cluster. */
 function mayFollow(before: Hello, after: Hello): boolean {
   return (
     before.storageId === after.storageId &&

@@ -11,7 +11,7 @@ import { HeartbeatEcho } from './heartbeat-echo.ts'
 import { ORDERED_LANES, type OrderedLane } from './link-exit.ts'
 import { SendWindow } from './send-window.ts'
 
-/** What a frame that waits costs besides its bytes. */
+/** The memory overhead that is counted for each queued frame, besides its bytes. */
 export const WAITING_FRAME_BYTES = 64
 /** The nonces of the window's pings have this bit; those of the link count from 1. */
 const WINDOW_NONCE = 0x8000_0000
@@ -27,7 +27,7 @@ export interface SendQueueOptions {
 export class SendQueue {
   /** When anything last left. */
   sentMs = 0
-  /** Of all batches that have left. */
+  /** The total size of all batches written. */
   sentBytes = 0
   /** The peer can read `part` frames. */
   maySplit = false
@@ -36,12 +36,12 @@ export class SendQueue {
   readonly #window = new SendWindow()
   readonly #echo = new HeartbeatEcho()
   readonly #urgent: WireFrame[] = []
-  /** Relayed links: they carry heartbeats too, and have windows of their own. */
+  /** The frames of relayed links. They carry heartbeats too, and have their own flow control. */
   readonly #circuits: WireFrame[] = []
   readonly #bulk: WireFrame[] = []
   readonly #chunks: WireFrame[] = []
   readonly #lanes = { circuits: this.#circuits, bulk: this.#bulk, chunks: this.#chunks }
-  /** By lane: frames that must not overtake those of the link before this one. */
+  /** The held frames of each lane, which must not overtake those still in flight on the previous link. */
   readonly #held = new Map<WireFrame[], WireFrame[]>()
   #waitingBytes = 0
   #blocked = false
@@ -52,17 +52,17 @@ export class SendQueue {
     this.#options = options
   }
 
-  /** Waiting here or in the channel. */
+  /** The bytes that are queued here or in the channel. */
   get bytes(): number {
     return this.#waitingBytes + this.#channel.pendingBytes
   }
 
-  /** A ping measures the line now, not what this link has put into it. */
+  /** Whether so little is in flight that a ping measures the network's latency, and not this link's own backlog. */
   get isLight(): boolean {
     return this.#window.isLight
   }
 
-  /** `bytes`: of the frames, each with WAITING_FRAME_BYTES. */
+  /** `bytes` is the size of the frames, including WAITING_FRAME_BYTES for each. */
   push(frames: readonly WireFrame[], bytes: number): void {
     for (const frame of frames) {
       const lane = this.#laneOf(frame)
@@ -73,7 +73,7 @@ export class SendQueue {
     this.#flush()
   }
 
-  /** Further frames of the ordered lanes wait, each lane for its `release`. */
+  /** Holds back new frames of the ordered lanes, until `release` is called for their lane. */
   hold(): void {
     for (const name of ORDERED_LANES) this.#held.set(this.#lanes[name], [])
   }
@@ -86,8 +86,8 @@ export class SendQueue {
   }
 
   /**
-   * A pong passes a full queue, or two full queues would wait for each other's pongs for ever. It has a limit of its own: a peer that
-   * asks and never reads must not fill the memory.
+   * Queues a pong even when the queue is full, or two full queues would deadlock on each other's pongs. Pongs have their own limit, so that a
+   * peer that pings and never reads cannot exhaust memory.
    */
   answerPing(nonce: number): void {
     const pong = { type: 'pong', nonce } as const
@@ -113,8 +113,8 @@ export class SendQueue {
   }
 
   /**
-   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view: with heartbeats
-   * alone a follower would take itself for up to date while committed entries wait in the queue.
+   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view: with
+   * heartbeats alone a follower would consider itself up to date while committed entries wait in the queue.
    */
   #laneOf(frame: WireFrame): WireFrame[] {
     switch (frame.type) {
@@ -163,7 +163,7 @@ export class SendQueue {
     }
   }
 
-  /** Urgent frames, then at most a piece of the others: the peer reads a batch only when all of it is there. At least one frame. */
+  /** Takes the urgent frames, then at most `pieceBytes` of the others, since the peer decodes only complete batches. Takes at least one frame. */
   #takeBatch(): WireFrame[] {
     const { batchBytesMax } = this.#options
     const window = this.#window
@@ -214,7 +214,7 @@ export class SendQueue {
     const frame = lane[0]
     if (frame === undefined || !this.maySplit) return
     const size = frameBytes(frame)
-    // The largest value with its key and headers is a little more than the largest piece, and need not be copied for that.
+    // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly larger than the largest piece.
     if (size <= pieceBytes * 1.25) return
     const whole =
       frame.type === 'part'

@@ -5,12 +5,12 @@
  * when they come later.
  */
 
-/** Of an idle link, whose line may have become slower meanwhile. It takes a quarter of a second at 1 Mbit/s. */
+/** The window of a new or idle link, whose bandwidth may have dropped meanwhile. It takes a quarter of a second at 1 Mbit/s. */
 const FIRST_BYTES = 32 * 1024
 const BYTES_MIN = 16 * 1024
 const BYTES_MAX = 32 * 1024 * 1024
 const IDLE_MS = 1000
-/** The target is two round trips, because a lost packet delays what follows it by one more, and this much queueing. */
+/** The target delay is this much queueing plus two round trips, because a lost packet delays what follows it by one more round trip. */
 const QUEUE_MS = 200
 /** In one round trip the window grows by at most this many times itself. */
 const GROWTH_MAX = 3
@@ -66,7 +66,7 @@ export class SendWindow {
     this.#written += bytes
   }
 
-  /** A ping follows what was written. */
+  /** Records a ping that was sent after everything written so far. */
   pinged(nonce: number, nowMs: number): void {
     if (this.wantsPing) this.#busyMs = nowMs
     const position = this.#written
@@ -94,7 +94,7 @@ export class SendWindow {
     }
     const ratio = (2 * this.#baseMs + QUEUE_MS) / rttMs
     const wanted = this.#sizeBytes + bytes * Math.min(GROWTH_MAX, ratio - 1)
-    // A window that is not used must not grow beyond the rate that the line has shown.
+    // A window that is not used must not grow beyond the throughput that was actually measured.
     const shown = Math.max(this.#sizeBytes, mark.inFlightBytes * ratio)
     this.#sizeBytes = Math.max(BYTES_MIN, Math.min(wanted, shown, BYTES_MAX))
   }

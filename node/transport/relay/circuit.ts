@@ -19,9 +19,9 @@ const CREDIT_STEP_BYTES = 32 * 1024
 
 export interface CircuitParts {
   readonly clock: Clock
-  /** False: dropped. */
+  /** Returns false when the message was dropped. */
   readonly send: (message: CircuitMessage) => boolean
-  /** Called once. No frame is wanted afterwards. */
+  /** Called once. The owner must pass no frames afterwards. */
   readonly ended: () => void
 }
 
@@ -33,10 +33,10 @@ export class Circuit extends EventEmitter implements ByteStream {
   #unsent: Uint8Array[] = []
   #creditBytes = FIRST_WINDOW_BYTES
   #unread: Buffer[] = []
-  /** Received and not yet credited: all of it, and what was read of that. */
+  /** The bytes received and not yet credited, and how many of those have been read. */
   #receivedBytes = 0
   #readBytes = 0
-  /** At first, because Noise begins to listen only after the present turn. */
+  /** A circuit starts paused, because Noise attaches its listener only after the current turn. */
   #isPaused = true
   #isEnded = false
 
@@ -95,13 +95,13 @@ export class Circuit extends EventEmitter implements ByteStream {
     if (this.writableLength === 0 && !this.#isEnded) this.emit('drain')
   }
 
-  /** Ends it with an error, and tells the relay. */
+  /** Ends the circuit with an error, and tells the relay. */
   break(problem: string): void {
     if (!this.#isEnded) this.#parts.send(signal('break'))
     this.lose(problem)
   }
 
-  /** Ends it, and tells only its owner. `problem`: null when an end has closed it. */
+  /** Ends the circuit without telling the relay. `problem` is null when one of the ends closed it normally. */
   lose(problem: string | null): void {
     if (this.#isEnded) return
     this.#isEnded = true

@@ -13,7 +13,7 @@ import {
 /** The feature level from which a peer reads these frames, and `leave`. */
 export const CARRIERS_LEVEL = 2
 export const NEIGHBOURS_MAX = 128
-/** What one end of a circuit may send before the other end has read it: at first, and at most after the relay has widened it. */
+/** How many unread bytes one end of a circuit may send: initially, and at most after the relay has enlarged the window. */
 export const FIRST_WINDOW_BYTES = 128 * 1024
 export const CIRCUIT_WINDOW_BYTES = 2 * 1024 * 1024
 export const CIRCUIT_BODY_BYTES_MAX = 64 * 1024
@@ -30,7 +30,7 @@ const nodeKeys: Field<readonly string[]> = {
   },
   read: (from, before) => {
     const all: string[] = []
-    // Further keys are bytes left over, which makes the frame malformed.
+    // Any further keys are left as trailing bytes, which makes the frame malformed.
     while (from.at < from.end && all.length < NEIGHBOURS_MAX) all.push(nodeKey.read(from, before))
     return all
   },
@@ -45,7 +45,7 @@ const circuitFields = {
   isOpener: flag,
   /** `close`: the far end has closed the circuit, or its link to the relay. `break`: anything else that ends it. */
   event: oneOf(['open', 'data', 'credit', 'close', 'break']),
-  /** Of `credit`: how much more the receiver may send. */
+  /** In a `credit` frame, how many more bytes its receiver may send. */
   creditBytes: u32,
   body: checked(
     rest,
@@ -55,7 +55,7 @@ const circuitFields = {
 }
 
 export const RELAY_FRAMES = {
-  /** The nodes to which the sender relays, in place of its earlier list. */
+  /** The nodes to which the sender relays. It replaces the previous list. */
   neighbours: { code: 8, fields: { nodeKeys } },
   toRelay: { code: 9, fields: circuitFields },
   fromRelay: { code: 10, fields: circuitFields },
@@ -83,7 +83,7 @@ export function refusalOf(frame: CircuitFrame): CircuitFrame | null {
 export interface Neighbours {
   /** There is a link to the node that is not relayed, and the node knows these frames. */
   has(nodeKey: string): boolean
-  /** False: the frame was dropped. */
+  /** Returns false when the frame was dropped. */
   send(nodeKey: string, frame: RelayFrame): boolean
   isMember(nodeKey: string): boolean
 }

@@ -1,7 +1,7 @@
 /**
- * This node as a relay: forwards the frames of circuits between two of its neighbours. It bounds their number, the bytes that each has
- * in flight, and the rate of all together. It must never look into a body, and never hold data back: it slows senders by passing
- * their credit on later.
+ * This node as a relay: forwards the frames of circuits between two of its neighbours. It bounds their number, the bytes that each has in
+ * flight, and their total bandwidth. It must never look into a body, and never hold data back: it slows senders by passing their credit on
+ * later.
  */
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'
@@ -26,13 +26,16 @@ export interface RelayOptions
   readonly neighbours: Neighbours
 }
 
-/** How often credit is passed on while the rate is exceeded. */
+/** How often credit is passed on while the bandwidth limit is exceeded. */
 const PACE_MS = 20
-/** The rate that was not used is saved for this long. */
+/** Unused bandwidth accumulates for at most this long (the burst of the token bucket). */
 const BURST_MS = 100
-/** A window holds the rate of this time. After a longer free start a link would write pieces that delay its heartbeats. */
+/** A window holds this many ms of the bandwidth limit. With a larger initial window, a link would write pieces that delay its heartbeats. */
 const WINDOW_MS = 500
-/** Each circuit begins with a free window. A node that leaves this many uncredited in closed circuits waits for its next one. */
+/**
+ * A new circuit's first window bypasses the bandwidth limit. So a node cannot open another circuit while its closed ones owe more than this
+ * many windows.
+ */
 const DEBT_WINDOWS_MAX = 4
 
 /** One end of a circuit, as the relay sees it. */
@@ -40,7 +43,7 @@ interface End {
   readonly nodeKey: string
   /** Sent by this end, and not yet credited to it. */
   sentBytes: number
-  /** Of those: credited by the other end, and waiting for the rate. */
+  /** The part of `sentBytes` that the other end has credited, and whose credit the bandwidth limit still holds back. */
   dueBytes: number
 }
 
@@ -55,9 +58,9 @@ export class Relay {
   readonly #options: RelayOptions
   readonly #windowBytes: number
   readonly #passages = new Map<string, Passage>()
-  /** Ends with credit that waits. */
+  /** The circuit ends whose credit is being held back. */
   readonly #due = new Map<End, Passage>()
-  /** By opener: when the rate will have covered what its closed circuits left uncredited. */
+  /** For each opener, when the bandwidth limit will have paid off the bytes that its closed circuits left uncredited. */
   readonly #paidMs = new Map<string, number>()
   #allowedBytes = 0
   #countedMs = Number.NEGATIVE_INFINITY
@@ -95,7 +98,7 @@ export class Relay {
     if (event === 'close' || event === 'break') return this.#end(passage, event, [receiver])
     if (event === 'open') return this.#end(passage, 'break', [sender, receiver])
     sender.sentBytes += body.length + DATA_COST_BYTES
-    // A copy: a view would keep the whole batch in memory while it waits.
+    // The body is copied, because a view would keep the whole batch in memory while it waits.
     const message = { event, creditBytes: 0, body: body.slice() }
     if (sender.sentBytes > this.#windowBytes || !this.#tell(passage, receiver, message)) {
       return this.#end(passage, 'break', [sender, receiver])
@@ -103,7 +106,7 @@ export class Relay {
     this.#forwardedBytes += body.length
   }
 
-  /** Frames to or from this neighbour may be lost. `isGone`: it has closed its last link, or no longer answers. */
+  /** Ends this neighbour's circuits, whose frames may be lost. `isGone` means that it closed its last link, or stopped answering. */
   linkLost(nodeKey: string, isGone: boolean): void {
     for (const passage of this.#passages.values()) {
       const ends = [passage.opener, passage.target]
@@ -182,7 +185,7 @@ export class Relay {
     if (this.#cancelTimer === null) this.#passCredit()
   }
 
-  /** In equal shares, so that a snapshot on one circuit does not stop the heartbeats on another. */
+  /** Passes on credit in equal shares, so that a snapshot on one circuit does not stop the heartbeats on another. */
   #passCredit(): void {
     const { clock, relayBytesPerSecond } = this.#options
     const nowMs = clock.nowMs()

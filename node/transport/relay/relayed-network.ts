@@ -16,12 +16,12 @@ import {
 
 export interface RelayedNetworkOptions extends Pick<Network, 'clock' | 'secure'> {
   readonly neighbours: Neighbours
-  /** Of the link to a neighbour. */
+  /** Returns the round-trip time of the link to a neighbour. */
   readonly rttMs: (nodeKey: string) => number | null
   readonly register: (network: KeyedNetwork) => KeyedNetworkEvents
 }
 
-/** Where a better carrier works, it usually wins within this time, and no circuit is opened. */
+/** The delay before a circuit is opened. Where a better carrier works, it usually wins within this time. */
 const HEAD_START_MS = 250
 /** How long other relays have to confirm that a node is gone. */
 const CONFIRM_MS = 250
@@ -31,7 +31,7 @@ type Address = Pick<CircuitFrame, 'peerKey' | 'circuitId' | 'isOpener'>
 
 /** What this node knows of one relay. */
 interface Route {
-  /** The nodes that it offers, each with the number of the last circuit that was opened to it there. */
+  /** The nodes that it offers, each with the id of the last circuit that was opened to it through this relay. */
   offers: Map<string, number>
   readonly circuits: Map<string, Circuit>
 }
@@ -103,7 +103,7 @@ export class RelayedNetwork implements KeyedNetwork {
     else circuit.break('the circuit was opened twice')
   }
 
-  /** Frames to or from this neighbour may be lost. `isLast`: no link to it remains. */
+  /** Breaks the circuits through this relay, whose frames may be lost. `isLast` means that no link to it remains. */
   linkLost(relayKey: string, isLast: boolean): void {
     const route = this.#routes.get(relayKey)
     if (route === undefined) return
@@ -114,8 +114,9 @@ export class RelayedNetwork implements KeyedNetwork {
   }
 
   /**
-   * A closed link to the leader starts an election. Example: n3 reports that the leader n1 has closed its link. If n4 goes on offering
-   * n1, only the line between n1 and n3 has failed, and the circuit ends as if the relay were lost.
+   * Accepts a `close` only if the other relays confirm it, because a closed link to the leader starts an election. Example: the relay n3
+   * reports that the leader n1 has closed its link. If n4 goes on offering n1, only the line between n1 and n3 has failed, and the circuit
+   * ends as if the relay were lost.
    */
   #closed(circuit: Circuit, closed: { peerKey: string; relayKey: string }): void {
     if (this.#isGone(closed)) return circuit.lose(null)
@@ -133,7 +134,10 @@ export class RelayedNetwork implements KeyedNetwork {
     )
   }
 
-  /** Relays take turns, so that one that drops everything cannot keep two nodes apart. Of untried ones members come first, then near ones. */
+  /**
+   * Tries relays round-robin, so that one that drops everything cannot keep two nodes apart. Among untried ones, members and then low latency
+   * win.
+   */
   #open(peerKey: string): Channel | null {
     const { neighbours, rttMs } = this.#options
     const lastTry = (relayKey: string): number => this.#routeOf(relayKey).offers.get(peerKey) ?? 0

@@ -24,7 +24,7 @@ export interface RelayingOptions
   readonly isMember: (nodeKey: string) => boolean
 }
 
-/** After these reasons the peer may have stopped. */
+/** The close reasons after which the peer may have stopped. */
 const GONE: ReadonlySet<LinkDownReason> = new Set(['closed-by-peer', 'reset', 'ping-timeout'])
 
 export class Relaying {
@@ -44,7 +44,7 @@ export class Relaying {
       send: (nodeKey, frame) => {
         const link = table.sendingLinkTo(nodeKey)
         if (link === undefined || !neighbours.has(nodeKey)) return false
-        // Data of circuits leaves half of the queue to this node's own frames.
+        // Circuit data may fill only half of the queue. The rest is reserved for this node's own frames.
         const isData = frame.type !== 'neighbours' && frame.event === 'data'
         return !(isData && link.queuedBytes > limits.queueBytesMax / 2) && link.send([frame])
       },
@@ -81,7 +81,7 @@ export class Relaying {
     this.#network.linkLost(nodeKey, isLast)
   }
 
-  /** Sends the list to each neighbour that does not have it. */
+  /** Sends the current list of neighbours to each neighbour that does not have it yet. */
   announce(): void {
     const { table, limits, isMember } = this.#options
     if (limits.relayBytesPerSecond === 0) return

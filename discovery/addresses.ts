@@ -8,7 +8,7 @@ import { networkInterfaces } from 'node:os'
 
 /** A host and a port. */
 export interface Endpoint {
-  /** An IPv4 literal or, where the text says so, a name. */
+  /** An IPv4 literal or, where documented, a host name. */
   readonly host: string
   /** 0 to 65535. */
   readonly port: number
@@ -22,9 +22,9 @@ export interface OwnAddress {
 
 /** Own addresses that are known to work, because links to other machines use them. */
 export interface WorkingAddresses {
-  /** One for each link. */
+  /** The local address of each link. */
   readonly ofLinks: readonly string[]
-  /** That of the link whose peer gets the list. */
+  /** The local address of the link on which the list will be sent. */
   readonly ofThisLink: string | null
 }
 
@@ -35,14 +35,14 @@ const VIRTUAL =
   /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel|lx[cd]br|incusbr|mpqemubr|podman|kube-|cilium_|bridge1\d\d)/
 const WATCH_MS = 5000
 
-/** The last answer of the system. The question needs a file descriptor, and throws when the process has none left. */
+/** The last result of `networkInterfaces()`. That call needs a file descriptor, and throws when the process has none left. */
 let interfaces: ReturnType<typeof networkInterfaces> = {}
 
 function knownInterfaces(): ReturnType<typeof networkInterfaces> {
   try {
     interfaces = networkInterfaces()
   } catch {
-    // Timers ask again every few seconds.
+    // Keep the last result. Timers call this again every few seconds.
   }
   return interfaces
 }
@@ -121,7 +121,7 @@ export function reachableHosts(host: string): string[] {
   return hosts.length > 0 ? hosts : [LOOPBACK]
 }
 
-/** The URLs of a listener, best first; what the operator wants advertised replaces every guess. */
+/** The URLs of a listener, best first; the operator's `advertise` list replaces all guessed ones. */
 export function reachableUrls(listener: {
   readonly host: string
   readonly port: number
@@ -166,7 +166,7 @@ export function sourceAddressTowards(target: Endpoint): Promise<string | null> {
   })
 }
 
-/** Calls `changed` when the machine has got or lost an address. Returns the function that ends the watch. */
+/** Calls `changed` when the machine gains or loses an address. Returns a function that stops the polling. */
 export function watchAddresses(changed: () => void): () => void {
   const snapshot = (): string => JSON.stringify(ownAddresses())
   let before = snapshot()

@@ -1,6 +1,6 @@
 /**
- * All sources as one. A source that fails is a warning, never the end of the others; `swept` comes once, when every
- * source has looked. What LAN and this machine know of DHT nodes feeds the private DHT.
+ * Combines all discovery sources. A source that fails causes a warning and never stops the others. `swept` is called once, when every source
+ * has finished its first search. DHT nodes that LAN and local discovery find are fed into the private DHT.
  */
 import type { Endpoint } from './addresses.ts'
 import { DhtDiscovery, type PunchEvents } from './dht.ts'
@@ -16,10 +16,10 @@ export interface DiscoverOptions {
   readonly dht: 'private' | 'public' | 'off'
   /** `host:port` of DHT nodes. */
   readonly bootstrap: readonly string[]
-  /** Null: a free one. */
+  /** The UDP port of the DHT node. Null picks a free one. */
   readonly dhtPort: number | null
   readonly lan: boolean
-  /** The folder that the nodes of this topic on this machine share; null: do not look there. */
+  /** The folder that the nodes of this topic on this machine share. Null turns local discovery off. */
   readonly local: string | null
   /** ws:// or wss:// URLs. */
   readonly seeds: readonly string[]
@@ -30,13 +30,13 @@ export type CombinedDiscovery = Omit<Discovery, 'name'>
 
 export interface NetworkDiscovery extends CombinedDiscovery {
   view(): NetworkView
-  /** A stream to a node that was offered. Returns the function that gives up. */
+  /** Opens a hole-punched stream to a node that was offered. Returns a function that aborts the attempt. */
   punch(nodeKey: string, punched: Punched): () => void
   /** A punch through a router with random ports is under way, which may take half a minute. */
   isGuessingPorts(): boolean
 }
 
-/** What the composition root calls. Nothing starts before `announce`. Without `punch` no stream carries a link. */
+/** Creates the discovery sources that the options ask for. Nothing starts before `announce`. Without `punch` no stream carries a link. */
 export function discover(options: DiscoverOptions, punch?: PunchEvents): NetworkDiscovery {
   let dht: DhtDiscovery | null = null
   let lan: LanDiscovery | null = null
@@ -60,7 +60,7 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
     local = new LocalDiscovery({ directory: options.local, onDhtNode, dhtAddress })
   }
   const seeds = options.seeds.length > 0 ? createSeedsDiscovery(options.seeds) : null
-  // The cheap ones first: what they know is dialled while the DHT still loads.
+  // The fast sources come first, so that their hints are dialled while the DHT still loads.
   const parts = [seeds, local, lan, dht].filter((part) => part !== null)
   return {
     ...createDiscovery(parts),
@@ -70,7 +70,7 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
   }
 }
 
-/** Keeps the promises of `DiscoveryEvents`: no source has to remember what it has told, or that it is closed. */
+/** Combines sources and enforces the contract of `DiscoveryEvents`, so that no source has to suppress repeated or late events itself. */
 export function createDiscovery(parts: readonly Discovery[]): CombinedDiscovery {
   let closing: Promise<void> | null = null
   return {

@@ -9,7 +9,7 @@ import { type Endpoint, isHostIPv4, parseEndpoint } from './addresses.ts'
 import type { HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
 import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
 
-/** Nodes learned from LAN and this machine. Each dead one costs every query a packet or two. */
+/** The limit of DHT nodes learned from LAN and local discovery. Each dead one costs every query a packet or two. */
 const LEARNED_MAX = 32
 const BIND_ATTEMPTS = 4
 /**
@@ -18,7 +18,7 @@ const BIND_ATTEMPTS = 4
  */
 const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
 
-/** Native streams work: true on Node only. Asked before anything that could touch the native package. */
+/** Whether native UDX streams work, which is on Node only. Check it before anything that could load the native package. */
 export const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
 
 export interface DhtNodesOptions {
@@ -26,22 +26,22 @@ export interface DhtNodesOptions {
   readonly bootstrap: readonly Endpoint[]
   /** The one own IPv4 address to bind; a storage node's id is made of its address and port. */
   readonly host: string
-  /** UDP port of the storage node; null: any free one. */
+  /** UDP port of the storage node; null picks a free one. */
   readonly port: number | null
-  /** Links are to be punched. */
+  /** Whether links may use hole punching. */
   readonly punches?: boolean
   warning(code: string, detail: string): void
 }
 
 export interface DhtNodes {
-  /** Null in public mode: an ordinary client of the public network stores nothing for certain. */
+  /** The storage node. It is null in public mode, where this process is only an ordinary client of the network. */
   readonly store: HyperDhtNode | null
   readonly client: HyperDhtNode
-  /** For Hyperswarm and for punching. Often the client itself. */
+  /** The node for Hyperswarm and for hole punching. It is often the same as `client`. */
   readonly streams: HyperDhtNode
   /** Where others find the storage node. */
   readonly address: Endpoint | null
-  /** True when the node was not known and may be asked from now on. */
+  /** Adds a bootstrap node. Returns true when it is new and was accepted. */
   addBootstrap(node: Endpoint): boolean
   /** Frees every socket and timer; the client may have been destroyed before. */
   destroy(): Promise<void>
@@ -75,7 +75,7 @@ function preloadUnderPlugAndPlay(): void {
   }
 }
 
-/** Tests and closed networks set this: then no packet may reach the public DHT. */
+/** Returns whether RAFT_P2P_DHT forbids any packet to the public DHT. Tests and closed networks set it. */
 export function publicForbidden(): boolean {
   return process.env.RAFT_P2P_DHT === 'private' || process.env.RAFT_P2P_DHT === 'off'
 }
@@ -159,7 +159,7 @@ async function openStore(
   const { host } = options
   let wanted = options.port
   for (let attempt = 1; ; attempt++) {
-    // The storage node needs its port beforehand, and hyperdht would silently take another: look which one is free.
+    // The storage node needs its port beforehand, and hyperdht would silently take another: probe for a free one.
     const free = await freePort(host, wanted ?? 0)
     if (free === null) {
       if (wanted === null) throw new Error(`no UDP port can be bound on ${host}`)
@@ -240,7 +240,7 @@ async function destroyNode(node: HyperDhtNode): Promise<void> {
   }
 }
 
-/** A dead bootstrap node stalls a query for 2 s instead of 6 s. */
+/** Lowers the retries, so that a dead bootstrap node stalls a query for 2 s instead of 6 s. */
 function giveUpSoon(node: HyperDhtNode): void {
   const query = node.query.bind(node)
   node.query = (request, options) => query(request, { retries: 1, ...options })

@@ -17,7 +17,7 @@ const HAS_OUTSIDE = 2
 const KIND_SHIFT = 2
 
 export interface DhtRecord {
-  /** Where its port might be, best first. */
+  /** The endpoints at which the node may be listening, best first. */
   readonly endpoints: readonly Endpoint[]
   readonly nat: Nat
   readonly punches: boolean
@@ -39,7 +39,7 @@ export function announcedEndpoints(self: Announcement): Endpoint[] {
   return [...unique.values()].slice(0, ENDPOINTS_MAX)
 }
 
-/** The router's address goes with the node's own port: it works once that port is forwarded. */
+/** Behind NAT the record pairs the router's address with the node's own port, which works once that port is forwarded. */
 export function encodeRecord(self: Announcement, nat: Nat, punches: boolean): Endpoint[] {
   const own = announcedEndpoints(self)
   const { kind, address } = nat
@@ -54,7 +54,7 @@ export function encodeRecord(self: Announcement, nat: Nat, punches: boolean): En
   return [...own.slice(0, ENDPOINTS_MAX - more.length), ...more]
 }
 
-/** Anybody can write a record. What is no endpoint is left out. */
+/** Anybody can write a record, so entries that are not valid endpoints are dropped. */
 export function decodeRecord(entries: readonly Endpoint[]): DhtRecord {
   const all = entries.slice(0, ENDPOINTS_MAX)
   const endpoints = all.filter(({ host, port }) => isHostIPv4(host) && isPort(port))

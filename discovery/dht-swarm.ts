@@ -13,9 +13,9 @@ import { SwarmSocket } from './swarm-socket.ts'
 
 const LINE_BYTES_MAX = 4096
 const URLS_MAX = 8
-/** Streams at a time. A cluster needs a few; each idle one costs a keep-alive every 5 s. */
+/** The limit of concurrent streams. A cluster needs a few; each idle one costs a keep-alive every 5 s. */
 const PEERS_MAX = 32
-/** Streams that have not said yet what they are for, and how long they may take. */
+/** The limit of streams that have not sent their first bytes yet, and how long they may take. */
 const SILENT_MAX = 64
 const SILENT_MS = 15_000
 /** HyperDHT keeps this many DHT nodes that pass handshakes on. */
@@ -29,7 +29,7 @@ export interface SwarmOptions {
   introduction(): Introduction
   /** What a proven holder of `nodeKey` says about itself. */
   introduced(nodeKey: string, urls: readonly string[]): void
-  /** Takes the streams that ask for a link. Null: this node carries none, and dials its peers for their introductions. */
+  /** Takes the streams that ask for a link. With null, this node carries no links, and dials its peers for their introductions. */
   readonly accept: ((socket: Duplex) => void) | null
 }
 
@@ -41,7 +41,7 @@ export interface Introduction {
 export interface OpenSwarm {
   /** Announces and looks up once more; a query in flight is joined. */
   refresh(): void
-  /** Renews the way by which others dial this node: at once if it has moved, else if the DHT has more nodes for it by now. */
+  /** Refreshes the DHT nodes that relay handshakes to this node: always after its address has changed, otherwise only if more are available. */
   renew(dht: { readonly nodes: number } | 'moved'): void
   /** Destroys the client too, as hyperswarm does. */
   destroy(options: { force: boolean }): Promise<void>
@@ -123,7 +123,7 @@ export function encodeIntroduction({ port, urls }: Introduction): Uint8Array {
   return b4a.from(`${JSON.stringify({ port, urls: urls.slice(0, URLS_MAX) })}\n`)
 }
 
-/** Null for anything but `{port, urls}` within the limits. */
+/** Returns null for anything but `{port, urls}` within the limits. */
 export function parseIntroduction(line: Uint8Array): Introduction | null {
   const { port, urls } = line.length > LINE_BYTES_MAX ? {} : (decodeJsonObject(line) ?? {})
   if (!isPort(port) || !Array.isArray(urls)) return null

@@ -36,13 +36,13 @@ import { SwarmSocket } from './swarm-socket.ts'
 /** Records live 20 minutes on the storage nodes: the longest wait stays well below. */
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 const ROUND_MS_MAX = 10_000
-/** While alone a storage node needs a moment before it takes records. */
+/** The retry delay of a lone node, whose storage node accepts records only a moment after it starts. */
 const ALONE_RETRY_MS = 200
 const HINTS_PER_ROUND_MAX = 512
-/** `close` may take 2 s (discovery.ts). */
+/** The time limit for withdrawing the records. `close` as a whole may take 2 s (discovery.ts). */
 const WITHDRAW_MS_MAX = 1500
 
-/** Who wants punched streams, on Node. */
+/** The callbacks of the consumer of hole-punched streams. They are used on Node only. */
 export interface PunchEvents extends SeenEvents {
   /** A stream that a node or a client has opened, with a request for a WebSocket in it. */
   accept(socket: Duplex): void
@@ -52,10 +52,10 @@ export interface DhtOptions {
   readonly mode: 'private' | 'public'
   /** `host:port` of DHT nodes. In private mode the members found otherwise are enough. */
   readonly bootstrap: readonly string[]
-  /** UDP port of the storage node, null: a free one. */
+  /** The UDP port of the storage node. Null picks a free one. */
   readonly dhtPort: number | null
   readonly punch?: PunchEvents | undefined
-  /** Told where the storage node is reached, and null when it closes. */
+  /** Called with the address of the storage node, and with null when it closes. */
   readonly onAddress?: (address: Endpoint | null) => void
 }
 
@@ -64,7 +64,7 @@ export function wsTopicOf(discoveryKey: Uint8Array): Uint8Array {
   return createHash('sha256').update(discoveryKey).update('ws').digest()
 }
 
-/** One opening of the nodes; replaced as a whole when the addresses of the machine change. */
+/** The open DHT nodes and their helpers. A session is replaced as a whole when the machine's addresses change. */
 interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
@@ -116,7 +116,7 @@ export class DhtDiscovery implements Discovery {
     return { nat: { kind, address }, seen: this.#seen.all }
   }
 
-  /** Returns the function that gives up. */
+  /** Opens a hole-punched stream to the node. Returns a function that aborts the attempt. */
   punch(nodeKey: string, punched: Punched): () => void {
     return this.#session?.punches?.dial(nodeKey, punched) ?? failSoon(punched)
   }
@@ -175,7 +175,7 @@ export class DhtDiscovery implements Discovery {
     }
   }
 
-  /** Announces and looks up at once. What is found leaves as hints while the query still runs. */
+  /** Announces and looks up in one query. Results are emitted as hints while the query still runs. */
   async #round({ nodes, swarm, nat, punches }: Session, self: Announcement): Promise<void> {
     swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
@@ -270,7 +270,7 @@ export class DhtDiscovery implements Discovery {
     return { nodes, swarm, nat, punches }
   }
 
-  /** The outside sees this machine elsewhere, or again. */
+  /** Handles a change of this machine's outside address, or a loss or return of its internet connection. */
   #moved(): void {
     this.#session?.punches?.forget()
     this.#session?.swarm?.renew('moved')
@@ -285,7 +285,7 @@ export class DhtDiscovery implements Discovery {
     })
   }
 
-  /** A storage node lives at exactly one address: the one the others will see. */
+  /** Chooses the one address that the storage node binds. It must be the address that the others will see. */
   async #chooseHost(self: Announcement, bootstrap: readonly Endpoint[]): Promise<string> {
     const [listening] = reachableHosts(self.host)
     if (!isWildcard(self.host) && listening !== undefined) {
@@ -339,7 +339,7 @@ async function closeSession(
     await linksClosed
     await SwarmSocket.lingered()
   }
-  // Hyperswarm destroys the client too, after it has withdrawn: hence second, and even when there is no time left.
+  // Hyperswarm withdraws its record and then destroys the client too, so it must come second. It is called even when no time is left.
   if (swarm !== null) await within(WITHDRAW_MS_MAX / 2, settled(swarm.destroy({ force: false })))
   await nodes.destroy()
 }

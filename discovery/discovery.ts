@@ -8,9 +8,9 @@ export interface Hint {
   readonly nodeKey: string | null
   /** ws:// or wss:// address of the node's one port. */
   readonly url: string
-  /** `dns`: one of the present addresses of a name among the seeds. */
+  /** The source. `dns` means a current address of a host name among the seeds. */
   readonly source: DiscoveryName | 'dns'
-  /** Only programs on this machine could have given it: then it may name loopback (hint-rules.ts). */
+  /** True when only programs on this machine could have supplied the hint. Then it may name a loopback address (hint-rules.ts). */
   readonly isFromHere?: boolean
 }
 
@@ -22,7 +22,7 @@ export interface Announcement {
   readonly discoveryKey: Uint8Array
   /** Ed25519 key pair of the node: 32 byte public key, 64 byte secret key (libsodium layout). */
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
-  /** The TCP port of the node's one listener; 0: it only looks and announces nothing. */
+  /** The TCP port of the node's one listener; with 0 it only searches, and announces nothing. */
   readonly port: number
   /** The host the listener is bound to: `0.0.0.0`, `::`, or one address. */
   readonly host: string
@@ -30,12 +30,12 @@ export interface Announcement {
   readonly urls: readonly string[]
 }
 
-/** Nothing comes after `close`. A source may repeat itself: `createDiscovery` (all.ts) passes on what is new. */
+/** No event follows `close`. A source may repeat itself: `createDiscovery` (all.ts) passes on `swept` and each warning only once. */
 export interface DiscoveryEvents {
   hint(hint: Hint): void
-  /** Once, when every source has looked everywhere for the first time, found or not (F9). */
+  /** Called once, when every source has finished its first search, whether or not it found anything (F9). */
   swept(): void
-  /** Something worth a log line, once: a port in use, no multicast here. Discovery goes on without it. */
+  /** Reports a problem to log once, such as a port in use or no multicast. Discovery continues regardless. */
   warning(code: string, detail: string): void
 }
 
@@ -43,8 +43,8 @@ export interface Discovery {
   readonly name: DiscoveryName
   /** Starts announcing and looking. Returns at once. Called at most once, and not after `close`. */
   announce(self: Announcement, events: DiscoveryEvents): void
-  /** Told while nodes are missing (`true`: look eagerly, every second) or all are there (`false`: back off). */
+  /** Sets the pace: `true` while nodes are missing (search every second), and `false` when all are linked (back off). */
   eager(wanted: boolean): void
-  /** Called once; withdraws the announcement where that is possible, within 2 s. What carries links stays until `linksClosed`. */
+  /** Called once; withdraws the announcement where that is possible, within 2 s. Sockets that carry links stay open until `linksClosed`. */
   close(linksClosed?: Promise<unknown>): Promise<void>
 }

@@ -1,7 +1,7 @@
 /**
- * What a hint may name, by where it comes from. Otherwise a stranger on the network could make a node send requests to services that only
- * this machine reaches, such as a database on loopback or the metadata service of a cloud. Judges by the text; a name is judged
- * again when it is resolved.
+ * Restricts the addresses that a hint may name, depending on its source. Otherwise a stranger on the network could make a node send requests
+ * to services that only this machine reaches (SSRF), such as a database on loopback or a cloud's metadata service. These checks look only at
+ * the text; a host name is checked again when it is resolved.
  */
 import { inNetworks } from './addresses.ts'
 import type { Hint } from './discovery.ts'
@@ -11,17 +11,17 @@ const isHere = inNetworks([
   ...['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', 'fe80::/10'],
   // The wildcard, loopback, and IPv4 addresses in their old IPv6 form.
   '::/96',
-  // The same IPv4 addresses behind a translator.
+  // The loopback and link-local IPv4 ranges under the NAT64 prefix.
   ...['64:ff9b::7f00:0/104', '64:ff9b::a9fe:0/112'],
 ])
 
-/** Many networks have the same of these addresses. */
+/** The private ranges, whose addresses are reused in many networks. */
 const isPrivate = inNetworks([
   ...['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
   ...['100.64.0.0/10', 'fc00::/7'],
 ])
 
-/** An IP address in any form, IPv4 in IPv6 included. */
+/** Returns whether an IP address is loopback, link-local or the wildcard. It accepts any form, including IPv4 in IPv6. */
 export function isAddressHere(address: string): boolean {
   return isHere(address.replace(/^\[|\]$/g, '').replace(/%.*$/, ''))
 }
@@ -37,7 +37,7 @@ export function namesPrivate(url: string): boolean {
   return URL.canParse(url) && isPrivate(new URL(url).hostname.replace(/^\[|\]$/g, ''))
 }
 
-/** All of a node's own addresses mean this machine, so that its peers are on this machine too. */
+/** Returns whether all of a node's own URLs are local to this machine, which implies that its peers run here too. */
 export function isOnlyHere(urls: readonly string[]): boolean {
   return urls.length > 0 && urls.every(namesHere)
 }

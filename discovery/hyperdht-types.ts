@@ -34,7 +34,7 @@ export interface HyperDhtNode extends EventEmitter {
   readonly host: string | null
   bind(): Promise<void>
   address(): Endpoint | null
-  /** Not null: the node tells its peers that it is reachable there without a punch. */
+  /** Returns the address at which the node tells its peers that it is reachable without hole punching, or null. */
   remoteAddress(): Endpoint | null
   ping(node: Endpoint): Promise<NatSample>
   /** `holepunch` is asked when both ends know their NATs, just before they punch. */

@@ -1,17 +1,17 @@
 /**
- * Which addresses of a listener machines on the internet might reach. It judges by the text of an address alone, never resolves a
- * name and never sends a packet, so it cannot know of a port that a router or a cloud passes on.
+ * Which addresses of a listener machines on the internet might reach. It judges by the text of an address alone, never resolves a name and
+ * never sends a packet, so it cannot know of a port that a router or a cloud forwards.
  */
 import { isIP } from 'node:net'
 import { inNetworks, isWildcard, type OwnAddress, ownAddresses } from './addresses.ts'
 
-/** Loopback, private and link-local networks, those between carriers and their customers, and those for examples and tests. */
+/** The loopback, private, link-local, carrier-grade NAT, documentation and benchmarking ranges. */
 const isInternalAddress = inNetworks([
   ...['127.0.0.0/8', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '169.254.0.0/16'],
   ...['100.64.0.0/10', '192.0.2.0/24', '198.18.0.0/15', '198.51.100.0/24', '203.0.113.0/24'],
   ...['::1/128', 'fc00::/7', 'fe80::/10', '2001:db8::/32'],
 ])
-/** Names that only a local network resolves: of one word, as in a container network, or under an ending kept for this. */
+/** Names that only a local network resolves: a single label, as in a container network, or a suffix that is reserved for local use. */
 const INTERNAL_NAME = /^[^.]+\.?$|\.(localhost|local|lan|internal|home\.arpa)\.?$/i
 
 export interface Listener {
@@ -20,7 +20,7 @@ export interface Listener {
   readonly advertise: readonly string[]
 }
 
-/** A listener on every address has those of the machine's interfaces; one on a name might have any of them. */
+/** Returns the listener's hosts that may be public. One that binds a wildcard or a host name is assumed to use every interface. */
 export function internetHosts(
   { host, advertise }: Listener,
   own: readonly OwnAddress[] = ownAddresses(),

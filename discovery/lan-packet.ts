@@ -12,7 +12,7 @@ const TTL_SECONDS = 120
 
 export type LanAnswer = Readonly<ReturnType<typeof answersIn>[number]>
 
-/** As multicast-dns hands it over: decoded, but of any shape. */
+/** A packet from multicast-dns: decoded, but not validated. */
 export interface LanPacket {
   readonly questions?: readonly unknown[]
   readonly answers?: readonly unknown[]
@@ -31,7 +31,7 @@ export function serviceNameOf(discoveryKey: Uint8Array): string {
   return `${hex.slice(0, 32)}._raft-p2p._tcp.local`
 }
 
-/** A label has room for 63 bytes; the whole key stands in TXT. */
+/** The name holds only half of the key, because a DNS label is limited to 63 bytes. The whole key is in the TXT record. */
 function instanceNameOf(service: string, nodeKey: string): string {
   return `${nodeKey.slice(0, 32)}.${service}`
 }

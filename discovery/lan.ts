@@ -28,15 +28,15 @@ import { Pace } from './pace.ts'
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 /** Members answer within milliseconds; a second question covers a lost packet. */
 const SWEEP_PAUSE_MS = 400
-/** One answer serves all nodes that have just asked. */
+/** The minimum time between answers. One multicast answer serves all nodes that have just asked. */
 const ANSWER_GAP_MS = 250
-/** Per second and socket, against floods. */
+/** The limit of packets handled per second and socket, against floods. */
 const PACKETS_PER_SECOND_MAX = 200
 /** Own questions come back by multicast loopback. After this many missing in a row the socket joins the multicast group again. */
 const UNANSWERED_MAX = 4
 
 export interface LanOptions {
-  /** A DHT storage node of a member, at the address its answer came from. */
+  /** Called with the DHT storage node of a member, at the address that its answer came from. */
   readonly onDhtNode?: (host: string, port: number) => void
   /** Where the own DHT storage node is, null while there is none. */
   readonly dhtAddress?: () => Endpoint | null
@@ -61,7 +61,7 @@ interface LanSocket {
   readonly address: string
   readonly mdns: Mdns
   failed: boolean
-  /** Questions sent since something of the own service was heard here. */
+  /** The number of questions sent since a question for this service was last heard on this socket. */
   unansweredQuestions: number
   answeredMs: number
   answerTimer: ReturnType<typeof setTimeout> | null
@@ -73,7 +73,7 @@ export class LanDiscovery implements Discovery {
   readonly name = 'lan'
   readonly #options: LanOptions
   readonly #pace = new Pace(PACE)
-  /** By the address of the interface. */
+  /** The sockets, by the address of their interface. */
   readonly #sockets = new Map<string, LanSocket>()
   #self: Announcement | null = null
   #events: DiscoveryEvents | null = null
@@ -103,7 +103,7 @@ export class LanDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** Looks and answers anew at once: something about this node has changed. */
+  /** Queries and answers again at once. Call it when something about this node has changed. */
   refresh(): void {
     for (const socket of this.#sockets.values()) this.#answerSoon(socket)
     this.#pace.wake()
@@ -140,7 +140,7 @@ export class LanDiscovery implements Discovery {
       const socket = this.#sockets.get(address) ?? this.#open(open, address)
       socket.unansweredQuestions++
       socket.mdns.query(questionFor(this.#service), (error) => this.#sent(address, error))
-      // Members that ask only rarely now should still hear of this node.
+      // Members that have backed off ask only rarely, and should still hear of this node.
       if (isNew) this.#answerSoon(socket)
     }
   }
@@ -238,8 +238,8 @@ export class LanDiscovery implements Discovery {
 }
 
 /**
- * For multicast-dns, which has no option for it. The workers of node:cluster would share one socket, and each packet would reach only
- * one of them. Other processes can still bind the port.
+ * Creates a socket that binds exclusively, for which multicast-dns has no option. Otherwise the workers of node:cluster would share one
+ * socket, and each packet would reach only one of them. Other processes can still bind the port.
  */
 function exclusiveSocket(): Socket {
   const socket = createSocket({ type: 'udp4', reuseAddr: true })

@@ -28,7 +28,7 @@ const FILES_MAX = 256
 const FILE_BYTES_MAX = 16 * 1024
 const URLS_MAX = 16
 const FORGET_MS = 24 * 60 * 60_000
-/** A living node touches its file at least this often; only then its DHT node is worth asking. */
+/** A running node touches its file at about this interval. The DHT node in a file older than ALIVE_MS is not used. */
 const TOUCH_MS = 60_000
 const ALIVE_MS = 3 * TOUCH_MS
 
@@ -71,7 +71,7 @@ export class LocalDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** Writes and looks anew at once: something about this node has changed. */
+  /** Writes this node's file and reads the others at once. Call it when something about this node has changed. */
   refresh(): void {
     this.#pace.wake()
   }
@@ -162,7 +162,7 @@ function localUrls(self: Announcement): string[] {
   return [...new Set(urls)].filter(isHintUrl).slice(0, URLS_MAX)
 }
 
-/** Null when it is gone, too large, or no plain file. */
+/** Returns null when the file is missing, too large, or not a regular file. */
 async function readSmallFile(path: string): Promise<{ bytes: Uint8Array; ageMs: number } | null> {
   try {
     const handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW)
@@ -183,7 +183,7 @@ export function encodeLiveRecord({ service, nodeKey, urls, dht }: LiveRecord): s
   return `${JSON.stringify({ service, nodeKey, urls, ...endpoint })}\n`
 }
 
-/** Null for anything but a record within the limits. */
+/** Returns null for anything but a record within the limits. */
 export function parseLiveRecord(bytes: Uint8Array) {
   const { service, nodeKey, urls, dht } = decodeJsonObject(bytes) ?? {}
   if (typeof service !== 'string' || typeof nodeKey !== 'string' || !Array.isArray(urls))

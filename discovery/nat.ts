@@ -4,7 +4,7 @@
  */
 import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
 
-/** A DHT record names them by their place in this list. */
+/** A DHT record encodes a kind as its index in this list. */
 export const NAT_KINDS = ['unknown', 'open', 'keeps-ports', 'random-ports'] as const
 
 export interface Nat {
@@ -19,11 +19,11 @@ export const UNKNOWN_NAT: Nat = { kind: 'unknown', address: null }
 /** A node of the topic with a record in the DHT, which may outlive it by 20 minutes. */
 export interface SeenNode {
   readonly nodeKey: string
-  /** As its record says; the address only if it is behind NAT. */
+  /** The NAT that its record reports. The address is set only if the node is behind NAT. */
   readonly nat: Nat
-  /** It accepts punched links: not on Bun, Deno or 0.1.0. */
+  /** Whether it accepts punched links. Nodes on Bun, Deno or version 0.1.0 do not. */
   readonly punches: boolean
-  /** When it last answered an attempt to punch, successful or not. Null: never. */
+  /** How long ago it last answered a hole-punching attempt, successful or not. It is null if it never has. */
   readonly answeredMsAgo: number | null
 }
 
@@ -46,7 +46,7 @@ export interface NatFinding extends Nat {
 
 export const NO_FINDING: NatFinding = { ...UNKNOWN_NAT, witnesses: [], isTranslated: false }
 
-/** `samples`: of one socket, whose port is `own.port`. */
+/** Classifies the NAT. All `samples` must come from one socket, whose port is `own.port`. */
 export function judgeNat(
   samples: readonly NatSample[],
   own: { readonly hosts: readonly string[]; readonly port: number },

@@ -1,6 +1,6 @@
 /**
- * When a source looks next: at a short interval while nodes are missing, ever more rarely once all are there. One loop
- * waits on it; it never calls back.
+ * Paces the searches of a discovery source: a short interval while nodes are missing, and exponential back-off once all are linked. One loop
+ * awaits it; it never calls back.
  */
 
 export interface PaceOptions {
@@ -42,7 +42,7 @@ export class Pace {
     else this.#finish()
   }
 
-  /** One loop at a time. After `close` it always returns at once. */
+  /** Waits until the next search is due. Only one caller may wait at a time. After `close` it returns at once. */
   wait(): Promise<void> {
     if (this.#closed || this.#woken) {
       this.#woken = false

@@ -9,22 +9,22 @@ import type { HyperDhtNode, KeyPair, SwarmStream } from './hyperdht-types.ts'
 import type { NatFinding } from './nat.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
-/** For the other node to agree on a punch. Guessing a random port then takes 5 s on average, and HyperDHT gives up after 35 s. */
+/** The time limits for agreeing on a punch, and for the punch. Guessing a random port takes 5 s on average, and HyperDHT gives up after 35 s. */
 const AGREE_MS = 6000
 const PUNCH_MS = 40_000
 /** A punch goes on when its dial gives up, because the other node goes on too. The next dial takes the stream within this time. */
 const SPARE_MS = 8000
-/** The pause after a failure doubles. A dial within it fails at once. Somebody waits for a client. */
+/** The pause after a failure doubles, and a dial within it fails at once. A client's cap is lower, because a user is waiting. */
 const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
 /** HyperDHT punches only when this many DHT nodes have shown it the kind of its NAT. */
 const WITNESSES_MIN = 3
-/** Anybody who knows the discovery key can announce keys. */
+/** The limit of concurrent punches: anybody who knows the discovery key can announce keys. */
 const PUNCHES_MAX = 16
 const FIREWALL_RANDOM = 3
 /** HyperDHT's errors that come only after the other node has answered. */
 const ANSWERED = /^(HOLEPUNCH_|REMOTE_|CANNOT_HOLEPUNCH)/
 
-/** Called once, later than the call. */
+/** Receives the stream, or null on failure. It is called once, asynchronously. */
 export type Punched = (socket: Duplex | null) => void
 
 export interface PunchesOptions {
@@ -32,7 +32,7 @@ export interface PunchesOptions {
   readonly keyPair: KeyPair
   readonly isClient: boolean
   nat(): NatFinding
-  /** The node is running, whether or not the punch succeeds. */
+  /** Reports that the node has answered, so it is running, whether or not the punch succeeds. */
   answered(nodeKey: string): void
 }
 
@@ -69,7 +69,7 @@ export class Punches {
     return performance.now() < this.#guessingEndMs
   }
 
-  /** Returns the function that gives up: null comes then. */
+  /** Opens a stream to the node. The returned function aborts the dial, which then yields null. */
   dial(nodeKey: string, punched: Punched): () => void {
     const attempt = this.#attempts.get(nodeKey) ?? this.#start(nodeKey)
     if (attempt === null) return failSoon(punched)
@@ -81,13 +81,13 @@ export class Punches {
     }
   }
 
-  /** Earlier failures say nothing any more: of this node, or of all. */
+  /** Resets the back-off for one node, or for all if none is given. */
   forget(nodeKey?: string): void {
     if (nodeKey === undefined) this.#pauses.clear()
     else this.#pauses.delete(nodeKey)
   }
 
-  /** Streams that dials have taken stay open. */
+  /** Aborts all attempts. Streams that were already handed to a dial stay open. */
   close(): void {
     for (const [nodeKey, attempt] of this.#attempts) this.#fail(nodeKey, attempt)
   }
@@ -144,7 +144,7 @@ export class Punches {
   }
 }
 
-/** A dial that cannot even begin. */
+/** Fails a dial that cannot even begin, asynchronously. */
 export function failSoon(punched: Punched): () => void {
   queueMicrotask(() => punched(null))
   return () => {}

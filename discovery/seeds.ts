@@ -12,7 +12,7 @@ import { Pace, type PaceOptions } from './pace.ts'
 export type Resolve = (name: string) => Promise<readonly string[]>
 
 const PACE: PaceOptions = { eagerMs: 1000, quietMsMin: 10_000, quietMsMax: 60_000 }
-/** Founding waits no longer for the first answer of a name server. */
+/** The longest that founding waits for the first DNS answer. */
 const FIRST_LOOK_MS_MAX = 2000
 
 const resolveBySystem: Resolve = async (name) =>
@@ -34,7 +34,7 @@ export function createSeedsDiscovery(
         const shown = String(url).slice(0, 256)
         events.warning('seed-malformed', `${shown} is not a ws:// or wss:// URL`)
       }
-      // Not from inside `announce`: the caller is still being built.
+      // The hints are deferred, because the caller of `announce` is still being constructed.
       queueMicrotask(async () => {
         for (const url of valid) events.hint({ nodeKey: null, url, source: 'seeds' })
         const looks = named.map(

@@ -50,7 +50,7 @@ export class SeenNodes {
     if (entry !== undefined) entry.answeredMs = performance.now()
   }
 
-  /** After a round. */
+  /** Drops the nodes that no recent lookup has returned. Call it after each DHT round. */
   dropMissing(): void {
     for (const [nodeKey, { seenMs }] of this.#nodes) {
       if (performance.now() - seenMs > FORGET_MS) this.#drop(nodeKey)

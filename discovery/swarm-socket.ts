@@ -1,10 +1,10 @@
 /**
- * A HyperDHT stream as a socket for `ws` and node:http, which hang silently on the stream itself. Node only.
+ * Wraps a HyperDHT stream as a socket for `ws` and node:http, which hang silently if given the raw stream. Node only.
  */
 import { Duplex } from 'node:stream'
 import type { SwarmStream } from './hyperdht-types.ts'
 
-/** UDX has no receive window: a peer can send on while this end does not read. Links and clients stay far below this. */
+/** UDX has no receive window: a peer can keep sending while this end does not read. Links and clients stay far below this. */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024
 /** How long the last bytes, such as the reason of a refusal, may take to be acknowledged. For TCP the kernel does this. */
 const LINGER_MS = 1000
@@ -18,7 +18,7 @@ export class SwarmSocket extends Duplex {
     await Promise.all(SwarmSocket.#lingering)
   }
 
-  /** `head`: what was read from the stream already. */
+  /** `head` holds the bytes that were already read from the stream. */
   constructor(stream: SwarmStream, head?: Uint8Array) {
     super({ allowHalfOpen: false })
     this.#stream = stream
@@ -49,7 +49,7 @@ export class SwarmSocket extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     const stream = this.#stream
-    // That ends the flush too.
+    // Destroying the stream also resolves the flush.
     const timer = setTimeout(() => stream.destroy(), LINGER_MS)
     const flushed = stream.flush().then(() => {
       clearTimeout(timer)

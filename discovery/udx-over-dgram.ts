@@ -1,6 +1,6 @@
 /**
- * A stand-in for the native `udx` of dht-rpc, on node:dgram: datagrams only, no streams. Bun and Deno need it, because the
- * native package kills them. dht-rpc binds synchronously, node:dgram does not: the sockets are bound beforehand.
+ * A stand-in for the native `udx` of dht-rpc, on node:dgram: datagrams only, no streams. Bun and Deno need it, because the native package
+ * crashes them. dht-rpc binds synchronously, node:dgram does not: the sockets are bound beforehand.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
@@ -45,7 +45,7 @@ export class UdxOverDgram {
     })
   }
 
-  /** Never reports a change: the discovery watches the addresses itself and opens new nodes. */
+  /** Never reports a change: the discovery polls the addresses itself and opens new nodes. */
   watchNetworkInterfaces(): EventEmitter & { interfaces: unknown[]; destroy: () => void } {
     return Object.assign(new EventEmitter(), {
       interfaces: this.networkInterfaces(),
@@ -101,7 +101,7 @@ export class DatagramSocket extends EventEmitter {
     return { host: address, family: 4, port }
   }
 
-  /** Like a datagram, it may get lost: an error is a loss. */
+  /** Sends a datagram. Errors are ignored, and count as packet loss. */
   trySend(message: Uint8Array, port: number, host: string): void {
     if (this.closing || this.#socket === null || !isHostIPv4(host)) return
     try {

@@ -6,18 +6,18 @@ import { isUnlinked, leaderElsewhere } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
 import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
 
-/** Several members raise these for one cause. */
+/** The alarm kinds that several members raise for a single cause. Each yields only one finding. */
 const OF_CLUSTER: readonly string[] = [
   ...['clone', 'second-cluster', 'version', 'not-invited', 'quota', 'restored-copy'],
   ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader', 'unreachable'],
   ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
 ]
-/** The findings about links say more. */
+/** The alarm kinds that the findings about links supersede. */
 const OF_LINKS: readonly string[] = ['voter-lost', 'voter-unreachable']
 export const OUTAGE_ALARMS: readonly string[] = ['no-quorum', 'no-leader']
 
 interface Raised extends Alarm {
-  /** Of the member that raised it. */
+  /** The name of the member that raised the alarm. */
   readonly name: string
 }
 
@@ -141,7 +141,7 @@ const NAME_COPY = step(
 )
 
 function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
-  // The copy takes the original for the second process. Only the other members can tell.
+  // To the copy, the original looks like the duplicate. Only the other members can tell.
   if (!status.members.some(({ link }) => link === 'direct')) {
     return {
       severity: 'critical',
@@ -161,7 +161,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
   }
 }
 
-/** The alarm of another member has its remedy in its text. */
+/** Adds steps only to this node's own alarm. Another member's alarm already has the remedy in its text. */
 function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
   const { name, network } = status
   const others = overdueOf(status)
@@ -172,7 +172,7 @@ function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
   }
 }
 
-/** Null unless the cluster goes on without this node. */
+/** Returns the advice for a node that is cut off from a leader which others still follow, and null otherwise. */
 function cutOff(status: NodeStatus): Partial<Finding> | null {
   const leader = memberOf(status, leaderElsewhere(status))
   if (leader === undefined) return null

@@ -2,7 +2,7 @@
 import type { MemberBehind, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, idOf, sizeText, step } from './finding.ts'
 
-/** As the leader reports it; undefined when the member keeps up. */
+/** Returns the member's backlog as the leader reports it, or undefined when the member keeps up. */
 export function backlogOf(
   { reports = [], leaderId }: NodeStatus,
   { memberId }: Pick<MemberStatus, 'memberId'>,

@@ -26,7 +26,7 @@ export { admitCommand, durationText, shellWord, sizeText, step } from './finding
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 
 export interface Diagnosis {
-  /** `waiting`: for founders, for admission or for an election. `down`: writes fail here. */
+  /** `waiting` means waiting for founders, for admission or for an election. `down` means that writes fail on this node. */
   readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
   /** Example: "2 of 3 votes alive: one more failure stops writes". */
   readonly nextFailure: string
@@ -58,7 +58,7 @@ function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['
   if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
   if (hasAlarm(status, 'refused-copy')) return 'down'
   if (status.leaderId === null) return 'waiting'
-  // The leader stays in office while its followers answer, even if they store nothing.
+  // The leader keeps its leadership while its followers answer, even if they store nothing.
   const hasStopped = status.reports?.some((report) => storesNothing(status, report))
   if (hasStopped && votesAlive(status) < status.quorum.needed) return 'down'
   return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
@@ -79,7 +79,7 @@ function votesAlive(status: NodeStatus): number {
   return Math.min(status.quorum.alive, ableVoters(status).length)
 }
 
-/** Those of the able voters that a write would wait for: they are behind, or their disk is full. */
+/** Returns the able voters that a write would have to wait for, because they are behind or their disk is full. */
 function doubtfulVoters(status: NodeStatus): MemberStatus[] {
   return ableVoters(status).filter((voter) => {
     const report = status.reports?.find(({ memberId }) => memberId === voter.memberId)
@@ -108,7 +108,7 @@ function nextFailure(status: NodeStatus): string {
   return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
 }
 
-/** A cluster that is not complete yet. */
+/** Returns the findings about a cluster that is not complete yet. */
 function startFindings(status: NodeStatus): Finding[] {
   const { founding, members, name, nodeId } = status
   if (founding !== null) return [notFounded(status, founding)]

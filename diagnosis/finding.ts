@@ -5,7 +5,7 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 export type Severity = 'critical' | 'warning' | 'notice'
 
 export interface Step {
-  /** What to do and where, as a sentence without its final mark. */
+  /** What to do and where, as a sentence without its final punctuation. */
   readonly text: string
   readonly command: string | null
 }
@@ -23,7 +23,7 @@ export interface Finding {
   readonly since: string | null
 }
 
-/** A warning about the whole cluster, unless `parts` say otherwise. */
+/** Builds a finding. It is a warning about the whole cluster, unless `parts` say otherwise. */
 export function finding(kind: string, parts: Pick<Finding, 'problem'> & Partial<Finding>): Finding {
   return { kind, severity: 'warning', members: [], steps: [], since: null, ...parts }
 }
@@ -35,7 +35,7 @@ export function step(text: string, command: string | null = null): Step {
 export const JOIN = 'raft-p2p join <topic>'
 export const REJOIN = 'raft-p2p stop && raft-p2p rejoin'
 
-/** With the whole key: a stranger can take any name, and make a key that starts like another. */
+/** Returns the command that admits a node. It uses the whole key: a stranger can take any name, and make a key with the same prefix. */
 export function admitCommand(nodeId: string): string {
   return `raft-p2p members add ${shellWord(nodeId, '<whole key>')}`
 }
@@ -44,20 +44,20 @@ export function memberOf(status: NodeStatus, memberId: number | null): MemberSta
   return status.members.find((member) => member.memberId === memberId)
 }
 
-/** For a command: the name, unless that could mean another member, a number or a key. */
+/** Returns how a command should refer to the member: by name, or by memberId if the name is not unique or looks like a number or a key. */
 export function idOf({ members }: NodeStatus, { memberId, name }: MemberStatus): string {
   const isUnique = members.filter((member) => member.name === name).length === 1
   return isUnique && !/^[\da-f]+$/i.test(name) ? shellWord(name, `${memberId}`) : `${memberId}`
 }
 
-/** "n1, n2 and n3" */
+/** Joins names as in "n1, n2 and n3". */
 export function listed(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
 }
 
 /**
- * Operators paste commands into a shell, and names and paths come from other machines. A text
- * that a shell could take for more than one word gives way to the placeholder.
+ * Operators paste commands into a shell, and names and paths come from other machines. A text with spaces is quoted, and one with other
+ * special characters is replaced by the placeholder.
  */
 export function shellWord(text: string, placeholder: string): string {
   if (/^[\w/][\w./@:+-]*$/.test(text)) return text

@@ -13,11 +13,11 @@ import {
   step,
 } from './finding.ts'
 
-/** The default heartbeat. Spinning disks and network volumes stay well below it. */
+/** An fsync is slow when it takes as long as the default heartbeat interval. Spinning disks and network volumes stay well below that. */
 export const FSYNC_MS_SLOW = 100
-/** One late fsync in an idle cluster says little. */
+/** The fewest fsyncs from which a disk is judged: one slow fsync in an idle cluster says little. */
 const FSYNCS_MIN = 3
-/** Four segments of the log. The next snapshot needs room besides. */
+/** Free space is low below four log segments, plus the room that the next snapshot needs. */
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
 const CLOCK_OFFSET_MS_MAX = 2000
 const STALLED_MS_MAX = 10_000
@@ -35,7 +35,7 @@ export function machineFindings(status: NodeStatus): Finding[] {
   return [...findings, ...clockFindings(status)].filter((one) => one !== null)
 }
 
-/** The member answers, but its vote helps no write. */
+/** Returns whether the member answers but cannot store entries, so that it helps no write to commit. */
 export function storesNothing(status: NodeStatus, report: MemberReport): boolean {
   const isFull = hasAlarm(report, 'disk-full') && report.isLogFull !== false
   return isFull || hasAlarm(report, 'disk-slow') || isStuck(status, report)
@@ -45,7 +45,7 @@ export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string)
   return alarms.some((alarm) => alarm.kind === kind)
 }
 
-/** A member of 0.2.0 reports no progress while a single large entry arrives. */
+/** A member on a busy link is not stuck: version 0.2.0 reports no progress while a single large entry arrives. */
 function isStuck(status: NodeStatus, report: MemberReport): boolean {
   return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true
 }

@@ -17,7 +17,7 @@ import { reachSteps, unreachedOf } from './reach.ts'
 /** Members notice a loss at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
 
-/** This node makes no links, so their absence says nothing about the others. */
+/** Returns whether this node deliberately makes no links. Then missing links say nothing about the others. */
 export function isUnlinked({ alarms }: NodeStatus): boolean {
   return alarms.some(({ kind }) => kind === 'refused-copy' || kind === 'start-pending')
 }
@@ -31,7 +31,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
   const elsewhere: MemberStatus[] = []
   for (const member of gone) {
     const unreached = unreachedOf(status, member)
-    // The alarm `unreachable` says more.
+    // The alarm `unreachable` covers this member, in more detail.
     if (unreached?.isRunning) continue
     const applicant = waiting.get(member)
     if (applicant !== undefined) {
@@ -55,7 +55,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
   return findings
 }
 
-/** Null: `from` has that link. Undefined: there is no report of `from`. */
+/** Returns what `from` reports about its missing link to `to`: null if the link is up, and undefined if there is no report from `from`. */
 export function missingLink(
   { reports = [] }: NodeStatus,
   { from, to }: Readonly<Record<'from' | 'to', { readonly memberId: number | null }>>,
@@ -68,14 +68,14 @@ function isSettled(link: MissingLink | null | undefined): boolean {
   return (link?.forMs ?? 0) >= SETTLED_MS
 }
 
-/** No member reaches it, as far as this node knows. */
+/** Returns whether no member reaches `to`, as far as this node knows. */
 function isGone(status: NodeStatus, to: MemberStatus): boolean {
   if (to.link !== 'down') return false
   if (!isSettled(missingLink(status, { from: status, to }))) return true
   return !status.members.some((from) => from !== to && missingLink(status, { from, to }) === null)
 }
 
-/** Each of the two that this node hears reports the link as missing. */
+/** Returns whether the link between two members is cut: each of them that this node can hear reports it as missing. */
 function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boolean {
   const heard = [
     { from: one, to: other },
@@ -84,7 +84,7 @@ function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boo
   return heard.length > 0 && heard.every((ends) => isSettled(missingLink(status, ends)))
 }
 
-/** A newer member in the place of one that is gone: the same node, started without its data. */
+/** Finds a newer member that seems to be the same node as `old`, restarted without its data. */
 function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | undefined {
   return members.find(({ memberId, link, nodeId, name, url, role }) => {
     if (memberId <= old.memberId || link === 'down') return false
@@ -160,7 +160,7 @@ function outOfReach(
   return finding('member-down', { members, problem, steps })
 }
 
-/** A failed dial says nothing about a machine behind another router. */
+/** Builds the finding for members behind another NAT router. It names no cause, because a failed dial says nothing about such a machine. */
 function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
   const { name, network } = status
   const down = outOfReach(status, gone, null)
@@ -179,7 +179,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
   }
 }
 
-/** None without a leader: then the members cannot be changed. */
+/** Returns the step that replaces the first of the lost members. There is none without a leader, since membership cannot change then. */
 function replacement(status: NodeStatus, [first]: readonly MemberStatus[]): Step[] {
   const { leaderId, members } = status
   if (leaderId === null || first === undefined) return []

@@ -1,4 +1,4 @@
-/** Words and steps for members that have come back with empty disks. A node puts the same words into its alarms and errors. */
+/** Texts and steps for members that have come back with empty disks. A node puts the same words into its alarms and errors. */
 import type { LostQuorum, MemberStatus } from '../protocol/status.ts'
 import { listed, type Step, step } from './finding.ts'
 
@@ -37,7 +37,7 @@ export function absenceText({ lostDisks, missing, waiting }: LostQuorum): string
     .join(' ')
 }
 
-/** Problem and remedy in one text. */
+/** Returns the problem and the remedy in one text. */
 export function lostQuorumText(lost: LostQuorum): string {
   const remedy = lost.isFinal
     ? `Unless the disks come back, stop all nodes and run \`raft-p2p recover\` on ${survivorText(lost)}.`
@@ -45,7 +45,7 @@ export function lostQuorumText(lost: LostQuorum): string {
   return `The quorum is lost, so nothing can be written and no node admitted. ${absenceText(lost)} ${remedy}`
 }
 
-/** For a quorum that cannot come back. */
+/** Returns the steps for a quorum that cannot come back. */
 export function recoverSteps(lost: LostQuorum): Step[] {
   const { lostDisks, missing, survivor } = lost
   const steps = [

@@ -1,4 +1,4 @@
-/** Words about carriers and NAT, and about nodes that no carrier reaches. A node puts the same words into its alarms and errors. */
+/** Texts about carriers and NAT, and about nodes that no carrier reaches. A node puts the same words into its alarms and errors. */
 import type {
   MemberStatus,
   NetworkStatus,
@@ -9,7 +9,7 @@ import { JOIN, listed, type Step, step } from './finding.ts'
 
 const NAMES_SHOWN_MAX = 4
 
-/** What the texts need of the node that speaks. */
+/** The node from whose point of view a text is written. */
 export interface Speaker {
   readonly name: string
   readonly network: NetworkStatus
@@ -39,7 +39,7 @@ export function natText({ name, network: { nat, outsideAddress } }: Speaker): st
   }
 }
 
-/** `others`: at least one. */
+/** `others` must not be empty. */
 export function unreachedProblem(
   { name, network }: Speaker,
   others: readonly UnreachedStatus[],
@@ -59,7 +59,7 @@ export function unreachedProblem(
     : `${start}. If ${they}, ${cause}, and no node relays between them.`
 }
 
-/** Either one is enough: the node that all can reach relays for the others. */
+/** Returns two alternative steps. Either is enough, because a node that all can reach relays for the others. */
 export function reachSteps({ name, network }: Speaker): Step[] {
   const { nat, port, localAddress } = network
   const open =
@@ -72,13 +72,13 @@ export function reachSteps({ name, network }: Speaker): Step[] {
   ]
 }
 
-/** Problem and remedy in one text. */
+/** Returns the problem and the remedy in one text. */
 export function unreachedText(speaker: Speaker, others: readonly UnreachedStatus[]): string {
   const remedies = reachSteps(speaker).map(({ text }) => `${text}.`)
   return [unreachedProblem(speaker, others), ...remedies].join(' ')
 }
 
-/** For founders that this node reaches, and that have no link to each other. */
+/** Describes pairs of founders that this node reaches, but that have no link to each other. */
 export function unlinkedText(pairs: readonly (readonly string[])[]): string {
   return (
     `Enough nodes are here, but these cannot connect to each other: ${pairs.map(listed).join('; ')}. ` +
@@ -87,7 +87,7 @@ export function unlinkedText(pairs: readonly (readonly string[])[]): string {
   )
 }
 
-/** Those for which the alarm `unreachable` stands, or would. */
+/** Returns the nodes that have been unreachable for long enough to raise the alarm `unreachable`. */
 export function overdueOf({ network }: Pick<NodeStatus, 'network'>): readonly UnreachedStatus[] {
   return network?.unreached.filter(({ isOverdue }) => isOverdue) ?? []
 }

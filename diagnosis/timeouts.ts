@@ -2,9 +2,9 @@
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, step } from './finding.ts'
 
-/** An election takes two and a half round trips, and a lost packet delays the heartbeats behind it by more than one. */
+/** The least timeout, in round trips: an election takes 2.5, and a lost packet delays the heartbeats after it by more than one. */
 const ROUND_TRIPS_MIN = 4
-/** Below this, most elections cannot finish. */
+/** With a timeout of fewer round trips than this, most elections cannot finish. */
 const ROUND_TRIPS_FAULTY = 2
 const ROUND_TRIPS_ADVISED = 10
 const HEARTBEATS_PER_ELECTION = 10

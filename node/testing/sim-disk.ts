@@ -9,18 +9,18 @@ import { StorageError } from '../../directory/storage-error.ts'
 import type { Dice } from './dice.ts'
 
 export const SECTOR_BYTES = 512
-/** How soon an operation fails that fails. */
+/** How long a failing operation takes. */
 const FAILURE_US = 100
 
 /** What happens to the next operation. `full` and `io`: it fails with that code; a number: how many microseconds it takes. */
 export type Fate = 'full' | 'io' | number
 
 export interface DiskFate {
-  /** A write with its fdatasync, or the making of a file, in the background. */
+  /** Decides the fate of a background operation, such as a write with its fdatasync or the creation of a file. */
   background(bytes: number): Fate
-  /** An operation that returns when it is done. Its time is not simulated. */
+  /** Decides the fate of a synchronous operation. Its time is not simulated. */
   immediate(bytes: number): Fate
-  /** The process may die here, before or after the effect of an operation; false: it is dead, and nothing happens any more. */
+  /** A crash point before or after the effect of an operation. Returns false if the process is dead, and then nothing more happens. */
   boundary(name: string): boolean
   /** Runs `run` later in the time of the process, unless it has died by then. */
   later(delayUs: number, run: () => void): void
@@ -76,7 +76,7 @@ class StoredFile {
     }
   }
 
-  /** At most `count` bytes of them. */
+  /** Writes the buffers, but at most `count` bytes of them. */
   writeAll(position: number, buffers: readonly Uint8Array[], count = sizeOf(buffers)): void {
     let left = count
     for (const buffer of buffers) {
@@ -101,7 +101,7 @@ class StoredFile {
     for (const unsynced of this.unsynced.values()) unsynced.lost = true
   }
 
-  /** `keeps`: whether an unsynced sector has reached the disk; `keepsSize`: whether a new size has. */
+  /** `keeps` decides whether an unsynced sector has reached the disk, and `keepsSize` whether a new file size has. */
   powerCut(keeps: (sector: number) => boolean, keepsSize: () => boolean): void {
     for (const [sector, { durable }] of this.unsynced) {
       if (!keeps(sector)) this.bytes.set(durable, sector * SECTOR_BYTES)
@@ -115,7 +115,7 @@ class StoredFile {
 
 /** What the process was doing in the background, so that its death can leave it half done. */
 interface Running {
-  /** Undoes what a process that dies now has not handed to the system any more. */
+  /** Leaves the operation as the death of the process would: not done, partly done, or done. */
   readonly abandon: () => void
 }
 
@@ -130,9 +130,9 @@ export class SimDisk implements Disk {
   readonly #directories = new Set<string>()
   readonly #dice: Dice
   readonly #running = new Set<Running>()
-  /** In order. Left by processes that died; what ends in time is durable. */
+  /** The unsynced changes of names, in order. Only interrupted or failed operations leave one: a completed one is durable. */
   #renamings: Renaming[] = []
-  /** Of the present process; a disk without one is only looked at. */
+  /** The DiskFate of the running process. Without a process the disk can only be inspected. */
   #fate: DiskFate | null = null
 
   constructor(dice: Dice) {
@@ -163,7 +163,7 @@ export class SimDisk implements Disk {
     }
   }
 
-  /** Bytes of a file as the system shows them; changing them is bit rot. Null when there is none. */
+  /** Returns the file's own buffer, so that changing it simulates bit rot. Returns null when there is no such file. */
   rot(path: string): Uint8Array | null {
     return this.#files.get(path)?.bytes ?? null
   }
@@ -176,7 +176,7 @@ export class SimDisk implements Disk {
     file.unsynced.clear()
   }
 
-  /** Everything of this disk on another one: what a restored or copied machine image holds. */
+  /** Copies everything to another disk, as restoring or cloning a machine image does. */
   copyTo(other: SimDisk): void {
     for (const [path, file] of this.#files) {
       other.#files.set(path, new StoredFile(file.bytes.slice()))
@@ -236,7 +236,7 @@ export class SimDisk implements Disk {
 
   replace(path: string, bytes: Uint8Array): void {
     this.#now('replace', path, bytes.length, () => {
-      // A copy even of a Buffer, whose slice() is none.
+      // The constructor copies even a Buffer, whose slice() would return a view.
       this.#files.set(path, new StoredFile(new Uint8Array(bytes)))
       this.#synced(parentOf(path))
     })
@@ -248,7 +248,7 @@ export class SimDisk implements Disk {
     const fate = this.#fate?.immediate(bytes.length) ?? 0
     if (fate === 'full') throw failure('full', path)
     file.write(position, bytes)
-    // Dead in the middle of it: any subset of the sectors, should the power go too.
+    // If the process dies here and the power fails too, any subset of the sectors may survive.
     if (!this.#boundary(`in overwrite ${path}`)) return
     if (fate === 'io') {
       file.syncFailed()
@@ -401,7 +401,10 @@ export class SimDisk implements Disk {
     })
   }
 
-  /** A change of names: after a crash or a failed sync it has happened, or it has not. `maybe`: so that a power cut may undo it. */
+  /**
+   * Runs a rename or unlink, which after a crash or a failed sync may or may not have happened. `maybe` applies it so that a power cut can
+   * undo it.
+   */
   #onceOrNot(
     name: string,
     path: string,
@@ -456,13 +459,13 @@ export class SimDisk implements Disk {
     this.#renamings.push({ directory: parentOf(path), undo })
   }
 
-  /** An fsync of the directory. */
+  /** Records an fsync of the directory, which makes its changes of names durable. */
   #synced(directory: string): void {
     if (this.#renamings.length === 0) return
     this.#renamings = this.#renamings.filter((renaming) => renaming.directory !== directory)
   }
 
-  /** Nothing is where it was. */
+  /** Drops the pending undos under a path that was renamed or removed. */
   #forget(path: string): void {
     this.#renamings = this.#renamings.filter(
       ({ directory }) => !`${directory}/`.startsWith(`${path}/`),

@@ -23,9 +23,9 @@ import type { EndpointOwner } from './sim-transport.ts'
 import type { Event, Timeline } from './timeline.ts'
 
 export const DATA_DIRECTORY = '/data'
-/** Small, so that a short life sees many segments. */
+/** Segments are small, so that a short run uses many of them. */
 const SEGMENT_BYTES = 16 * 1024
-/** Virtual time begins here, for what is shown. */
+/** The wall-clock time at which virtual time begins. It is for display only. */
 const EPOCH_MS = Date.UTC(2026, 0, 1)
 /** How long a removed node takes to stop. */
 const STOP_US = 100_000
@@ -56,16 +56,16 @@ export interface MachineOptions {
   /** Absent: members change only on request. */
   readonly autopilot?: RuntimeParts['autopilot']
   readonly limits?: Partial<RuntimeLimits>
-  /** Of the cluster, where it founds one. */
+  /** The settings of the cluster, if this node founds one. */
   readonly settings?: Readonly<Record<string, number>>
-  /** Of the log; default 16 KiB. */
+  /** The size of a log segment; default 16 KiB. */
   readonly segmentBytes?: number
   readonly makeStateMachine: () => StateMachine
-  /** With them the members exchange reports, as the diagnosis needs. */
+  /** With gauges the members exchange reports, which the diagnosis needs. */
   readonly gauges?: RuntimeParts['gauges']
   /** How fast its clock runs, parts per million of the true one. */
   readonly clockPpm: number
-  /** From an input to the turn that handles it, microseconds. */
+  /** The delay from an input to the turn that handles it, in microseconds. */
   readonly turnUs: number
 }
 
@@ -80,18 +80,18 @@ export interface MachineHooks {
   turned?(process: SimProcess): void
   /** Every effect passes here before it happens. */
   boundary?(process: SimProcess, name: string): void
-  /** The code threw what it must not throw. */
+  /** The node's code threw an unexpected exception. */
   crashed(process: SimProcess, error: unknown): void
-  /** The process is no more, for whatever reason. */
+  /** The process has ended, for whatever reason. */
   ended?(process: SimProcess): void
   /** The node ended itself. */
   fatal?(process: SimProcess, code: string, message: string): void
   /** The node refused to start. */
   refused?(machine: SimMachine, error: StorageError): void
-  /** May watch what is saved. */
+  /** May wrap the log storage, to observe what is saved. */
   watchLog?(process: SimProcess, how: 'create' | 'open', log: LogStorage): LogStorage
   log?(process: SimProcess, level: string, event: string, fields: object): void
-  /** Who takes the frames of member streams. */
+  /** Returns the receiver of the frames of member streams. */
   streams?(process: SimProcess, transport: Transport): NonNullable<RuntimeParts['streams']>
 }
 
@@ -110,10 +110,10 @@ export class SimMachine {
   readonly disk: SimDisk
   readonly mood: DiskMood = { ioPpm: 0, fullPpm: 0, writeUsMin: 100, writeUsMax: 400, hangUs: 0 }
   process: SimProcess | null = null
-  /** What it is started with, from the next time on. */
+  /** The founding options for the next start. */
   mayFound: boolean
   expect: number
-  /** Of the first identity that was made here. */
+  /** The key pair of the last identity that was created on this machine. */
   #keys: KeyPair | null = null
   #keepsKeys = false
   /** Why the last start was refused. */
@@ -166,7 +166,7 @@ export class SimMachine {
     this.#keepsKeys = keepKey
   }
 
-  /** For an identity that is made anew. */
+  /** Returns the key pair for a new identity: the old one after `wipe(true)`, otherwise a fresh one. */
   makeKeyPair(): KeyPair {
     const kept = this.#keepsKeys ? this.#keys : null
     this.#keys = kept ?? keyPair(this.dice.hex(64), this.dice.hex(64))
@@ -196,7 +196,7 @@ export class SimProcess implements EndpointOwner {
   #backlog: (() => void)[] = []
   /** Every event takes this much longer. */
   slowUs = 0
-  /** The program around the node takes this long in each turn of the event loop: every event waits for the next turn. */
+  /** The embedding program takes this long in each turn of the event loop: every event waits for the next turn. */
   busyUs = 0
   /** The process is killed, or told to stop, after this many further effects. */
   armed: { effects: number; how: 'killed' | 'powerCut' | 'stopped' } | null = null
@@ -299,7 +299,7 @@ export class SimProcess implements EndpointOwner {
     )
   }
 
-  /** Nothing of it happens any more. */
+  /** Ends the process, so that none of its pending events runs. */
   end(): void {
     if (!this.#isAlive) return
     this.#isAlive = false
@@ -375,7 +375,7 @@ export class SimProcess implements EndpointOwner {
     const { armed } = this
     if (armed !== null && --armed.effects <= 0) {
       this.armed = null
-      // A signal is heard when the process has done what it is at.
+      // A signal is handled only after the process has finished its current event.
       if (armed.how === 'stopped') this.later(0, () => this.stop())
       else this.machine.kill(armed.how)
     }
@@ -441,7 +441,7 @@ export class SimProcess implements EndpointOwner {
       fatal: (code, message) => {
         if (!this.#isAlive) return
         hooks.fatal?.(this, code, message)
-        // A node that may not go on for a peaceful reason closes its links in order: what it has sent arrives.
+        // A node that has left or was removed shuts down gracefully, so what it has sent still arrives.
         if (code !== 'left' && code !== 'removed') return this.machine.kill('killed')
         this.later(STOP_US, () => this.machine.kill('killed'))
       },
@@ -480,7 +480,7 @@ export class SimProcess implements EndpointOwner {
       nowMs: () => (this.#timeline.nowMs * clockPpm) / 1_000_000,
       every: (periodMs, run) => {
         const periodUs = trueUs(periodMs)
-        // A process that stands still may have been handed an event already: what is not the newest one counts for nothing.
+        // A paused process may already have an older timer event in its backlog, so only the newest one counts.
         let newest = 0
         const arm = (delayUs: number): void => {
           const own = ++newest
@@ -511,7 +511,7 @@ export class SimProcess implements EndpointOwner {
   }
 }
 
-/** Not a pair that could sign: links are believed here, not proved. */
+/** Returns a fake key pair that cannot sign: simulated links are not authenticated. */
 function keyPair(publicKey: string, seed: string): KeyPair {
   return {
     publicKey: Buffer.from(publicKey, 'hex'),

@@ -31,7 +31,7 @@ export interface Weather {
   readonly lossPpm: number
   /** The chance that a message arrives twice. */
   readonly duplicatePpm: number
-  /** A message may overtake those before it. */
+  /** The chance that a message is held back, so that later ones overtake it. */
   readonly reorderPpm: number
 }
 
@@ -61,10 +61,10 @@ export type Recoder = (
 ) => readonly PeerFrame[]
 
 export interface NetworkHooks {
-  /** Passes what is sent through the codec of production, or not. */
+  /** Passes what is sent through the production codec. Null skips that. */
   readonly recode: Recoder | null
   readonly sent?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
-  /** The frames are on their way. They arrive at `dueUs`, unless the way is cut by then. */
+  /** The frames are on their way. They arrive at `dueUs`, unless the path is cut by then. */
   readonly carried?: (
     from: EndpointOwner,
     to: EndpointOwner,
@@ -74,19 +74,19 @@ export interface NetworkHooks {
   readonly arrived?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
   readonly fault?: (kind: string) => void
   /**
-   * A copy of a disk that runs beside the original. It gets links only to nodes that can tell the two apart: a node that sees the copy
-   * alone takes it for the original, and no protocol could prevent that.
+   * Returns whether the process runs on a copy of a disk, beside the original. It gets links only to nodes that can tell the two apart: a
+   * node that sees the copy alone takes it for the original, and no protocol could prevent that.
    */
   readonly isCopy?: (owner: EndpointOwner) => boolean
   /** These two have refused each other, because one is a copy. */
   readonly refusedCopy?: (a: EndpointOwner, b: EndpointOwner) => void
 }
 
-/** From one machine to another. */
+/** The one-way path from one machine to another. */
 interface Way {
-  /** Above 0: nothing arrives. Counted, so that overlapping cuts end separately. */
+  /** While this is above 0, nothing arrives. Cuts are counted, so that overlapping cuts end separately. */
   cuts: number
-  /** What is sent arrives no sooner than then. */
+  /** Nothing that is sent arrives before this time. */
   cloggedUntilUs: number
   lastArrivalUs: number
   inFlight: number
@@ -97,9 +97,9 @@ export class SimNetwork {
   readonly #dice: Dice
   readonly #hooks: NetworkHooks
   weather: Weather
-  /** The round trip that new links report. Null: they have measured none. */
+  /** The round trip that new links report. Null means that they have not measured one. */
   rttMs: number | null = null
-  /** By place of the machine: the transport of its running process. */
+  /** The transport of each machine's running process, by machine index. */
   readonly #endpoints = new Map<number, SimTransport>()
   readonly #ways = new Map<number, Way>()
   #nextLinkId = 1
@@ -150,7 +150,7 @@ export class SimNetwork {
     return this.#endpoints.get(a)?.wireTo(b)?.closed === false
   }
 
-  /** The process stands still: its peers hear nothing. */
+  /** Notes that the process is paused, so that its peers hear nothing. */
   stalled(index: number): void {
     for (const other of this.#endpoints.keys()) {
       if (other !== index) this.#listenForSilence(index, other)
@@ -222,7 +222,7 @@ export class SimNetwork {
       const hello = from.owner.hello
       const tell = (): void => {
         if (wire.closed) return
-        // A link is a stream: what was said arrives when the way is free again, or the link ends.
+        // A link is a stream: what was said arrives when the path is restored, or the link ends.
         if (to.link === null || this.isCut(from.owner.index, to.owner.index)) {
           this.#timeline.after(RETELL_US, tell)
           return
@@ -297,7 +297,7 @@ export class SimNetwork {
     }
   }
 
-  /** As link-table.ts does: no link comes of it, and both say why. */
+  /** Refuses the link as link-table.ts does, and reports the refusal at both ends. */
   #refuseCopy(first: SimTransport, second: SimTransport, detail: string): void {
     const ends = [
       [first, second],
@@ -339,7 +339,7 @@ export class SimNetwork {
     return true
   }
 
-  /** Both ends learn of it, unless `by` has closed its own already; through a cut only silence tells. */
+  /** Closes the wire and notifies both ends, except `by`. An end behind a cut finds out only by a ping timeout. */
   #close(wire: Wire, by: SimTransport | null, reason: LinkDownReason): void {
     if (wire.closed) return
     wire.closed = true
@@ -384,7 +384,7 @@ export class SimNetwork {
     return this.#dice.between(LINK_TIMEOUT_US, LINK_TIMEOUT_US + BEAT_US)
   }
 
-  /** `to` may hear nothing of `from` from now on: in a while it looks at the link. */
+  /** Schedules a check of the link at `to`, which may hear nothing from `from` from now on. */
   #listenForSilence(from: number, to: number): void {
     const wire = this.#endpoints.get(to)?.wireTo(from)
     if (wire === undefined) return

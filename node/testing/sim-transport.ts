@@ -1,6 +1,6 @@
 /**
- * The transport of one simulated process: the links that those above it see, one to each peer. Everything that happens on them is
- * decided by the network (sim-network.ts).
+ * The transport of one simulated process: the links that its runtime sees, one to each peer. Everything that happens on them is decided by
+ * the network (sim-network.ts).
  */
 import type { PeerIdentity } from '../raft/types.ts'
 import { KnownStarts } from '../transport/links/known-starts.ts'
@@ -20,10 +20,10 @@ export interface EndpointOwner extends PeerIdentity {
   readonly hello: Hello
   /** As in the hello. */
   readonly clusterId: string | null
-  /** False while it stands still: nothing is answered, everything waits. */
+  /** False while the process is paused. Then it answers nothing, and its events wait. */
   readonly isRunning: boolean
   run(event: () => void): void
-  /** The process may die at this effect; false: it has, and the effect does not happen. */
+  /** A crash point. Returns false if the process has died, and then the effect does not happen. */
   boundary(name: string): boolean
 }
 
@@ -60,12 +60,12 @@ export class SimLink implements Link {
 export class SimTransport implements Transport {
   readonly owner: EndpointOwner
   events: TransportEvents | null = null
-  /** Machines that were never yet dialled to an end. */
+  /** The machines whose first dial has not finished. */
   readonly undialled = new Set<number>()
   readonly #network: SimNetwork
   readonly #wires = new Map<number, Wire>()
   readonly #byKey = new Map<string, Wire>()
-  /** By place of the peer: what those above see as the link to it. */
+  /** The link that the runtime sees to each peer, by machine index. */
   readonly #shown = new Map<number, End>()
   readonly #starts = new KnownStarts()
   #isCopy = false
@@ -107,7 +107,7 @@ export class SimTransport implements Transport {
     this.#network.clusterIdSet(this)
   }
 
-  /** Every machine of a world supports the same. */
+  /** Does nothing: every machine of a world supports the same feature level. */
   requireLevel(): void {}
 
   withdrawAsCopy(): void {
@@ -143,7 +143,7 @@ export class SimTransport implements Transport {
     if (wire !== undefined) this.drop(wire)
   }
 
-  /** Up for those above. A link to the same peer that has not been noticed to be dead gives way. */
+  /** Reports the link as up to the runtime. It replaces an older link to the same peer whose death has not been noticed. */
   show(index: number, end: End): void {
     const before = this.#shown.get(index)
     const link = end.link as SimLink

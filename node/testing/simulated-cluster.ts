@@ -1,6 +1,6 @@
 /**
  * A whole cluster in one process and in virtual time, for testing an application's own state machine against crashes, power cuts and
- * partitions: the production node, over simulated links, disks and clocks. One seed, one story; nothing here waits for real time.
+ * partitions: the production node, over simulated links, disks and clocks. The seed determines the run; nothing here waits for real time.
  */
 
 import {
@@ -34,7 +34,7 @@ import { Timeline } from './timeline.ts'
 export interface SimulatedClusterOptions {
   /** The application. Called for each start of each node: state lives in the log, not in the machine. */
   readonly machine: () => StateMachine
-  /** Founders; default 3. */
+  /** The number of founding nodes; default 3. */
   readonly nodes?: number
   /** Decides everything that is left to chance; default 1. */
   readonly seed?: number
@@ -44,7 +44,7 @@ export interface SimulatedClusterOptions {
   readonly heartbeatMs?: number
   /** The election timeout; default 1000. */
   readonly electionMs?: number
-  /** Default null: members change only on request. */
+  /** The defaults of the autopilot. With null, the default, members change only on request. */
   readonly autopilot?: RuntimeParts['autopilot']
 }
 
@@ -78,7 +78,7 @@ const SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES).fill(1)
 const STEP_US = 10_000
 const REQUEST_MS = 30_000
 
-/** Production nodes on simulated disks, links and time. A node is named by its place, from 0. The same seed gives the same run. */
+/** Production nodes on simulated disks, links and time. A node is identified by its index, from 0. The same seed gives the same run. */
 export class SimulatedCluster {
   readonly #timeline = new Timeline()
   readonly #network: SimNetwork
@@ -118,7 +118,7 @@ export class SimulatedCluster {
     for (const machine of this.#machines) machine.start()
   }
 
-  /** Starts one more node, which joins the cluster that stands. Returns its place. */
+  /** Starts one more node, which joins the existing cluster. Returns its index. */
   join(): number {
     const machine = this.#makeMachine(false)
     this.#machines.push(machine)
@@ -138,7 +138,7 @@ export class SimulatedCluster {
     return this.#timeline.nowMs
   }
 
-  /** The place of the node that leads the newest term, or null. */
+  /** The index of the node that leads the newest term, or null. */
   get leader(): number | null {
     let best: { index: number; term: number } | null = null
     for (const { index, process } of this.#machines) {
@@ -228,7 +228,7 @@ export class SimulatedCluster {
     return readResult(this.apply(node, encodeCall(name, args)))
   }
 
-  /** `query` for such a machine. */
+  /** `query` for a machine that was made with `defineMachine`. */
   ask(node: number, name: string, args: readonly unknown[] = []): unknown {
     return readResult(this.query(node, encodeCall(name, args)))
   }
@@ -273,7 +273,7 @@ export class SimulatedCluster {
     }
   }
 
-  /** Everything arrives again. */
+  /** Removes all cuts, so that messages arrive again. */
   heal(): void {
     this.#network.heal()
   }

@@ -1,11 +1,11 @@
 /**
- * Virtual time: a queue of events in order of time; of equal times, the one that was added first. Nothing happens by itself: `step`
- * runs the next event. Times are integer microseconds, so that the same arrangements give the same order everywhere.
+ * Virtual time: a queue of events ordered by time, and by insertion for equal times. Nothing happens by itself: `step` runs the next event.
+ * Times are integer microseconds, so that the same arrangements give the same order everywhere.
  */
 export interface Event {
   readonly atUs: number
   readonly order: number
-  /** The process that runs the event, in its own time, or never if it has died. Null: the event runs at once. */
+  /** The process that runs the event, in its own time, or never if it has died. With null the timeline runs it directly. */
   readonly by: Runner | null
   /** Null after it ran or was cancelled. */
   run: (() => void) | null
@@ -33,14 +33,14 @@ export class Timeline {
     return this.#heap.length
   }
 
-  /** `delayUs`: an integer, at least 0. To cancel it, set the event's `run` to null. */
+  /** Schedules an event. `delayUs` must be an integer of at least 0. To cancel it, set the event's `run` to null. */
   after(delayUs: number, run: () => void, by: Runner | null = null): Event {
     const event = { atUs: this.#nowUs + delayUs, order: this.#order++, by, run }
     this.#push(event)
     return event
   }
 
-  /** Runs the next event, or drops a cancelled one. False: the queue is empty. */
+  /** Runs the next event, or drops a cancelled one. Returns false when the queue is empty. */
   step(): boolean {
     const event = this.#pop()
     if (event === undefined) return false
@@ -53,7 +53,7 @@ export class Timeline {
     return true
   }
 
-  /** Runs everything up to `atUs`, which is the time then. `stop` is asked after each event. */
+  /** Runs all events up to `atUs`, and advances the time to it. It returns early when `stop`, called after each event, returns true. */
   runUntil(atUs: number, stop: () => boolean = () => false): void {
     for (let next = this.#heap[0]; next !== undefined && next.atUs <= atUs; next = this.#heap[0]) {
       if (!this.step() || stop()) return

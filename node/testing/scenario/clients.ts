@@ -37,13 +37,13 @@ interface Client {
 interface Exchange {
   readonly request: (node: StageNode) => ServiceRequest
   readonly answered: (body: Uint8Array) => void
-  /** Null: the client repeats the request at one node after the other until it has an answer. */
+  /** Called when the single attempt fails. With null, the client retries at one node after another until it has an answer. */
   readonly gaveUp: (() => void) | null
 }
 
 export class Clients {
   readonly history = new CounterHistory()
-  /** The clients make calls by themselves. */
+  /** Whether the clients generate calls on their own. */
   isBusy = false
   readonly #stage: Stage
   readonly #dice: Dice

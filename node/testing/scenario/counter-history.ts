@@ -1,7 +1,7 @@
 /**
- * What clients asked of one counter, judged at each answer: could a single counter have given
- * these answers (linearizability)? An addition answers with the new value, so the values name the
- * only possible order, and the check needs no search. It must never look into a node.
+ * The history of the clients' calls on one counter, checked at each answer: could a single counter have given these answers
+ * (linearizability)? An addition answers with the new value, so the values name the only possible order, and the check needs no search. It
+ * must never look into a node.
  */
 
 export interface Call {
@@ -12,7 +12,7 @@ export interface Call {
   readonly floor: number
   /** Null while the client waits. */
   endMs: number | null
-  /** Null without an answer. Such an addition may take effect at any later time, or never. */
+  /** The answer, or null without one. Such an addition may take effect at any later time, or never. */
   value: number | null
   isWrong: boolean
 }

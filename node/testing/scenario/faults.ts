@@ -1,12 +1,12 @@
-/** What a link, a button or a story can do to a node, and the words of the journal for it. */
+/** The faults that a scenario link, a button or a story can apply to a node, and the journal's text for each. */
 import type { Stage } from './stage.ts'
 import { SLOW_DISK_MS, type StageNode } from './stage-node.ts'
 
 interface Fault {
-  /** Follows the name of the node. */
+  /** The journal's text, which follows the name of the node. */
   readonly told: string
   readonly isHarm: boolean
-  /** False: the fault would change nothing. */
+  /** Returns false when the fault would change nothing. */
   applies(node: StageNode, stage: Stage): boolean
   apply(node: StageNode, stage: Stage): void
 }

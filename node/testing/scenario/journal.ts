@@ -37,7 +37,7 @@ export class Journal {
     if (text !== undefined) this.write('node', `${node.name} ${text}`)
   }
 
-  /** Tells a change of the node's role, vote or leader. */
+  /** Writes a line if the node's role, vote or leader has changed. */
   look(node: StageNode, nodes: readonly StageNode[]): void {
     const { role, name } = node
     const before = this.#seen.get(node)
@@ -81,7 +81,7 @@ function standing(node: StageNode, nodes: readonly StageNode[]): string | null {
   }
 }
 
-/** `2.050 s` */
+/** Formats a time as in `2.050 s`. */
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(3)} s`
 }

@@ -29,7 +29,7 @@ export class Playback {
     this.#direct()
   }
 
-  /** Does nothing for a time that has passed. */
+  /** Runs the scenario up to this time. It does nothing if the time has passed. */
   runTo(atMs: number): void {
     while (this.stage.nowMs < Math.min(atMs, RUN_MS_MAX)) {
       this.stage.tick()
@@ -37,7 +37,7 @@ export class Playback {
     }
   }
 
-  /** To the end of the story, or some seconds behind the last action. */
+  /** Runs to the end of the story, or until a few seconds after the last action. */
   runToEnd(): void {
     const last = this.#actions.at(-1)
     if (last !== undefined || this.#script === null) this.runTo((last?.atMs ?? 0) + AFTERMATH_MS)
@@ -65,7 +65,7 @@ export class Playback {
     const { stage } = this
     while (this.#actions[0]?.atMs === stage.nowMs) {
       const { verb, target } = this.#actions.shift() as Action
-      // An action ends the story, which might tell what no longer happens.
+      // An action ends the story, whose narration might not match the run afterwards.
       this.#script = null
       if (verb === 'start' && target === `n${stage.nodes.length + 1}`) stage.addNode()
       const nodes = nodesCalled(target, stage)

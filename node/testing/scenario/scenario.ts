@@ -1,7 +1,6 @@
 /**
- * A scenario says all that decides a simulated run, and fits into a link: `seed=4&cut=leader@2s`
- * (docs/guide/simulator.md). Links come from strangers, so every part has a bound. A formatted scenario
- * has no character that a shell reads between single quotes.
+ * A scenario fully determines a simulated run, and fits into a URL: `seed=4&cut=leader@2s` (docs/guide/simulator.md). Links come from
+ * strangers, so every part has a bound. A formatted scenario has no character that a shell reads between single quotes.
  */
 import { UsageError } from '../../../base/command-error.ts'
 import { parseDurationMs } from '../../../base/duration.ts'
@@ -9,7 +8,7 @@ import { FAULTS, type Verb } from './faults.ts'
 import { STORIES, type StoryName } from './stories.ts'
 
 export const NODES_MAX = 7
-/** A step back runs the scenario again from its start, which must stay quick. */
+/** The longest run. Stepping back replays the scenario from its start, which must stay quick. */
 export const RUN_MS_MAX = 300_000
 export const ACTIONS_MAX = 500
 export const SEED_MAX = 2 ** 32 - 1
@@ -23,7 +22,7 @@ export interface Action {
 
 export interface Scenario {
   readonly seed: number
-  /** The founders. A story has a number of its own. */
+  /** The number of founding nodes. A story overrides it. */
   readonly nodes: number
   readonly story: StoryName | null
   /** In the order of time. */
@@ -36,7 +35,7 @@ export const PLAIN: Scenario = { seed: 1, nodes: 5, story: null, actions: [], at
 
 const ACTION = new RegExp(`^(leader|follower|all|n[1-${NODES_MAX}])@(.*)$`)
 
-/** Takes a whole address, or the part behind its `#`. Throws UsageError. */
+/** Takes a whole URL, or the part after its `#`. Throws UsageError. */
 export function parseScenario(link: string): Scenario {
   const actions: Action[] = []
   const scenario = { ...PLAIN, actions }

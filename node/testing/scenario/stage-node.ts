@@ -21,7 +21,7 @@ const FAST_DISK = { writeUsMin: 10_000, writeUsMax: 16_000 }
 export class StageNode {
   readonly machine: SimMachine
   readonly name: string
-  /** Behind the partition. The nodes there reach each other. */
+  /** Whether the node is on the far side of the partition. The nodes on that side reach each other. */
   isApart = false
   /** What clients ask for when they read through this node. */
   reads: Consistency = 'linearizable'
@@ -83,14 +83,14 @@ export class StageNode {
     return this.raft?.log.commitIndex ?? 0
   }
 
-  /** Of a node that is down: the last entry that is sure to be on its disk. */
+  /** The index of the last entry. While the node is down, it is the last one that is sure to be on its disk. */
   get lastIndex(): Index {
     return this.raft === this.endedRaft ? this.stableIndex : (this.raft?.log.lastIndex ?? 0)
   }
 
   /** The value in this node's own state machine. Null while it has none. */
   get counter(): number | null {
-    // The key-value machine is its own history. A stale read would cost the node a turn.
+    // `keyHistory` is the KvMachine itself. It is read directly, because a stale read would give the node an extra turn and change the run.
     const store = this.machine.process?.runtime?.replica?.keyHistory
     return store instanceof KvMachine ? counterIn(store.query(READ)) : null
   }

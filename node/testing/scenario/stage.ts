@@ -75,7 +75,7 @@ export class Stage {
     while (this.nodes.length < options.nodes) this.addNode().machine.start()
   }
 
-  /** Of the nodes that believe they lead, the one with the newest term. */
+  /** The node with the highest term among those that believe they lead. */
   get leader(): StageNode | null {
     const leaders = this.nodes.filter(({ role }) => role === 'leader')
     return leaders.sort((one, other) => other.term - one.term)[0] ?? null
@@ -94,7 +94,7 @@ export class Stage {
     return this.#flights.filter(({ from, dueUs }) => from.isUp && dueUs > this.timeline.nowUs)
   }
 
-  /** A hash of the time, way and kind of every message so far, and of every byte on the disks. */
+  /** A hash of the time, sender, receiver and kind of every message so far, and of every byte on the disks. */
   fingerprint(): string {
     const hash = createHash('sha256').update(String(this.#trafficHash))
     for (const { machine } of this.nodes) {
@@ -124,7 +124,7 @@ export class Stage {
     }
   }
 
-  /** A new machine. Its node is not started yet. */
+  /** Adds a machine, without starting its node. */
   addNode(): StageNode {
     const { nodes: expect, limits } = this.#options
     const index = this.nodes.length
@@ -151,7 +151,7 @@ export class Stage {
     return this.#network.isCut(from.machine.index, to.machine.index)
   }
 
-  /** One direction only. */
+  /** Cuts or restores the connection in one direction only. */
   setCut(from: StageNode, to: StageNode, isCut: boolean): void {
     if (isCut === this.isCut(from, to)) return
     this.#network[isCut ? 'cut' : 'mend'](from.machine.index, to.machine.index)

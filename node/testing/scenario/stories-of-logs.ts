@@ -144,7 +144,7 @@ export const repair: Story = {
   },
 }
 
-/** One entry an Append, so that an old entry can arrive without the new one behind it. */
+/** Limits each Append to one entry, so that an old entry can arrive without the new one after it. */
 const SINGLE_ENTRIES = { appendBytesMax: 1 }
 
 /** Parts (a) to (c) of figure 8. */

@@ -1,6 +1,6 @@
 /**
- * The words in which stories are written. A story only causes faults, makes calls and waits for
- * what the nodes do. It must never write a log or pick a winner, so it works with any seed.
+ * The helpers with which stories are written. A story only causes faults, makes calls and waits for what the nodes do. It must never write a
+ * log or pick a winner, so it works with any seed.
  */
 import type { Stage, StageOptions } from './stage.ts'
 import type { StageNode } from './stage-node.ts'
@@ -9,7 +9,7 @@ import type { StageNode } from './stage-node.ts'
 export type Script<Result = void> = Generator<void, Result, void>
 
 export interface Story extends Omit<StageOptions, 'seed'> {
-  /** Its place in the extended version of the Raft paper. */
+  /** The figure or section of the extended Raft paper that it illustrates. */
   readonly source: string
   readonly title: string
   /** The story begins before the founding. */
@@ -35,7 +35,7 @@ export function* wait(ms: number): Script {
   for (let left = ms; left > 0; left--) yield
 }
 
-/** Returns the leader. */
+/** Waits until the cluster has settled, and returns the leader. */
 export function settled(stage: Stage): Script<StageNode> {
   return until(() => stage.isSettled && stage.leader)
 }
@@ -44,7 +44,7 @@ export function firstAs(role: StageNode['role'], nodes: readonly StageNode[]): S
   return until(() => nodes.find((node) => node.role === role))
 }
 
-/** The leader, then its followers. Three nodes fill only the first three places. */
+/** Returns the leader, then its followers. With three nodes, only the first three elements are set. */
 export function cast(stage: Stage): [StageNode, StageNode, StageNode, StageNode, StageNode] {
   const leader = stage.leader as StageNode
   return [leader, ...stage.others(leader)] as ReturnType<typeof cast>
@@ -66,7 +66,7 @@ export function* propose(stage: Stage, leader: StageNode): Script<number> {
   return leader.lastIndex
 }
 
-/** `n1, n2 and n4` */
+/** Joins the sorted names, as in `n1, n2 and n4`. */
 export function names(...nodes: readonly StageNode[]): string {
   return nodes
     .map(({ name }) => name)

@@ -1,4 +1,4 @@
-/** All sources as one, the pace of looking, and the small arithmetic of addresses. */
+/** Tests the combined discovery, the pacing of searches, and the address helpers. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

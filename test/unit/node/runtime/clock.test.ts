@@ -1,4 +1,4 @@
-/** The clock of a node and its wake-ups, in time that the test moves: after a stall what came in is taken in first. */
+/** Tests a node's clock and wake-ups in virtual time: after a stall, pending input is read first. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { startClock, type Timers, wakeIn } from '../../../../node/runtime/clock.ts'
@@ -7,7 +7,7 @@ import { startClock, type Timers, wakeIn } from '../../../../node/runtime/clock.
 class HandTimers implements Timers {
   #nowMs = 0
   #timers: { dueMs: number; run: () => void }[] = []
-  /** What waits until the sockets were read. */
+  /** The callbacks that wait until the sockets were read. */
   #behindInputs: (() => void)[] = []
 
   nowMs(): number {

@@ -1,4 +1,4 @@
-/** The class around the rules: time (F9, F10), saves before messages, the bound role, and what the operator is told. */
+/** Tests the class around the founding rules: time (F9, F10), saves before messages, the bound role, and what the operator is told. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { toHex } from '../../../../base/pure/hex.ts'
@@ -136,7 +136,7 @@ time('after an own dead offer it backs off longer each time, until the free peer
     bench.settle()
     assert.is(bench.founding.record.pledge, null)
   }
-  // The injected randomness always gives the most: 1.5 times the base.
+  // The injected randomness always returns its maximum: 1.5 times the base.
   assert.equal(bench.randomBounds, [2_001, 4_001, 8_001, 16_001, 30_001, 30_001])
   assert.equal(waits, [2_000, 3_000, 6_000, 12_000, 24_000, 45_000])
 

@@ -1,4 +1,4 @@
-/** The privileged verbs: what becomes of their arguments, and of transfers and settings at the leader. */
+/** Tests the admin operations: how their arguments become requests, and how the leader handles transfers and settings. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -20,7 +20,7 @@ const RECORD = {
   configuration: configurationOf(3),
 }
 
-/** Verbs whose requests are answered with what was asked. */
+/** Returns a MemberAdmin whose requests are echoed back as their answers. */
 function echoing(): { verbs: MemberAdmin; asked: (ChangeRequest | null)[] } {
   const asked: (ChangeRequest | null)[] = []
   const made = new MemberAdmin({

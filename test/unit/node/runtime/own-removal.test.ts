@@ -54,7 +54,7 @@ leader('does not take the change of the next leader for its own', () => {
   cluster.isolate(old.name)
   old.replica.request(2, set(5))
   cluster.settle()
-  // It stands still while another node is elected and changes the settings.
+  // The node is paused while another node is elected and changes the settings.
   old.up = false
   const next = cluster.elect()
   next.replica.request(3, set(7))

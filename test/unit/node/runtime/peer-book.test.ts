@@ -1,4 +1,4 @@
-/** Links and addresses of peers: what is remembered of whom, and that it ends somewhere. */
+/** Links and addresses of peers: what is remembered of whom, and that the memory is bounded. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Member } from '../../../../node/raft/types.ts'

@@ -14,7 +14,7 @@ import type { PeerBook } from '../../../../node/runtime/peer-book.ts'
 const ELECTION_MS = 1000
 const TICK_MS = 100
 
-/** `1 2 3`, or `1 2 3 > 1 4 5` for a joint configuration: the voters of before and those of the change. */
+/** `1 2 3`, or `1 2 3 > 1 4 5` for a joint configuration: the old voters, then the new ones. */
 class Bench {
   readonly log: string[] = []
   readonly reached = new Set<string>()

@@ -1,4 +1,4 @@
-/** Alarms about refused peers: said once however many are refused and however often, and gone when nobody is any more. */
+/** Tests the alarms about refused peers: each is announced once, however many refusals there are, and cleared when they stop. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Alarms, RefusalAlarms } from '../../../../node/runtime/monitors/alarms.ts'

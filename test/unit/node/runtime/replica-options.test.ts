@@ -1,4 +1,4 @@
-/** What a replica is made from: the cluster's own times rule, whatever the flags of one node say. */
+/** What a replica is made from: the cluster's timeouts override the flags of one node. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'

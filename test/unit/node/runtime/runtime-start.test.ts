@@ -1,4 +1,4 @@
-/** The start of a runtime: what its disk refuses, it refuses, so that whoever starts it can say so. */
+/** Tests that a storage error during startup is thrown, so that the caller can report it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
@@ -62,7 +62,7 @@ start('who was admitted, and finds no room for a log, does not start', () => {
   const { parts, fatal } = admitted(() => {
     throw noRoom
   })
-  // Nobody who hears of `fatal` could stop what is not made yet.
+  // `fatal` must not be called here: its handler could not stop a runtime that is still being constructed.
   assert.throws(
     () => new Runtime(parts),
     (error: unknown) => error instanceof StorageError && error.code === 'disk-full',

@@ -15,7 +15,7 @@ const SEEDS = Number(process.env.STORY_SEEDS ?? 2)
 class Scene {
   readonly stage: Stage
   readonly text: string
-  /** In the order of their first mention. */
+  /** The nodes that the text names, in the order of their first mention. */
   readonly named: StageNode[]
 
   constructor(stage: Stage, text: string) {

@@ -17,7 +17,7 @@ interface Lab {
   readonly timeline: Timeline
   /** What happens to background writes from here on. */
   fate: Fate
-  /** The process dies at the n-th effect from here on; 0: never. */
+  /** The process dies at the n-th effect from here on. With 0 it never dies. */
   diesIn: number
   attach(): void
 }

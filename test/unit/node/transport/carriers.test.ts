@@ -169,7 +169,7 @@ carriers('the end of the peer is known at once, through every relay', async () =
     const random = new Random(seed)
     const { network, a, b } = twoRelays(new MemoryNetwork((count) => random.below(count)))
     await b.close()
-    // The relay refuses what crosses its report.
+    // The relay refuses frames that were already in flight when it sent its report.
     while (network.deliver(1) > 0 && random.below(20) > 0) {
       a.transport.send(b.identity, [founding('x')])
     }

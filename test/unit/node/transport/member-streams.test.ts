@@ -27,7 +27,7 @@ const [N1, N2] = ['1', '2'].map((digit) => ({
   storageId: digit.repeat(32),
 })) as [PeerIdentity, PeerIdentity]
 
-/** Two ends. `carries` false: the frame is lost on its way. */
+/** Connects two ends. A frame for which `carries` returns false is lost. */
 function pair(carries: (frame: StreamFrame) => boolean = () => true) {
   const frames: StreamFrame[] = []
   const queue = { isFull: false }
@@ -64,7 +64,7 @@ async function opened({ n1, n2 }: ReturnType<typeof pair>): Promise<[Duplex, Dup
   return [await n1.connect(N2, 'x'), await far]
 }
 
-/** For the first stream of n1. */
+/** Builds a frame for the first stream of n1. */
 function resetOf(reason: string, isOpener: boolean): StreamFrame {
   const body = new TextEncoder().encode(reason)
   return { type: 'stream', streamId: 1, isOpener, event: 'reset', at: 0, body }

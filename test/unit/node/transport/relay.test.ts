@@ -1,4 +1,4 @@
-/** The limits of a relay and of a circuit's end, against peers that keep to none. */
+/** The limits of a relay and of a circuit's end, against peers that ignore them. */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

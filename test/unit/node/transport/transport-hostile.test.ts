@@ -37,7 +37,7 @@ async function victim(options: PeerOptions = {}) {
   return (await lab.peer(options)).start()
 }
 
-/** Whatever happened before: a newcomer links at once, and frames go both ways. */
+/** Checks that the node still works: a newcomer links at once, and frames go both ways. */
 async function stillGood(peer: TestPeer): Promise<void> {
   const friend = (await lab.peer()).start()
   friend.transport.hint({ nodeKey: peer.nodeKey, url: peer.url, source: 'test' })
@@ -363,7 +363,7 @@ hostile('a crowd that proves nothing meets a limit, and is gone after it', async
   })
   await eventually('the rest too', () => crowd.every(({ isClosed }) => isClosed()))
   await stillGood(peer)
-  // Ends of every kind must give the place back: more of them than there are places.
+  // A connection must free its slot however it ends, so the test makes more connections than there are slots.
   for (let i = 0; i < 4; i++) {
     const cut = await rawSocket(peer)
     cut.socket.terminate()

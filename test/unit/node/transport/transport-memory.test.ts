@@ -1,4 +1,4 @@
-/** The network in memory by hand: nothing moves by itself, half-open links, and the same calls twice give the same story. */
+/** Tests the in-memory network, stepped manually: nothing moves by itself, links can be half-open, and runs are deterministic. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'

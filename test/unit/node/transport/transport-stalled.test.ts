@@ -1,5 +1,5 @@
 // timeout: 90 s
-/** Peers that stop reading, freeze, or come back while their old self still hangs: bounded queues, and the living one wins. */
+/** Peers that stop reading, freeze, or come back while their old process still hangs: queues stay bounded, and the live process wins. */
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -25,7 +25,7 @@ async function victim(options: PeerOptions = {}) {
   return (await lab.peer(options)).start()
 }
 
-/** Whatever happened before: a newcomer links at once, and frames go both ways. */
+/** Checks that the node still works: a newcomer links at once, and frames go both ways. */
 async function stillGood(peer: TestPeer): Promise<void> {
   const friend = (await lab.peer()).start()
   friend.transport.hint({ nodeKey: peer.nodeKey, url: peer.url, source: 'test' })
@@ -157,7 +157,7 @@ stalled(
     for (let stall = 0; stall < 3; stall++) {
       let done = false
       for (const socket of b.sockets) {
-        // It has just asked, and has heard nothing since: now the whole process stands still, and then its timers come first.
+        // The node has just sent a ping and has no answer yet. Then the whole process stalls, and afterwards its timers run before its sockets.
         socket.once('data', () => {
           Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
           done = true

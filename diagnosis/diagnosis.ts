@@ -16,7 +16,7 @@ import {
   type Severity,
   step,
 } from './finding.ts'
-import { hasAlarm, machineFindings, storesNothing } from './hosts.ts'
+import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
 import { linkFindings, missingLink } from './links.ts'
 import { overdueOf, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
@@ -39,7 +39,7 @@ export interface Diagnosis {
 const ORDER: readonly Severity[] = ['critical', 'warning', 'notice']
 
 export function diagnose(status: NodeStatus): Diagnosis {
-  const findings = [alarmFindings, linkFindings, machineFindings, timeoutFindings, startFindings]
+  const findings = [alarmFindings, linkFindings, hostFindings, timeoutFindings, startFindings]
     .flatMap((find) => find(status))
     .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity))
   const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed

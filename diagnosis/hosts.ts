@@ -22,7 +22,7 @@ export const FREE_BYTES_MIN = 64 * 1024 * 1024
 const CLOCK_OFFSET_MS_MAX = 2000
 const STALLED_MS_MAX = 10_000
 
-export function machineFindings(status: NodeStatus): Finding[] {
+export function hostFindings(status: NodeStatus): Finding[] {
   const findings = (status.reports ?? []).flatMap((report) => {
     const member = memberOf(status, report.memberId)
     if (member === undefined) return []

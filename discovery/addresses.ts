@@ -33,7 +33,7 @@ export const LOOPBACK = '127.0.0.1'
 /** Virtual bridges have the same address on many machines: announced last, because they lead to the wrong one. */
 const VIRTUAL =
   /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel|lx[cd]br|incusbr|mpqemubr|podman|kube-|cilium_|bridge1\d\d)/
-const WATCH_MS = 5000
+const POLL_MS = 5000
 
 /** The last result of `networkInterfaces()`. That call needs a file descriptor, and throws when the process has none left. */
 let interfaces: ReturnType<typeof networkInterfaces> = {}
@@ -167,7 +167,7 @@ export function sourceAddressTowards(target: Endpoint): Promise<string | null> {
 }
 
 /** Calls `changed` when the machine gains or loses an address. Returns a function that stops the polling. */
-export function watchAddresses(changed: () => void): () => void {
+export function monitorAddresses(changed: () => void): () => void {
   const snapshot = (): string => JSON.stringify(ownAddresses())
   let before = snapshot()
   const timer = setInterval(() => {
@@ -175,6 +175,6 @@ export function watchAddresses(changed: () => void): () => void {
     if (now === before) return
     before = now
     changed()
-  }, WATCH_MS)
+  }, POLL_MS)
   return () => clearInterval(timer)
 }

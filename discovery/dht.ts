@@ -14,12 +14,12 @@ import {
   isPort,
   isWildcard,
   LOOPBACK,
+  monitorAddresses,
   ownIPv4,
   parseEndpoint,
   reachableHosts,
   sourceAddressTowards,
   urlOf,
-  watchAddresses,
 } from './addresses.ts'
 import { type DhtNodes, hasNativeUdx, openDhtNodes, publicForbidden } from './dht-nodes.ts'
 import { decodeRecord, encodeRecord } from './dht-record.ts'
@@ -94,7 +94,7 @@ export class DhtDiscovery implements Discovery {
   /** The own record that the DHT has, as far as is known. */
   #stored: string | null = null
   #addressesChanged = false
-  #unwatch: () => void = () => {}
+  #stopMonitor: () => void = () => {}
   #loop: Promise<void> = Promise.resolve()
 
   constructor(options: DhtOptions) {
@@ -124,7 +124,7 @@ export class DhtDiscovery implements Discovery {
   announce(self: Announcement, events: DiscoveryEvents): void {
     this.#self = self
     this.#events = events
-    this.#unwatch = watchAddresses(() => {
+    this.#stopMonitor = monitorAddresses(() => {
       this.#addressesChanged = true
       this.#pace.wake()
     })
@@ -313,7 +313,7 @@ export class DhtDiscovery implements Discovery {
 
   /** Punched streams stay open until `linksClosed`. */
   async close(linksClosed?: Promise<unknown>): Promise<void> {
-    this.#unwatch()
+    this.#stopMonitor()
     this.#pace.close()
     const session = this.#session
     this.#session = null

@@ -10,9 +10,9 @@ import {
   isHostIPv4,
   isLoopback,
   isWildcard,
+  monitorAddresses,
   ownIPv4,
   urlOf,
-  watchAddresses,
 } from './addresses.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
 import {
@@ -80,7 +80,7 @@ export class LanDiscovery implements Discovery {
   #service = ''
   #nodeKey = ''
   #loop: Promise<void> = Promise.resolve()
-  #unwatch: () => void = () => {}
+  #stopMonitor: () => void = () => {}
 
   constructor(options: LanOptions = {}) {
     this.#options = options
@@ -95,7 +95,7 @@ export class LanDiscovery implements Discovery {
       queueMicrotask(() => events.swept())
       return
     }
-    this.#unwatch = watchAddresses(() => this.#pace.wake())
+    this.#stopMonitor = monitorAddresses(() => this.#pace.wake())
     this.#loop = this.#run(self)
   }
 
@@ -230,7 +230,7 @@ export class LanDiscovery implements Discovery {
   }
 
   async close(): Promise<void> {
-    this.#unwatch()
+    this.#stopMonitor()
     this.#pace.close()
     await Promise.all([...this.#sockets].map(([address, socket]) => this.#drop(address, socket)))
     await this.#loop

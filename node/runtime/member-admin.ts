@@ -20,7 +20,7 @@ import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
 import { OwnRemoval, type OwnRemovalParts } from './own-removal.ts'
 
-const VERBS: Readonly<Record<string, ChangeRequest['verb']>> = {
+const CHANGE_OF_OPERATION: Readonly<Record<string, ChangeRequest['verb']>> = {
   'members.add': 'add',
   'members.remove': 'remove',
   'members.promote': 'promote',
@@ -66,7 +66,7 @@ export class MemberAdmin {
       const { to, ...more } = (args ?? {}) as { readonly to?: unknown }
       return this.#change(name, { ...more, verb: 'transfer', ...(to == null ? {} : { id: to }) })
     }
-    const verb = VERBS[name]
+    const verb = CHANGE_OF_OPERATION[name]
     if (verb === undefined) return null
     const given: Record<string, unknown> = { ...(args as object | null) }
     if (verb === 'settings') return this.#set(given)

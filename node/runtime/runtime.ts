@@ -86,7 +86,7 @@ export class Runtime implements Service, TransportEvents {
   #leaderView: LeaderView | null = null
   readonly #admission: Admission
   readonly #members: MemberMemory
-  readonly #verbs: MemberAdmin
+  readonly #memberAdmin: MemberAdmin
   readonly #leaderNews: LeaderNews
   readonly #quorum: QuorumMonitor
   readonly #quorumNews: LostQuorumNews
@@ -102,9 +102,9 @@ export class Runtime implements Service, TransportEvents {
   #contact: LeaderContact | null = null
   #snapshots: SnapshotDriver | null = null
   readonly #requests: OpenRequests
-  readonly #outbox: PeerSender
+  readonly #sender: PeerSender
   readonly #watches = new Watches()
-  readonly #turns = new ClaimWaiters()
+  readonly #claimWaiters = new ClaimWaiters()
   /** The read round of the last heartbeat received. */
   #readRound = 0
   #isLogFull = false
@@ -120,7 +120,7 @@ export class Runtime implements Service, TransportEvents {
     this.#self = { nodeKey: publicKey, storageId }
     this.#startedMs = parts.nowMs()
     this.#peers = new PeerBook(members)
-    this.#outbox = new PeerSender(parts, this.#peers, () => this.#closed)
+    this.#sender = new PeerSender(parts, this.#peers, () => this.#closed)
     this.#requests = new OpenRequests(parts.meter)
     this.#leaderNews = new LeaderNews(this.#peers, parts.urls)
     this.#alarms = new Alarms({
@@ -138,12 +138,13 @@ export class Runtime implements Service, TransportEvents {
     this.#quorumNews = new LostQuorumNews({
       alarms: this.#alarms,
       nowMs: parts.nowMs,
-      send: (to, frames) => this.#outbox.send(to, frames),
+      send: (to, frames) => this.#sender.send(to, frames),
     })
     this.#reports = this.#makeReports()
     const { surroundings, nowMs } = parts
-    const watched = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
-    this.#reach = surroundings === undefined ? null : new ReachMonitor({ ...watched, surroundings })
+    const monitored = { name, nowMs, peers: this.#peers, alarms: this.#alarms }
+    this.#reach =
+      surroundings === undefined ? null : new ReachMonitor({ ...monitored, surroundings })
     this.#founding = new FoundingDriver({
       identity,
       transport: parts.transport,
@@ -175,7 +176,7 @@ export class Runtime implements Service, TransportEvents {
       urls: parts.urls,
       sideFiles: this.sideFiles,
     })
-    this.#verbs = new MemberAdmin({
+    this.#memberAdmin = new MemberAdmin({
       request: (request, answer) => void this.request(request, answer),
       memberId: () => identity.record.memberId,
       noteLeaving: (leaving) => identity.update({ leaving }),
@@ -187,10 +188,10 @@ export class Runtime implements Service, TransportEvents {
       self: this.#self,
       node: parts,
       alarms: this.#alarms,
-      ownRemoval: this.#verbs.ownRemoval,
+      ownRemoval: this.#memberAdmin.ownRemoval,
       clusterId: () => this.clusterId,
       replica: () => this.#replica,
-      send: (to, frames) => this.#outbox.send(to, frames),
+      send: (to, frames) => this.#sender.send(to, frames),
     })
     const { logCreated } = identity.record
     if (founding.bound?.how === 'joined' && !logCreated) this.#founding.createJoinersLog()
@@ -260,8 +261,8 @@ export class Runtime implements Service, TransportEvents {
     this.#quorumNews.tick(this.#replica, this.#quorum.lost)
     if (this.#replica !== null) this.#reports?.tick(this.#replica)
     this.#watches.tick(elapsedMs)
-    this.#turns.tick(elapsedMs)
-    this.#contact?.tick(this.#watches.count + this.#turns.count > 0)
+    this.#claimWaiters.tick(elapsedMs)
+    this.#contact?.tick(this.#watches.count + this.#claimWaiters.count > 0)
     // This node can learn of no changes, so end the long polls and let the clients move to another node.
     if (this.#contact?.refusal) this.#wakePolls()
     this.#wake()
@@ -313,7 +314,7 @@ export class Runtime implements Service, TransportEvents {
     const peer = peerIdOf(link.hello)
     // A link to the same key may remain and belong to another disk: then this peer is gone.
     if (!last && this.#peers.linkTo(peer) !== null) return
-    this.#outbox.linkDown(peer)
+    this.#sender.linkDown(peer)
     this.#admission.linkDown(peer)
     this.#quorum.linkEnded(peer)
     this.#replica?.linkClosed(peer, CLOSED_BY_US.has(reason))
@@ -435,14 +436,14 @@ export class Runtime implements Service, TransportEvents {
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody {
     const history = this.#history()
     if ('code' in history) return history
-    const turn =
+    const status =
       history.claimStatusOf?.(request) ??
       errorBody('bad-request', 'this state machine has no locks')
-    return turn === 'waiting' ? (this.#contact?.refusal ?? turn) : turn
+    return status === 'waiting' ? (this.#contact?.refusal ?? status) : status
   }
 
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null {
-    return this.#turns.wait(request, wake)
+    return this.#claimWaiters.wait(request, wake)
   }
 
   #history(): ChangeHistory | ErrorBody {
@@ -461,7 +462,7 @@ export class Runtime implements Service, TransportEvents {
 
   #wakePolls(): void {
     this.#watches.wakeAll()
-    this.#turns.wakeAll()
+    this.#claimWaiters.wakeAll()
   }
 
   status(): NodeStatus {
@@ -520,8 +521,8 @@ export class Runtime implements Service, TransportEvents {
 
   admin(name: string, args: unknown): Promise<unknown> {
     if (name === 'token')
-      return this.#verbs.untilRenewed().then(() => this.#parts.admin(name, args))
-    return this.#verbs.run(name, args) ?? this.#parts.admin(name, args)
+      return this.#memberAdmin.untilRenewed().then(() => this.#parts.admin(name, args))
+    return this.#memberAdmin.run(name, args) ?? this.#parts.admin(name, args)
   }
 
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {
@@ -602,7 +603,7 @@ export class Runtime implements Service, TransportEvents {
     }
     this.#requests.answer(answers)
     if (replica.keyHistory !== null) {
-      this.#turns.applied(replica.keyHistory)
+      this.#claimWaiters.applied(replica.keyHistory)
       this.#watches.applied(replica.keyHistory)
     }
     this.#alarms.show('divergence', replica.comparison.alarm)
@@ -638,7 +639,7 @@ export class Runtime implements Service, TransportEvents {
   #sendAndSave(replica: Replica, { frames, save }: UrgentEffects): void {
     for (const [peer, list] of frames) {
       const what = heartbeatIn(list) === null ? 'commit' : 'read'
-      this.#outbox.heldFor(peer).send(list, replica.raft.isSpare(peer, what))
+      this.#sender.heldFor(peer).send(list, replica.raft.isSpare(peer, what))
     }
     if (save !== null) this.#save(replica, save)
   }
@@ -699,7 +700,7 @@ export class Runtime implements Service, TransportEvents {
       freeBytes: () => this.#parts.freeBytes?.() ?? null,
       restorer: (use) => AppliedState.restorer(appliedOptions(machine, this.#limits), use),
       alarms: this.#alarms,
-      send: (to, frames) => this.#outbox.send(to, frames),
+      send: (to, frames) => this.#sender.send(to, frames),
       servesMany: (peer) => (this.#peers.linkTo(peer)?.hello.featureLevel ?? 1) > 1,
       wake: () => this.#wake(),
       note: log,
@@ -750,7 +751,7 @@ export class Runtime implements Service, TransportEvents {
       transferTo: (peer) => this.#snapshots?.transferTo(peer) ?? null,
       isLogFull: () => this.#isLogFull,
       snapshotBytes: () => this.#snapshots?.progress.bytes ?? 0,
-      send: (to, frames) => this.#outbox.send(to, frames),
+      send: (to, frames) => this.#sender.send(to, frames),
     })
   }
 

@@ -174,7 +174,7 @@ export class LinkTable implements LinkEvents {
       return link.refuse('clone', `a second process${at(link)} showed the key of this node`)
     }
     if (this.checkCluster(link) && this.#checkLevel(link) && this.#checkBoot(link)) {
-      this.#place(link)
+      this.#register(link)
     }
   }
 
@@ -270,7 +270,7 @@ export class LinkTable implements LinkEvents {
     })
   }
 
-  #place(link: PeerLink): void {
+  #register(link: PeerLink): void {
     const { nodeKey, name } = link.hello
     const links = this.#peers.get(nodeKey)
     const other = links?.[0]
@@ -284,7 +284,7 @@ export class LinkTable implements LinkEvents {
         }
         for (const old of [...links]) this.close(old, 'replaced')
       }
-      this.#place(link)
+      this.#register(link)
     })
   }
 

@@ -11,7 +11,7 @@ import type { ChangeResult } from '../../../../protocol/status.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
 import { errorOf, ReplicaCluster, type ReplicaNode } from '../../../support/raft/raft-replicas.ts'
 
-const verbs = suite('privileged verbs')
+const operations = suite('admin operations')
 
 const RECORD = {
   clusterId: '0'.repeat(32),
@@ -21,7 +21,7 @@ const RECORD = {
 }
 
 /** Returns a MemberAdmin whose requests are echoed back as their answers. */
-function echoing(): { verbs: MemberAdmin; asked: (ChangeRequest | null)[] } {
+function echoing(): { admin: MemberAdmin; asked: (ChangeRequest | null)[] } {
   const asked: (ChangeRequest | null)[] = []
   const made = new MemberAdmin({
     request: (request, answer) => {
@@ -37,7 +37,7 @@ function echoing(): { verbs: MemberAdmin; asked: (ChangeRequest | null)[] } {
     },
     config: () => ({ index: 7, record: RECORD }),
   })
-  return { verbs: made, asked }
+  return { admin: made, asked }
 }
 
 async function refusal(work: Promise<unknown> | null): Promise<string> {
@@ -50,8 +50,8 @@ async function refusal(work: Promise<unknown> | null): Promise<string> {
   throw new Error('it was not refused')
 }
 
-verbs('each verb becomes a request', async () => {
-  const { verbs: made, asked } = echoing()
+operations('each operation becomes a request', async () => {
+  const { admin: made, asked } = echoing()
   for (const [name, args, expected] of [
     ['members.add', { id: '3fa9' }, { verb: 'add', id: '3fa9' }],
     ['members.replace', { id: 2, with: 4 }, { verb: 'replace', id: '2', with: '4' }],
@@ -73,8 +73,8 @@ verbs('each verb becomes a request', async () => {
   assert.is(made.run('stop', {}), null, 'not one of these')
 })
 
-verbs('settings are checked where they are asked for', async () => {
-  const { verbs: made, asked } = echoing()
+operations('settings are checked where they are asked for', async () => {
+  const { admin: made, asked } = echoing()
   const set = (settings: unknown) => refusal(made.run('config.set', { settings }))
   assert.match(await set({ maxVoters: 0 }), /^bad-request: --max-voters takes/)
   assert.match(await set({ heartbeat: '400ms' }), /at least three heartbeats/)
@@ -100,7 +100,7 @@ function reportOf(answer: ReturnType<ReplicaCluster['answerOf']>): ChangeResult 
   return JSON.parse(new TextDecoder().decode(answer.body)) as ChangeResult
 }
 
-verbs(
+operations(
   'leadership is transferred to the one that is named, or to the furthest; a follower passes it on',
   () => {
     const cluster = new ReplicaCluster({ size: 3 })
@@ -120,7 +120,7 @@ verbs(
   },
 )
 
-verbs('who cannot lead is not asked to', () => {
+operations('who cannot lead is not asked to', () => {
   const cluster = new ReplicaCluster({ size: 3 })
   const leader = cluster.elect()
   const refused = (id: string) => errorOf(ask(cluster, leader, { verb: 'transfer', id })).code
@@ -132,7 +132,7 @@ verbs('who cannot lead is not asked to', () => {
   assert.is(cluster.elect(), leader)
 })
 
-verbs('settings change in one entry, and the answer says what is new', () => {
+operations('settings change in one entry, and the answer says what is new', () => {
   const cluster = new ReplicaCluster({ size: 3 })
   const leader = cluster.elect()
   const [follower] = cluster.followers()
@@ -145,4 +145,4 @@ verbs('settings change in one entry, and the answer says what is new', () => {
   assert.is(errorOf(stale).code, 'compare-failed')
 })
 
-verbs.run()
+operations.run()

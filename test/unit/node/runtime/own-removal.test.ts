@@ -81,7 +81,7 @@ function asking(name: string, args: object) {
   const timers = new Set<() => void>()
   let answer = (_given: ServiceAnswer): void => {}
   let outcome: unknown = 'waits'
-  const verbs = new MemberAdmin({
+  const admin = new MemberAdmin({
     request: (_request, answered) => {
       answer = answered
     },
@@ -94,11 +94,11 @@ function asking(name: string, args: object) {
     },
     config: () => AT,
   })
-  void verbs.run(name, args)?.then(
+  void admin.run(name, args)?.then(
     (report) => (outcome = report),
     ({ code }) => (outcome = code),
   )
-  return { verbs, timers, answer, outcome: () => turn().then(() => outcome) }
+  return { admin, timers, answer, outcome: () => turn().then(() => outcome) }
 }
 
 carrier(
@@ -107,10 +107,10 @@ carrier(
     const requests = { leave: {}, 'members.remove': { id: 'n2' }, 'members.replace': { id: 2 } }
     for (const [name, args] of Object.entries(requests)) {
       for (const isInDoubt of [false, true]) {
-        const { verbs, timers, answer, outcome } = asking(name, args)
+        const { admin, timers, answer, outcome } = asking(name, args)
         if (isInDoubt) answer(IN_DOUBT)
         assert.is(await outcome(), 'waits', name)
-        verbs.ownRemoval.committed(AT)
+        admin.ownRemoval.committed(AT)
         const report = { changes: ['member 2 (n2) is removed'], voters: [1, 3], learners: [] }
         assert.equal(await outcome(), { configIndex: 7, dryRun: false, ...report }, name)
         assert.is(timers.size, 0)
@@ -132,8 +132,8 @@ carrier('passes a refusal on at once, and a doubt when no removal follows', asyn
 
 carrier('does not take its removal for the answer to another request', async () => {
   for (const args of [{ id: 3 }, { id: 2, dryRun: true }]) {
-    const { verbs, outcome } = asking('members.remove', args)
-    verbs.ownRemoval.committed(AT)
+    const { admin, outcome } = asking('members.remove', args)
+    admin.ownRemoval.committed(AT)
     assert.is(await outcome(), 'waits')
   }
 })

@@ -80,7 +80,7 @@ class Scene {
 }
 
 function termsOf(node: StageNode): (number | undefined)[] {
-  return Array.from({ length: node.lastIndex }, (_, place) => node.entryAt(place + 1)?.term)
+  return Array.from({ length: node.lastIndex }, (_, position) => node.entryAt(position + 1)?.term)
 }
 
 /** `3`, or `3,5` in a joint configuration. */
@@ -269,12 +269,12 @@ for (const story of Object.keys(STORIES) as StoryName[]) {
       const playback = new Playback({ ...PLAIN, seed, story })
       const { stage } = playback
       const told = () => stage.journal.lines.filter(({ kind }) => kind === 'story')
-      for (const [place, check] of CHECKS[story].entries()) {
-        while (told().length <= place) {
-          ok(stage.nowMs < STORY_MS_MAX, `scene ${place + 1} never comes`)
+      for (const [position, check] of CHECKS[story].entries()) {
+        while (told().length <= position) {
+          ok(stage.nowMs < STORY_MS_MAX, `scene ${position + 1} never comes`)
           playback.runTo(stage.nowMs + 1)
         }
-        check(new Scene(stage, told()[place]?.text ?? ''))
+        check(new Scene(stage, told()[position]?.text ?? ''))
       }
       playback.runToEnd()
       same([told().length, stage.safety.violation], [CHECKS[story].length, null])

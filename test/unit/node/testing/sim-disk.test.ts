@@ -242,8 +242,8 @@ time('runs in order of time, and of arrangement where times are equal', () => {
   assert.is(order.length, planned.filter(({ at }) => at <= 25).length)
   timeline.runUntil(100)
   const sorted = planned
-    .map((one, place) => ({ ...one, place }))
-    .sort((a, b) => a.at - b.at || a.place - b.place)
+    .map((one, position) => ({ ...one, position }))
+    .sort((a, b) => a.at - b.at || a.position - b.position)
   assert.equal(
     order,
     sorted.map(({ name }) => name),

@@ -380,7 +380,7 @@ hostile('a crowd that proves nothing meets a limit, and is gone after it', async
   const other = await Stranger.at(peer)
   slow.prove()
   slow.say(slow.hello({ name: 'slow' }))
-  await eventually('who came and went takes no place', () => {
+  await eventually('who came and went takes no slot', () => {
     return peer.transport.links.some(({ hello }) => hello.name === 'slow')
   })
   slow.channel.close()

@@ -66,7 +66,7 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
     'no-leader': (status) =>
       cutOff(status) ?? {
         severity: 'critical',
-        steps: [step('Mend the other findings first. Then check each voter', 'raft-p2p doctor')],
+        steps: [step('Fix the other findings first. Then check each voter', 'raft-p2p doctor')],
       },
     unreachable,
     clone: copied,

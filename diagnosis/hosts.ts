@@ -139,7 +139,7 @@ function clockFindings(status: NodeStatus): Finding[] {
 }
 
 function clockWrong(members: readonly string[], what: string): Finding {
-  const text = `On ${listed(members)}, take the time from the network`
+  const text = `On ${listed(members)}, turn on network time (NTP)`
   return finding('clock-wrong', {
     members,
     problem: `${what} The data is safe, but schedules run at the wrong time.`,

@@ -106,7 +106,7 @@ function diskLost(old: MemberStatus, heir: MemberStatus): Finding {
       `its name or address has entered with an empty disk, as member ${heir.memberId}.` +
       (hasVote ? ' The vote is still with the old member.' : ''),
     steps: [
-      step(`If a volume on ${old.name} is only not mounted: stop the node, mount it, start it`),
+      step(`If a volume on ${old.name} is merely unmounted: stop the node, mount it, start it`),
       step(
         `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
         `raft-p2p members ${change}`,
@@ -120,7 +120,7 @@ function diskLostUnadmitted({ name }: MemberStatus, nodeId: string): Finding {
     members: [name],
     problem: `${name} seems to have lost its data. A node with its name or address and an empty disk waits for admission.`,
     steps: [
-      step(`If a volume on ${name} is only not mounted: stop the node, mount it, start it`),
+      step(`If a volume on ${name} is merely unmounted: stop the node, mount it, start it`),
       step(
         `If the data is gone, and \`raft-p2p key\` on ${name} prints this key`,
         admitCommand(nodeId),
@@ -167,7 +167,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
   const names = listed(down.members)
   return {
     ...down,
-    problem: `${down.problem} Either the node or its line is down, or no carrier passes the NAT between it and ${name}.`,
+    problem: `${down.problem} Either the node or its internet connection is down, or no carrier passes the NAT between it and ${name}.`,
     steps: [
       step(
         `On ${names}, see whether the node runs. If not, it says how to start it`,
@@ -199,7 +199,7 @@ function linkBroken(
   const ends = [...others, one]
   const steps = [
     step(
-      'Mend the firewall or the route, so that TCP passes both ways between ' +
+      'Fix the firewall or the route, so that TCP passes both ways between ' +
         listed(ends.map(({ name, url }) => url ?? name)),
     ),
   ]

@@ -50,7 +50,7 @@ export function recoverSteps(lost: LostQuorum): Step[] {
   const { lostDisks, missing, survivor } = lost
   const steps = [
     step(
-      `If the volumes of ${listed(lostDisks)} are only not mounted: stop these nodes, mount them, and start the nodes. Nothing is lost then`,
+      `If the volumes of ${listed(lostDisks)} are merely unmounted: stop these nodes, mount them, and start the nodes. Nothing is lost then`,
     ),
     step(
       `Otherwise stop all nodes, and make a new cluster on ${survivorText(lost)}. Writes that only the lost disks had are gone`,

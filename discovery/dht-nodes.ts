@@ -83,7 +83,7 @@ export function publicForbidden(): boolean {
 /** Throws when no socket can be bound, and when the public network is asked for where it is forbidden. */
 export async function openDhtNodes(options: DhtNodesOptions): Promise<DhtNodes> {
   if (options.mode === 'public' && publicForbidden()) {
-    throw new Error('the public DHT is forbidden here: RAFT_P2P_DHT is private')
+    throw new Error('the public DHT is forbidden here: RAFT_P2P_DHT is private or off')
   }
   const HyperDHT = await loadHyperDht()
   return options.mode === 'public' ? openPublic(HyperDHT, options) : openPrivate(HyperDHT, options)

@@ -8,6 +8,7 @@ import { readSettings } from '../../options/settings.ts'
 import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import {
+  ACCESS_MS_MAX,
   type ChangeRequest,
   encodeChangeRequest,
   parseChangeRequest,
@@ -26,6 +27,18 @@ const CHANGE_OF_OPERATION: Readonly<Record<string, ChangeRequest['verb']>> = {
   'members.promote': 'promote',
   'members.replace': 'replace',
   'config.set': 'settings',
+}
+const MEMBER = 'a member id, a name or a key prefix'
+const PERIOD = `an integer from 0 to ${ACCESS_MS_MAX}`
+const COMMON = '"dryRun" must be a boolean, "ifConfig" an integer and "reason" a short string'
+/** What an operation requires of its arguments, for the error message. An operation that is not listed takes a member as "id". */
+const REQUIREMENTS: Readonly<Record<string, string>> = {
+  'members.remove': `"id" must be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,
+  'members.replace': `"id" and the optional "with" must each be ${MEMBER}; if given, ${COMMON}`,
+  'leader.transfer': `if given, "to" must be ${MEMBER}, ${COMMON}`,
+  'config.set': `"settings" must be an object of names and short values; if given, ${COMMON}`,
+  'token.rotate': `if given, "graceMs" must be ${PERIOD}, and "revoke" a boolean`,
+  invite: `if given, "validMs" must be ${PERIOD}, and "once" a boolean`,
 }
 /** A change may have to wait for a leader and for both majorities. */
 const TIMEOUT_MS = 10_000
@@ -75,7 +88,7 @@ export class MemberAdmin {
 
   #change(name: string, args: object): Promise<unknown> {
     const request = parseChangeRequest(args)
-    if (request === null) return rejected(`these are no arguments for ${name}`)
+    if (request === null) return invalidArguments(name, args)
     const body = encodeChangeRequest(request)
     const asked = new Promise((resolve, reject) => {
       this.#parts.request({ type: 'change', body, timeoutMs: TIMEOUT_MS }, (answer) => {
@@ -91,7 +104,7 @@ export class MemberAdmin {
     const { revoke: _revoke, graceMs, ...removal } = args
     const revoke = { graceMs: graceMs ?? 0 }
     const request = parseChangeRequest({ ...removal, verb: 'remove', revoke })
-    if (request === null) return rejected('these are no arguments for members.remove')
+    if (request === null) return invalidArguments('members.remove', args)
     const record = this.#parts.config()?.record
     if (record !== undefined && featureLevelOf(record) < REVOKING_LEVEL) {
       return this.#removeThenRevoke(request, record)
@@ -144,7 +157,7 @@ export class MemberAdmin {
     const { revoke = false, graceMs } = (args ?? {}) as Record<string, unknown>
     const secret = newSecret(this.#parts.randomId)
     const grace = graceMs ?? (revoke === true ? 0 : GRACE_MS)
-    return this.#changeAccess({ type: 'rotate', secret, graceMs: grace, revoke })
+    return this.#changeAccess('token.rotate', { type: 'rotate', secret, graceMs: grace, revoke })
   }
 
   async #invite(args: unknown): Promise<unknown> {
@@ -153,15 +166,20 @@ export class MemberAdmin {
     const { clusterId = null, access } = this.#parts.config()?.record ?? {}
     if (access === undefined || access.epoch === 0) return { clusterId, key: null }
     const key = this.#parts.randomId()
-    await this.#changeAccess({ type: 'invite', hash: hashOfInvitation(key), validMs, once })
+    await this.#changeAccess('invite', {
+      type: 'invite',
+      hash: hashOfInvitation(key),
+      validMs,
+      once,
+    })
     return { clusterId, key }
   }
 
   /** Retries for a while, because another change may be under way, such as the removal that made this one necessary. */
-  async #changeAccess(access: unknown): Promise<unknown> {
+  async #changeAccess(name: string, access: unknown): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#change('this', { verb: 'access', access })
+        return await this.#change(name, { verb: 'access', access })
       } catch (error) {
         if ((error as ErrorBody).code !== 'overloaded' || attempt === ATTEMPTS_MAX) throw error
       }
@@ -189,7 +207,8 @@ export class MemberAdmin {
   /** Asks to be removed. The process ends when that is committed, after the answer is sent (own-removal.ts). */
   #leave(): Promise<unknown> {
     const memberId = this.#parts.memberId()
-    if (memberId === null) return rejected('this node is no member')
+    if (memberId === null)
+      return rejected('this node cannot leave: it is not a member of a cluster')
     const { noteLeaving } = this.#parts
     try {
       noteLeaving(true)
@@ -207,6 +226,14 @@ export class MemberAdmin {
 
 function isRevoking(args: unknown): args is Readonly<Record<string, unknown>> {
   return typeof args === 'object' && args !== null && 'revoke' in args && args.revoke === true
+}
+
+function invalidArguments(name: string, args: { readonly id?: unknown }): Promise<never> {
+  const problem =
+    name.startsWith('members.') && args.id === undefined
+      ? `"id" must be ${MEMBER}, but is missing`
+      : (REQUIREMENTS[name] ?? `"id" must be ${MEMBER}; if given, ${COMMON}`)
+  return rejected(`invalid arguments for ${name}: ${problem}`)
 }
 
 function rejected(message: string): Promise<never> {

@@ -445,7 +445,7 @@ export class SimProcess implements EndpointOwner {
         if (code !== 'left' && code !== 'removed') return this.machine.kill('killed')
         this.later(STOP_US, () => this.machine.kill('killed'))
       },
-      admin: () => Promise.reject(new Error('no admin verbs here')),
+      admin: () => Promise.reject(new Error('a simulated node has no local admin operations')),
       shown: { version: 'simulated', runtime: 'simulated', topic: 'simulated' },
     })
   }

@@ -174,7 +174,7 @@ export class SimulatedCluster {
     const endUs = this.#timeline.nowUs + timeoutMs * 1000
     while (!done()) {
       if (this.#timeline.nowUs >= endUs)
-        throw new Error(`not within ${timeoutMs} ms of virtual time`)
+        throw new Error(`the condition was not met within ${timeoutMs} ms of virtual time`)
       this.run(STEP_US / 1000)
     }
   }
@@ -280,7 +280,10 @@ export class SimulatedCluster {
 
   #machine(node: number): SimMachine {
     const machine = this.#machines[node]
-    if (machine === undefined) throw new RangeError(`there is no node ${node}`)
+    if (machine === undefined)
+      throw new RangeError(
+        `there is no node ${node}: the indexes run from 0 to ${this.#machines.length - 1}`,
+      )
     return machine
   }
 

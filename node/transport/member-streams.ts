@@ -55,7 +55,9 @@ export class MemberStreams {
   /** Rejects when the member has no handler of this name, does not answer, or cannot be reached. */
   async connect(peer: PeerIdentity, protocol: string): Promise<Duplex> {
     if (protocol.length === 0 || protocol.length > PROTOCOL_CHARS_MAX) {
-      throw new RangeError(`the name of a protocol has 1 to ${PROTOCOL_CHARS_MAX} characters`)
+      throw new RangeError(
+        `the protocol name must have 1 to ${PROTOCOL_CHARS_MAX} characters, but has ${protocol.length}`,
+      )
     }
     this.#lastId = (this.#lastId + 1) >>> 0
     const stream = this.#add(peer, this.#lastId, true)
@@ -229,7 +231,7 @@ class MemberStream extends Duplex {
   #take(at: number, bytes: Uint8Array): void {
     const end = at + bytes.length
     if (at !== this.#receivedBytes) return this.lose('a part of the data was lost')
-    if (this.#hasEnded) return this.lose('the member writes behind its end')
+    if (this.#hasEnded) return this.lose('the member sent data after ending the stream')
     if (end > this.#mayReceiveBytes) return this.lose('the member sends more than it may')
     this.#receivedBytes = end
     this.push(Buffer.from(bytes))

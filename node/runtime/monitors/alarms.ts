@@ -10,7 +10,7 @@ const DISK_SLOW =
   'and cannot lead. Look at the disk, and at what else writes to it.'
 
 const START_PENDING =
-  'The disk has no room to record this start, and peers must not meet an unrecorded one. The node links to them as soon as there is room.'
+  'The disk has no room to record this start, and until it is recorded the node must not link to its peers. Free some space: it then links by itself.'
 
 export class Alarms {
   /** Alarms about refused peers. */
@@ -101,7 +101,7 @@ export class Alarms {
 function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): string {
   return (
     `Member ${member} (${name}) has lost entries that it had acknowledged: an older copy of its disk was put back, and it ` +
-    'may break promises it does not know of. Stop it and run `raft-p2p rejoin` there.'
+    'may contradict votes and acknowledgements that it has forgotten. Stop it and run `raft-p2p rejoin` there.'
   )
 }
 

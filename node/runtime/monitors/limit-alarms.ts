@@ -8,18 +8,18 @@ const CLEARED_BELOW = 0.75
 
 const DETAILS = {
   'limit-state':
-    'The state nears max-state, and then writes that grow it are refused. Delete keys, or raise the limit: raft-p2p config set max-state=SIZE',
+    'The state is close to max-state. At the limit, writes that grow it are refused. Delete keys, or raise the limit: raft-p2p config set max-state=SIZE',
   'limit-leases':
-    'The cluster nears its limit of 131,072 leases, and then locks, elections and once fail. Look at `raft-p2p lease list`: ' +
+    'The cluster is close to its limit of 131,072 leases. At the limit, locks, elections and `once` fail. Look at `raft-p2p lease list`: ' +
     'a key with ttlMs needs no lease, and `once` of 0.1.0 takes one for each result.',
   'limit-sessions':
-    'The cluster nears its limit of 16,384 client sessions, and then closes the least recently used ones. Share one client in each process, and close it.',
+    'The cluster is close to its limit of 16,384 client sessions. At the limit, it closes the least recently used ones. Share one client in each process, and close it.',
   'limit-idempotency-keys':
-    'The cluster nears its limit of idempotency keys, and then refuses writes with a new one. Send fewer of them, or use the client library, which needs none.',
+    'The cluster is close to its limit of idempotency keys. At the limit, it refuses writes with a new key. Send fewer of them, or use the client library, which needs none.',
   'limit-members':
-    'The cluster nears its limit of 64 members, and then admits no further node. Remove those that are gone: raft-p2p members remove NAME',
+    'The cluster is close to its limit of 64 members. At the limit, it admits no further node. Remove those that are gone: raft-p2p members remove NAME',
   'limit-clients':
-    'This node nears its limit of clients, and then refuses further ones. Raise --max-clients and the limit of open files, or connect fewer.',
+    'This node is close to its limit of clients. At the limit, it refuses new ones. Raise --max-clients and the limit of open files, or connect fewer.',
 } as const
 
 type LimitAlarm = keyof typeof DETAILS

@@ -163,7 +163,11 @@ export class QuorumMonitor {
       .filter(({ half, reached }) => half.length > 0 && reached < majority(half.length))
       .map(({ half, at, reached }) => {
         const which =
-          outgoing.length === 0 ? '' : at === 0 ? ' of the change under way' : ' of before'
+          outgoing.length === 0
+            ? ''
+            : at === 0
+              ? ' of the new configuration'
+              : ' of the old configuration'
         return `this node reaches ${reached} of ${half.length} voters${which}, and ${majority(half.length)} are needed`
       })
       .join(', and ')

@@ -47,7 +47,9 @@ export function parseScenario(link: string): Scenario {
     else actions.push(action(keyOf(FAULTS, name, 'action'), value))
   })
   if (actions.length > ACTIONS_MAX)
-    throw new UsageError(`a link has at most ${ACTIONS_MAX} actions`)
+    throw new UsageError(
+      `a link may have at most ${ACTIONS_MAX} actions, but this one has ${actions.length}`,
+    )
   actions.sort((one, other) => one.atMs - other.atMs)
   return scenario
 }
@@ -78,11 +80,13 @@ function keyOf<Table extends object>(table: Table, key: string, what: string): k
 
 function wholeNumber(name: string, text: string, max: number): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text)
-  throw new UsageError(`${name} takes a whole number from 1 to ${max}`)
+  throw new UsageError(`${name} takes a whole number from 1 to ${max}, not "${text.slice(0, 20)}"`)
 }
 
 function timeMs(name: string, text: string): number {
   const ms = parseDurationMs(text)
   if (ms !== null && ms <= RUN_MS_MAX) return ms
-  throw new UsageError(`${name} takes a time such as 2s or 250ms, at most ${RUN_MS_MAX / 1000}s`)
+  throw new UsageError(
+    `${name} takes a time such as 2s or 250ms, at most ${RUN_MS_MAX / 1000}s, not "${text.slice(0, 20)}"`,
+  )
 }

@@ -51,7 +51,7 @@ export class PartJoiner {
     this.#open.delete(isChunk)
     const batch = decodeBatch(open.bytes)
     if (batch.frames.some(({ type }) => type === 'part')) {
-      throw new MalformedFrame('a part holds parts')
+      throw new MalformedFrame('a reassembled frame must not contain further parts')
     }
     return batch
   }

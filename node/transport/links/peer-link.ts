@@ -59,14 +59,15 @@ export type DialResult = 'linked' | 'failed' | 'refused' | 'self'
 
 /** Says to the operator of the refused node what the reason means, where the reason alone is not clear. */
 const GOODBYES: Partial<Record<RefusalReason, string>> = {
-  version: 'the cluster uses what this version of raft-p2p does not know: install a newer one',
+  version:
+    'the cluster uses features that this version of raft-p2p does not know: install a newer one',
   clone:
     'a peer has met another process with the key of this node: one of the two runs on a copy of a data directory',
   'wrong-cluster': 'the other side belongs to another cluster of this topic',
   'not-invited':
     'the secret of this cluster was renewed, and the topic alone is not enough any more: ask for an invitation with `raft-p2p invite`',
   'invitation-ended':
-    'this invitation is wrong, used up or over: ask for another one with `raft-p2p invite`',
+    'this invitation is wrong, used up or expired: ask for another one with `raft-p2p invite`',
 }
 /** How long a refused link stays open, so that the peer receives the `goodbye` and can tell its operator the reason. */
 const GOODBYE_MS = 300
@@ -168,7 +169,10 @@ export class PeerLink implements Link {
     this.answeredMs = clock.nowMs()
     this.receivedMs = this.answeredMs
     this.#cancelTimer = clock.later(handshakeMs, () =>
-      this.refuse('handshake-timeout', `the ${this.#stage} did not come in time`),
+      this.refuse(
+        'handshake-timeout',
+        `the handshake did not finish within ${handshakeMs} ms (stage: ${this.#stage})`,
+      ),
     )
     this.#channel.start({
       open: (nodeKey, handshakeHash) => this.#opened(nodeKey, handshakeHash),
@@ -362,7 +366,11 @@ export class PeerLink implements Link {
 
   /** Before the topic is proved the two ends exchange no frames, because a frame carries the clusterId. */
   #receivedProof(bytes: Uint8Array): void {
-    if (this.#cancelExchange !== null) return this.refuse('malformed', 'a message out of turn')
+    if (this.#cancelExchange !== null)
+      return this.refuse(
+        'malformed',
+        'a second message arrived before the topic proof was answered',
+      )
     if (this.isInitiator) return this.#prove(bytes)
     let hasRun = false
     const cancel = this.#options.exchanges.take(

@@ -79,8 +79,15 @@ operations('settings are checked where they are asked for', async () => {
   assert.match(await set({ maxVoters: 0 }), /^bad-request: --max-voters takes/)
   assert.match(await set({ heartbeat: '400ms' }), /at least three heartbeats/)
   assert.match(await set(undefined), /an object of names and values/)
-  assert.match(await refusal(made.run('members.add', {})), /^bad-request: these are no arguments/)
-  assert.match(await refusal(made.run('leader.transfer', { to: [] })), /no arguments/)
+  assert.match(
+    await refusal(made.run('members.add', {})),
+    /^bad-request: invalid arguments for members\.add: "id" must be .*, but is missing/,
+  )
+  assert.match(await refusal(made.run('leader.transfer', { to: [] })), /"to" must be a member id/)
+  assert.match(
+    await refusal(made.run('token.rotate', { graceMs: -1 })),
+    /token\.rotate: .*"graceMs" must be/,
+  )
   assert.equal(asked, [])
 })
 

@@ -70,7 +70,7 @@ test('parts that do not fit are malformed', () => {
     [[part, part], /does not fit/],
     [[part, { ...part, sizeBytes: 40 }], /does not fit/],
     [[{ ...part, sizeBytes: 0, body: new Uint8Array() }], /too short/],
-    [[firstPart(null, part, false)], /holds parts/],
+    [[firstPart(null, part, false)], /further parts/],
   ]
   for (const [parts, problem] of cases) {
     const joiner = new PartJoiner()

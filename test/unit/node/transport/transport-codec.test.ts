@@ -21,7 +21,7 @@ import {
 const codec = suite('transport codec')
 
 const u64 = fc.maxSafeNat()
-/** Later ones are refused. */
+/** Terms above TERM_MAX are refused. */
 const term = fc.nat(TERM_MAX)
 const u32 = fc.nat(0xffff_ffff)
 const body = fc.uint8Array({ maxLength: 200 })

@@ -1,4 +1,4 @@
-/** Makes an Invocation of what commander has parsed, and looks for what commander accepts silently. */
+/** Builds an Invocation from what commander has parsed, and checks for mistakes that commander accepts silently. */
 import type { Command, Option } from 'commander'
 import { expandHome } from '../base/text/read.ts'
 import { envNameOf, JOIN_FLAGS } from '../options/config.ts'
@@ -8,12 +8,12 @@ import type { CommandSpec } from './declaration.ts'
 import { hasExactArguments } from './exact-arguments.ts'
 import { checkUnusedFlags } from './unused-flags.ts'
 
-/** Version 0.1.0 made clusters and directories of these with U+FFFD in them, and they must still open. */
+/** Arguments that may contain invalid UTF-8. Version 0.1.0 read it as U+FFFD, and the clusters and directories it made must still open. */
 const MAY_BE_GARBLED = ['topic', 'data']
-/** Variables that are no option of a node. */
+/** The flags that have an environment variable but are not node options. */
 const VARIABLE_FLAGS = ['topic', 'config', 'connect', 'context', 'token', 'tls-ca', 'data-root']
 
-/** A list may be one flag with commas, or the flag several times. Of any other flag the last value counts, with a warning. */
+/** Collects every value of a repeated flag. `flagValue` joins them for a list flag, and otherwise takes the last one and warns. */
 export function collectValues(option: Option): Option {
   return option.argParser((text: string, before: unknown) =>
     Array.isArray(before) ? [...before, text] : [text],
@@ -76,7 +76,7 @@ function flagValue(
     warn(io, '--log-level has no effect: it takes debug, info, warn or error')
   }
   if (declared.endsWith(',...>')) return values.join(',')
-  // An expression has commas of its own.
+  // A cron expression can contain commas, so several are joined by newlines.
   if (long === '--cron') return values.join('\n')
   if (new Set(values).size > 1) warn(io, `${long} is given more than once: the last one counts`)
   const text = values.at(-1) ?? ''
@@ -85,7 +85,7 @@ function flagValue(
   return expandHome(text)
 }
 
-/** Only near misses: Kubernetes sets RAFT_P2P_PORT and others for a service of that name. */
+/** Warns only about near misses of known names, because Kubernetes sets RAFT_P2P_PORT and others for a service named raft-p2p. */
 function warnOfMisspeltVariables(io: Io): void {
   const flags = [...JOIN_FLAGS.map(({ flag }) => flag), ...VARIABLE_FLAGS]
   const plain = (name: string): string => name.toUpperCase().replaceAll(/[_-]|S$/g, '')

@@ -16,7 +16,7 @@ export type ExitCode = number
 /** One parsed command line. */
 export interface Invocation {
   readonly args: readonly string[]
-  /** By flag name without dashes. A switch is `true`; a flag that may be repeated has its values joined by commas, and `--cron` by line ends. */
+  /** Flag values by name, without dashes. A switch is `true`. Repeated values of a list flag are joined by commas, those of `--cron` by newlines. */
   readonly flags: Readonly<Record<string, unknown>>
   readonly json: boolean
   readonly io: Io
@@ -33,7 +33,7 @@ export interface Io {
 /** Runs one command; resolves with the exit code and throws what failed. */
 export type Run = (invocation: Invocation) => Promise<ExitCode>
 
-/** One JSON value on stdout under --json, else sentences on stderr. */
+/** Prints a failure and returns its exit code. With --json it prints one JSON value on stdout, and otherwise text on stderr. */
 export function reportFailure(
   error: unknown,
   where: { readonly io: Io; readonly json: boolean; readonly debug: boolean },
@@ -47,7 +47,7 @@ export function reportFailure(
   return exitCode
 }
 
-/** The result of a command that succeeded: `value` under --json, else the lines. */
+/** Prints the result of a successful command: `value` with --json, and otherwise `lines`. */
 export function report(
   { io, json }: Pick<Invocation, 'io' | 'json'>,
   value: unknown,

@@ -10,20 +10,20 @@ import type { Action, DotCommands, Work } from './output/types.ts'
 import type { LineReader } from './output/words.ts'
 
 export interface CommandSpec {
-  /** As commander writes it: `put <key> <value...>`. */
+  /** The usage in commander's syntax: `put <key> <value...>`. */
   readonly usage: string
   readonly alias?: string
   readonly help: string
   /** The forms of the command, each with what it does. */
   readonly forms?: Readonly<Record<string, string>>
-  /** Lines below the flags. */
+  /** Lines that `--help` prints below the flags. */
   readonly notes?: readonly string[]
   readonly flags: Flags
-  /** `commands` is the whole table, for a command that describes the others. */
+  /** Imports the command's code. `commands` is the whole command table, which shell completion needs. */
   readonly load: (commands: readonly CommandSpec[]) => Promise<Run>
-  /** The operations and queries that users reach through it. A test demands a command for each. */
+  /** The operations and queries that this command exposes. A test checks that each one has a command. */
   readonly operations?: readonly (OperationType | QueryType)[]
-  /** Absent: the shell does not have the command. */
+  /** Omitted if the command is not available in the shell. */
   readonly shell?: ShellSpec
 }
 
@@ -32,11 +32,11 @@ export interface ShellSpec {
   /** Begins with the name, in capitals: `GET key`. */
   readonly usage: string
   readonly aliases?: readonly string[]
-  /** Default: that of the command line. */
+  /** Defaults to the help text of the command line. */
   readonly help?: string
-  /** Tab completes its first argument with keys. */
+  /** Whether the first argument is a key, which the shell can then complete. */
   readonly takesKey?: boolean
-  /** HELP lists it just before this command. Default: in the order of `--help`. */
+  /** The command before which HELP lists this one. By default the order is that of `--help`. */
   readonly listedBefore?: string
   readonly load: () => Promise<ReadLine>
 }
@@ -44,9 +44,12 @@ export interface ShellSpec {
 /** Reads what follows the name of a command. Throws UsageError. */
 export type ReadLine = (line: LineReader, dotCommands: DotCommands) => Work
 
-/** Both `read` functions make the same `Given`, and throw UsageError before anything is sent. */
+/**
+ * A command of both the command line and the shell. `read` and `shell.read` parse their input into the same `Given`, and throw UsageError before
+ * anything is sent.
+ */
 export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load' | 'shell'> {
-  /** Besides those that name the cluster. */
+  /** The flags in addition to the common client flags. */
   readonly flags?: Flags
   /** The weakest role that may run it. */
   readonly role: ClientRole
@@ -55,7 +58,7 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly run: Action<Given>
 }
 
-/** A command that does the same with a client on the command line and in the shell. */
+/** Builds the declaration of a command whose `run` is shared by the command line and the shell. */
 export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec {
   const { role, read, run, shell, flags, ...described } = command
   function workOn(given: Given): Work {

@@ -1,11 +1,11 @@
 /**
- * The runtime replaces bytes of an argument that are not UTF-8 by U+FFFD. This file tells such an argument from one that has the
- * character itself. It must be loaded before hide-arguments.ts, which overwrites the bytes.
+ * Node decodes arguments that are not valid UTF-8 to U+FFFD. This file distinguishes that from a U+FFFD that the user really passed. It must be
+ * loaded before hide-arguments.ts, which overwrites the raw arguments.
  */
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 
-/** False where it cannot be known: without /proc, and under npx, which has replaced the bytes before. */
+/** True if all arguments are known to be valid UTF-8. A U+FFFD cannot be checked without /proc, or under npx, which has decoded them already. */
 export const hasExactArguments: boolean =
   !process.argv.some((text) => text.includes('\ufffd')) || isValidOnLinux()
 

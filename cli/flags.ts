@@ -1,7 +1,7 @@
 /** The flags that commands of several subjects share. */
 import type { FlagSpec } from '../options/config.ts'
 
-/** What each flag does, by its name and what it takes. D is a duration, BYTES a size, N a whole number. */
+/** Help texts, keyed by flag name and placeholder, as in `timeout D`. D is a duration, BYTES a size, N a whole number. */
 export type Flags = Readonly<Record<string, string>>
 
 export const COMMON: Flags = {
@@ -17,7 +17,7 @@ export const DATA: Flags = {
   'data DIR': 'data directory of a node on this machine (or RAFT_P2P_DATA)',
 }
 export const TIMEOUT: Flags = { 'timeout D': 'give up after this time (default: 10s)' }
-/** What a context keeps. */
+/** The flags that select a cluster, which a context can save. */
 export const CLUSTER: Flags = {
   'connect URL,...': 'ws:// or wss:// addresses of nodes (or RAFT_P2P_CONNECT)',
   ...TOPIC,

@@ -1,4 +1,4 @@
-/** How to run another command of this program, as this one runs. */
+/** Returns the executable and arguments that run another raft-p2p command with the same runtime as this process. */
 import { fileURLToPath } from 'node:url'
 
 export function ownCommand(...args: readonly string[]): [file: string, args: string[]] {

@@ -16,7 +16,7 @@ const SIGNALS: readonly NodeJS.Signals[] = ignoresHangUp
   : ['SIGTERM', 'SIGINT', 'SIGHUP']
 const cleanUps = new Set<() => void>()
 
-/** Until `join` sets another function, the process has nothing to stop. */
+/** The current signal handler. Until a command sets one, there is nothing to stop and the process just exits. */
 let end: (signal: NodeJS.Signals) => void = () => process.exit(0)
 let isListening = false
 
@@ -36,7 +36,7 @@ export function atAnyEnd(cleanUp: () => void): () => void {
   process.on('exit', run)
   onEndingSignal((signal) => {
     for (const one of cleanUps) one()
-    // A shell stops its script only if the command has died of the signal.
+    // Re-raise the signal, because a shell aborts its script only if the command was killed by it.
     process.removeAllListeners(signal)
     process.kill(process.pid, signal)
   })
@@ -50,5 +50,5 @@ function listen(): void {
 }
 
 if (ignoresHangUp) process.on('SIGHUP', () => {})
-// The signal may end any other command directly, until it has something to clean up.
+// Only `join` handles signals from the start. Other commands keep the default action until they have something to clean up.
 if (process.argv[2] === 'join') listen()

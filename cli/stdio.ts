@@ -1,6 +1,6 @@
 /**
- * stdin and stdout that lose nothing silently. Node's own ignore a short write to a file, discard all output to a block device, and read
- * a directory or a block device as empty.
+ * Replacements for stdin and stdout that never lose data silently. Node's own streams ignore a short write to a file, discard all output to a
+ * block device, and read a directory or a block device as empty.
  */
 import { closeSync, createReadStream, fstatSync } from 'node:fs'
 import { Writable } from 'node:stream'
@@ -47,12 +47,12 @@ export function closeOutput(): Error | null {
   }
 }
 
-/** For an output of which a part is useless, such as a backup. */
+/** Makes a closed stdout pipe an error. For output that is useless when truncated, such as a backup. */
 export function needWholeOutput(): void {
   isWholeOutputNeeded = true
 }
 
-/** The reader of the output may end early, as `head` does. */
+/** Whether the error only means that the reader closed the pipe early, as `head` does, and the output may be truncated. */
 export function isHarmless(error: Error): boolean {
   return (error as NodeJS.ErrnoException).code === 'EPIPE' && !isWholeOutputNeeded
 }

@@ -1,4 +1,4 @@
-/** The flags that only some forms of a command use. In the other forms they are not dropped silently. */
+/** Flags that apply to only some forms of a command. In the other forms they cause a warning or an error. */
 import { type Invocation, UsageError, warn } from './command.ts'
 
 interface Use {
@@ -7,7 +7,7 @@ interface Use {
   /** The forms that use them, for the message. */
   readonly form: string
   readonly isUsed: (args: readonly string[], flags: Invocation['flags']) => boolean
-  /** Without the flag the command does something else than the user asked for, so it is refused. Any other gets a warning. */
+  /** True if ignoring the flag would do something other than what the user asked for. The command then fails instead of warning. */
   readonly matters?: boolean
 }
 

@@ -16,7 +16,7 @@ const OPERATIONS = ['put', 'get', 'stale-get'] as const
 const CLIENTS_MAX = 1000
 const CONNECTIONS_MAX = 8
 const DURATION_MS_MAX = 10 * 60_000
-/** Of all values together. */
+/** The limit on the total size of all callers' values. */
 const MIB_MAX = 16
 /** The lease outlasts the measurement by this time. */
 const LEASE_SPARE_MS = 60_000
@@ -91,7 +91,7 @@ function prepare(connections: readonly Client[], plan: Plan, lease: number): Pro
   return Promise.all(callers)
 }
 
-/** The library repeats a request across a failover. So the first failure ends the measurement. */
+/** The client library retries a request across a failover, so the first failure that arrives here ends the measurement. */
 async function measure(requests: readonly Request[], durationMs: number, signal: AbortSignal) {
   const latencies = new Latencies()
   const startMs = performance.now()

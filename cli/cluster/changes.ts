@@ -20,13 +20,13 @@ import { printLeader } from './status.ts'
 const POLL_MS = 50
 
 interface MemberOperation {
-  /** The member loses its place and can return only as a new one: the user is asked first. */
+  /** True if the operation removes a member permanently. The user must confirm such an operation. */
   readonly isForGood: boolean
   readonly takesTwo?: boolean
   run(client: ShellClient, named: MemberChange, options: ChangeOptions): Promise<ChangeResult>
 }
 
-/** What follows `members`, on the command line and in the shell. */
+/** The subcommands of `members`, on the command line and in the shell. */
 const MEMBER_OPERATIONS: Readonly<Record<string, MemberOperation>> = {
   add: { isForGood: false, run: (client, { id }, options) => addMember(client, id, options) },
   remove: {
@@ -49,9 +49,9 @@ const VERB_NAMES = Object.keys(MEMBER_OPERATIONS).join(', ')
 export interface MemberChange {
   readonly verb: string
   readonly id: string
-  /** `replace`: the stand-by that votes instead. Null: the leader chooses one. */
+  /** For `replace`: the stand-by that becomes a voter. Null lets the leader choose one. */
   readonly standBy: string | null
-  /** `remove`: the secret of the cluster is renewed too. */
+  /** For `remove`: whether to rotate the cluster secret too. */
   readonly revoke?: boolean
 }
 
@@ -84,7 +84,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   if (!isForGood || options.dryRun === true || view.confirm === null) {
     return printChange(await make(options), view)
   }
-  // The leader says what would happen. `ifConfig` makes sure that exactly this happens, or nothing.
+  // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the configuration has changed since.
   const planned = await make({ ...options, dryRun: true })
   const isAgreed = await view.confirm([
     ...planned.changes,
@@ -102,7 +102,7 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
   const { signal } = view
   const before = await client.status({ signal })
   const begun = await withHint(transferLeadership(client, to, { signal }), 'leader')
-  // That member leads already.
+  // No change means that the requested member is the leader already.
   if (begun.changes?.length === 0) return printLeader(before, view)
   const endMs = performance.now() + timeoutMs
   for (;;) {
@@ -124,10 +124,10 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
   }
 }
 
-/** `flag`: how `join` calls it. */
+/** A replicated setting. `flag` is the name of the corresponding flag of `join`. */
 type Setting = { readonly name: string; readonly flag: string }
 
-/** All settings, or one. */
+/** Prints one setting, or all of them if `setting` is null. */
 export const showSettings: Action<Setting | null> = async (client, setting, view) => {
   const config = await withHint(getConfig(client, { signal: view.signal }), 'settings')
   if (setting === null) {

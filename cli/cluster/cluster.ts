@@ -1,6 +1,5 @@
 /**
- * `status`, `members`, `leader` and `config`: their arguments. What they do and print stands in cli/cluster/status.ts and
- * cli/cluster/changes.ts.
+ * Parses the arguments of `status`, `members`, `leader` and `config`. The commands themselves are in status.ts and changes.ts.
  */
 import type { ChangeOptions } from '../../client/admin.ts'
 import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
@@ -18,7 +17,7 @@ import { wholeNumber } from '../output/words.ts'
 import * as changes from './changes.ts'
 import { showLeader, showMembers, showStatus } from './status.ts'
 
-/** A question to exactly the node that was named. */
+/** Client options for asking the named node itself, without following the leader. */
 const HERE = { ...OPERATOR, followLeader: false }
 
 export const status: Run = async (invocation) => {
@@ -29,7 +28,7 @@ export const status: Run = async (invocation) => {
   }
   return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error
-    // The usual hint names this command.
+    // The default hint for a timeout is to run `status`, which is the command that has just failed.
     const hint = 'Ask another node, or run on the machine of this one: raft-p2p doctor'
     throw new CommandError('timeout', 'the node gives no answer in time', hint)
   })
@@ -107,7 +106,7 @@ function changeOptionsOf(invocation: Invocation): ChangeOptions {
   }
 }
 
-/** `name=value ...`, or `name value` for a single setting. */
+/** Parses `name=value ...`, or `name value` for a single setting. */
 function assignments(words: readonly string[]): Record<string, string> {
   const isPairs = words.every((word) => word.includes('='))
   const pairs = isPairs ? words.map((word) => word.split(/=(.*)/s).slice(0, 2)) : [words]

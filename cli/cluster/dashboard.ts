@@ -9,7 +9,7 @@ import { roleOf } from './secrets.ts'
 export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
   const target = await findCluster(invocation)
-  // A stranger can announce an address. The page from that address would read the token.
+  // Anyone can announce an address through discovery, and a page served from that address could read the token.
   if (target.token === null && !namesAddresses(invocation)) {
     throw new CommandError(
       'usage',
@@ -34,8 +34,8 @@ export const dashboard: Run = async (invocation) => {
 }
 
 /**
- * The first of `urls` serves the page, and the page sends the token to all of them. The token
- * stands behind `#`, which a browser leaves out of its requests. `client` has the role admin.
+ * Builds the link. The first of `urls` serves the page, and the page sends the token to all of them. The token is in the URL fragment, which
+ * browsers do not send. `client` must have the admin role.
  */
 export async function dashboardLink(
   client: Client,

@@ -32,7 +32,7 @@ const MARKS = {
   skipped: { sign: '-', tone: 'dim' },
 } as const
 
-/** The findings that have a check of their own. All others belong to `cluster`. */
+/** Maps the kind of a finding to the check that reports it. The `cluster` check reports all other kinds. */
 const CHECK_OF: ReadonlyMap<string, string> = new Map([
   ['clock-wrong', 'clocks'],
   ['unreachable', 'links'],
@@ -60,7 +60,7 @@ export const doctor: Run = async (invocation) => {
   for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
     checks.push(await checkRoom(directory), await checkFsync(directory))
   }
-  // Side by side: a node that does not answer makes each wait for the timeout.
+  // These run in parallel, because each waits for the full timeout if a node does not answer.
   const [asked, proxies] = await Promise.all([
     askNodes(invocation, nodes),
     checkProxies(nodes, timeoutOf(invocation)),
@@ -84,7 +84,7 @@ export const doctor: Run = async (invocation) => {
   return ok ? EXIT.ok : EXIT.error
 }
 
-/** Without a node: the disk that `join` would use. */
+/** Returns one directory for each disk that holds a node. Without nodes, returns one on the disk that `join` would use. */
 function onePerDisk(nodes: readonly NodeDirectory[], root: string): string[] {
   const existing = (path: string): string => (existsSync(path) ? path : existing(dirname(path)))
   const paths = (nodes.length === 0 ? [root] : nodes.map(({ path }) => path)).map(existing)
@@ -129,7 +129,7 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
     return answered(await client.status().finally(() => client.close()))
   } catch (error) {
     const { message } = error as Error
-    // The node still starts, or runs in another container: its process id means nothing here.
+    // The node is still starting, or runs in another container, so advice to kill its process id would be wrong.
     if (error instanceof CommandError || endpoint === null) {
       return { check: check('node', 'skipped', message), status: null }
     }
@@ -151,7 +151,7 @@ function answered(status: NodeStatus): Asked {
   return { check: check('node', 'ok', detail), status }
 }
 
-/** Each check passes unless a finding takes its place. */
+/** Returns the checks of a cluster. Each one passes unless the diagnosis has a finding for it. */
 export function clusterChecks(status: NodeStatus): Check[] {
   const { findings, nextFailure } = diagnose(status)
   const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])

@@ -1,7 +1,7 @@
-/** Percentiles of any number of durations in a fixed amount of memory, at most 1 % too high. */
+/** A latency histogram with logarithmic buckets. It uses fixed memory, and its percentiles are at most 1 % too high. */
 const GROWTH = 1.01
 const SHORTEST_MS = 0.001
-/** The last one begins at about 17 hours. */
+/** The last bucket begins at about 17 hours. */
 const BUCKETS = 2500
 
 export class Latencies {
@@ -17,7 +17,7 @@ export class Latencies {
     this.longestMs = Math.max(this.longestMs, ms)
   }
 
-  /** `share` of the durations, such as 0.99, took at most this long. */
+  /** Returns the percentile for `share`, such as 0.99 for p99. */
   percentileMs(share: number): number {
     let left = Math.ceil(this.count * share)
     for (const [bucket, count] of this.#counts.entries()) {

@@ -1,6 +1,6 @@
 /**
- * `status --watch` and `top`: a screen that is drawn again and again. It goes on while no node
- * answers, and must never show an old status as the present one.
+ * `status --watch` and `top`: a screen that is redrawn periodically. It keeps running while no node answers, and must never show a stale status
+ * as the current one.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, NodeStatus } from '../../client/client.ts'
@@ -21,7 +21,7 @@ import { type Look, paintOf, statusScreen, topScreen, wrapped } from './status-s
 
 const INTERVAL_MS = { usual: 1000, min: 100, max: 3_600_000 }
 const ANSWER_MS_USUAL = 3000
-/** The terminal's second screen, without cursor and without line wrapping; and the way back. */
+/** ENTER switches to the terminal's alternate screen, hides the cursor and turns line wrapping off. LEAVE undoes that. */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l'
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l'
 const HOME = '\x1b[H'
@@ -51,7 +51,7 @@ async function repeat(
     return `${paintOf(view).red(lines.join('\n'))}\n\n`
   }
   try {
-    // A wrong address or token ends the command. Later failures are what the user watches for.
+    // A failure of the first request, such as a wrong address or token, ends the command. Later failures are shown on the screen.
     const first = await ask()
     const isLive = view.isTerminal && !view.json && limit === null
     const show = isLive ? takeTerminal(invocation.io, view) : view.print
@@ -77,7 +77,7 @@ function paceOf(invocation: Invocation): { intervalMs: number; limit: number | n
   return { intervalMs, limit }
 }
 
-/** Looks for the cluster anew after each failure: a node may come back on another port. */
+/** Fetches the status. After each failure it locates the cluster again, because a node may restart on another port. */
 class StatusSource {
   readonly #invocation: Invocation
   #client: Client | null = null
@@ -107,7 +107,7 @@ class StatusSource {
   }
 }
 
-/** Returns the function that draws. The last screen stays on the terminal when the process ends. */
+/** Switches to the alternate screen and returns a function that draws a frame. The last frame stays visible after the process exits. */
 function takeTerminal({ stdin, stdout }: Io, look: Look): (screen: string) => void {
   let last = ''
   stdout.write(ENTER)

@@ -22,7 +22,7 @@ import { LOOPBACK, ownIPv4 } from '../../discovery/addresses.ts'
 
 export interface Check {
   readonly name: string
-  /** `warning`: a cluster can work with it. `skipped`: it cannot be checked now. */
+  /** `warning` is a problem that a cluster can run with. `skipped` means that the check cannot be made now. */
   readonly result: 'ok' | 'warning' | 'failed' | 'skipped'
   readonly detail: string
   readonly steps: readonly Step[]
@@ -45,7 +45,7 @@ const NAME_A_PEER = step(
   'raft-p2p join <topic> --peer ws://<host>:7700',
 )
 
-/** `runtime`: as `runtimeName` gives it. */
+/** `runtime` is a result of `runtimeName`, such as `node 24.1.0`. */
 export function checkRuntime(runtime: string, platform: string): Check {
   const detail = `${runtime} on ${platform}`
   if (platform !== 'linux' && platform !== 'darwin') {
@@ -57,12 +57,12 @@ export function checkRuntime(runtime: string, platform: string): Check {
   return check('runtime', 'warning', `${detail} is not tested`, step('Install the newest Node 24'))
 }
 
-/** As `engines` in package.json. Node 21, 22.0 and 22.1 lack the CRC-32 of the log. */
+/** Mirrors `engines` in package.json. Node 21, 22.0 and 22.1 lack the CRC-32 function that the log needs. */
 function isSupportedNode(major: number, minor: number): boolean {
   return major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 20)
 }
 
-/** No check where it loads. */
+/** Returns a failed check if the native addons do not load, and no check otherwise. */
 export async function checkNativeCode(): Promise<Check[]> {
   try {
     await loadNativeCode()
@@ -79,7 +79,7 @@ export async function checkUdp(): Promise<Check> {
 }
 
 export async function checkMulticast(runtime: string): Promise<Check> {
-  // Bun and Deno refuse to send a packet without hops.
+  // Bun and Deno refuse a multicast TTL of 0.
   if (!runtime.startsWith('node ')) return check('multicast', 'skipped', 'this check needs Node')
   const addresses = ownIPv4()
   const failures = await Promise.all(
@@ -87,7 +87,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
       echo(MDNS_GROUP, (socket) => {
         socket.addMembership(MDNS_GROUP, address)
         socket.setMulticastInterface(address)
-        // The system hands a packet without hops to the members of the group on this machine only.
+        // With a TTL of 0, the packet reaches only the group's members on this machine.
         socket.setMulticastTTL(0)
       }),
     ),
@@ -98,7 +98,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
   return check('multicast', 'warning', reason, NAME_A_PEER)
 }
 
-/** Sends a packet to the sending socket itself. Null when it arrives, else the reason. */
+/** Sends a UDP packet to the sending socket itself. Returns null if it arrives, and otherwise the reason. */
 async function echo(host: string, prepare: (socket: Socket) => void): Promise<string | null> {
   const socket = createSocket('udp4')
   try {
@@ -139,12 +139,12 @@ export async function checkFsync(directory: string): Promise<Check> {
   }
 }
 
-/** Writes into room that the file has already, as the log does. */
+/** Measures fsync latency. Like the log, it writes into preallocated space. */
 async function timeFsyncs(directory: string): Promise<number[]> {
   const path = join(directory, `.raft-p2p-doctor-${randomBytes(8).toString('hex')}`)
   const file = await open(path, 'wx', 0o600)
   try {
-    // A file without a name is gone when this process ends, however it ends.
+    // Unlinking the open file ensures that it disappears even if this process is killed.
     await unlink(path)
     await file.writeFile(new Uint8Array(FSYNCS.count * FSYNCS.bytes))
     await file.sync()

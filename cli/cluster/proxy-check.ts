@@ -1,6 +1,6 @@
 /**
- * The check `proxy` of `doctor`. A node asks no token of its own user's programs. So a proxy of that user lets all its callers in, unless
- * it marks their requests.
+ * The `proxy` check of `doctor`. A node requires no token from local programs of its own OS user. A reverse proxy that runs as that user
+ * therefore lets all its callers in, unless it adds a header such as X-Forwarded-For.
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { step } from '../../diagnosis/diagnosis.ts'
@@ -21,7 +21,7 @@ interface Proxy {
   readonly uid: number
 }
 
-/** None on other systems than Linux, where every caller needs a token. */
+/** Returns no check on systems other than Linux, because there every caller needs a token. */
 export async function checkProxies(
   nodes: readonly NodeDirectory[],
   timeoutMs: number,
@@ -40,7 +40,7 @@ export async function checkProxies(
   return [check('proxy', 'warning', detail, step(text, 'raft-p2p join <topic> --require-token'))]
 }
 
-/** False also when it cannot be told: a node asks other users for a token in any case. */
+/** Whether the node refuses its own user without a token. Returns false if this process runs as another user, which always needs one. */
 async function demandsToken(node: NodeDirectory, timeoutMs: number): Promise<boolean> {
   if (node.endpoint === null || ownerOf(node.path) !== process.geteuid?.()) return false
   const { adminToken: _, ...endpoint } = node.endpoint
@@ -57,7 +57,7 @@ function ownerOf(path: string): number | undefined {
   return statSync(path, { throwIfNoEntry: false })?.uid
 }
 
-/** Workers only: the master of nginx runs as root, and forwards nothing. */
+/** Returns only the worker processes: the nginx master runs as root and forwards nothing. */
 function runningProxies(): Proxy[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   const all = pids.flatMap((pid) => proxyOf(Number(pid)) ?? [])
@@ -72,12 +72,12 @@ function proxyOf(pid: number): Proxy | null {
     if (!PROXIES.test(name) || isInOtherNetwork(pid)) return null
     return { name, pid, parent: Number(parent), uid: Number(uid) }
   } catch {
-    // It has ended.
+    // The process has exited.
     return null
   }
 }
 
-/** It cannot reach the node over loopback. The kernel hides the namespace of some processes. */
+/** Whether the process is in another network namespace, and so cannot reach the node over loopback. Returns false if the kernel hides that. */
 function isInOtherNetwork(pid: number): boolean {
   try {
     return readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net')

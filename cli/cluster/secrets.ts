@@ -1,5 +1,5 @@
 /**
- * `topic`, `invite`, `token` and `key`: what opens a cluster, and what names a node. All but the public key are secrets.
+ * `topic`, `invite`, `token` and `key`: print a cluster's credentials or a node's public key. All but the public key are secrets.
  */
 
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
@@ -36,13 +36,13 @@ import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
 import { withHint } from './changes.ts'
 
-/** A new random topic. It is printed and not stored. */
+/** Prints a new random topic, without storing it. */
 export const topic: Run = async (invocation) => {
   const made = randomTopic()
   return report(invocation, { topic: made }, [made])
 }
 
-/** The topic, the cluster's id and, when the cluster has renewed its secret, a key that expires. */
+/** Prints an invitation: the topic, the cluster id and, if the cluster has rotated its secret, an expiring key. */
 export const invite: Run = async (invocation) => {
   const named = await topicOfCluster(invocation)
   const options = {
@@ -61,12 +61,12 @@ export const invite: Run = async (invocation) => {
     const why = 'they need a running node, and a secret that `raft-p2p token rotate` has renewed'
     warn(invocation.io, `--once and --valid have no effect on this invite: ${why}`)
   }
-  // A cluster that was discovered only now has told which reading of the topic is its own.
+  // The topic is resolved again: if it can be parsed in two ways, connecting to the cluster has just settled which one applies.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))
   return report(invocation, { invite: made, clusterId }, [made])
 }
 
-/** With addresses, it must be the topic of the nodes there: those of this machine may belong to another cluster. */
+/** Returns the topic of the target cluster. With `--connect`, a local node's topic is used only if the named nodes do not refuse it. */
 async function topicOfCluster(invocation: Invocation): Promise<string> {
   if (!namesAddresses(invocation) || namesDirectory(invocation)) return topicOf(invocation)
   const { urls } = await findCluster(invocation)
@@ -78,7 +78,7 @@ async function topicOfCluster(invocation: Invocation): Promise<string> {
   throw new CommandError('no-topic', `${urls[0]} is not the cluster of this machine`, hint)
 }
 
-/** The cluster of the stopped nodes on this machine. Null when there is none, or more than one. */
+/** Returns the cluster id stored in this machine's data directories, or null if there is none or more than one. */
 async function stoppedClusterId(
   invocation: Invocation,
 ): Promise<{ readonly clusterId: string; readonly key: null } | null> {
@@ -95,7 +95,7 @@ export const token: Run = async (invocation) => {
   if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
   const role = roleOf(invocation)
   const named = await topicOfCluster(invocation)
-  // A running node knows whether the secret was renewed. Without one, the token is that of a cluster that never renewed it.
+  // Only a running node knows whether the secret was rotated. Without one, the token is derived as if it never was.
   const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
   const made =
     answer === null
@@ -133,7 +133,7 @@ interface NodeKey {
   readonly path: string
 }
 
-/** The public key of this machine's node, for `--founders`. It is made when there is none yet. */
+/** Prints the public key of this machine's node, for `--founders`. Creates a key pair if there is none yet. */
 export const key: Run = async (given) => {
   const invocation = withNodeSettings(given)
   const { publicKey, path } = (await existingKey(invocation)) ?? (await newKey(invocation))

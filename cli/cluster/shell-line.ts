@@ -1,4 +1,4 @@
-/** How the shell reads STATUS, MEMBERS, LEADER and CONFIG. */
+/** Parses the shell commands STATUS, MEMBERS, LEADER and CONFIG. */
 import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
 import type { LineReader } from '../output/words.ts'

@@ -1,4 +1,4 @@
-/** The screens of `status` and `top`. Every text from a node passes `harmless` before colour. */
+/** The screens of `status` and `top`. All text from a node goes through `escapeControls` before it is coloured. */
 import colors from 'picocolors'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
@@ -29,7 +29,7 @@ const TONES = {
   notice: 'cyan',
 } as const
 
-/** The findings stand last, next to the prompt. */
+/** Renders `status`. The findings come last, so that they are next to the prompt. */
 export function statusScreen(status: NodeStatus, look: Look): string {
   const head = ['LINK', 'LAG', 'RTT', 'FSYNC', 'URL']
   const table = memberTable(status, look, head, (member, report) => [
@@ -92,7 +92,7 @@ function screenOf(blocks: readonly (readonly string[])[]): string {
 function verdict(status: NodeStatus, look: Look): string {
   const { health, nextFailure, findings } = diagnose(status)
   const paint = paintOf(look)
-  // Enough votes must not reassure an operator while data is in danger.
+  // A cluster can have a quorum while its data is at risk, so the headline points to a critical finding.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   const warning = isCritical ? paint.red('; see CRITICAL below') : ''
   return paint.bold(
@@ -165,7 +165,7 @@ function findingLines(finding: Finding, look: Look): string[] {
   return [findingTitle(finding, look), ...problem, ...stepLines('  ', finding.steps, look)]
 }
 
-/** A command has a line of its own and is never broken, so that it can be copied. */
+/** Renders the steps of a fix. Each command gets its own line and is never wrapped, so that it can be copied. */
 export function stepLines(indent: string, steps: readonly Step[], look: Look): string[] {
   return steps.flatMap(({ text, command }, at) => {
     const start = steps.length > 1 ? `${indent}${at + 1}. ` : indent
@@ -175,7 +175,7 @@ export function stepLines(indent: string, steps: readonly Step[], look: Look): s
   })
 }
 
-/** Breaks `text` between words. Later lines are indented as far as `start` reaches. */
+/** Word-wraps `text` after the prefix `start`. Later lines are indented by the length of `start`. */
 export function wrapped(start: string, text: string, look: Look): string[] {
   const columns = Math.min(COLUMNS_MAX, (look.isTerminal && look.width()) || COLUMNS_MAX)
   const lines: string[] = []

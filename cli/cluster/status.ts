@@ -11,7 +11,7 @@ import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { leaderName, statusScreen } from './status-screen.ts'
 
-/** The cluster on one screen. The exit code tells whether the cluster can write. */
+/** Prints the status screen. The exit code tells whether the cluster can accept writes. */
 export async function showStatus(client: ShellClient, view: View): Promise<number> {
   const status = await client.status({ signal: view.signal })
   await view.print(view.json ? jsonLine(status) : statusScreen(status, view))
@@ -95,7 +95,7 @@ function membersText({ members, applicants = [] }: NodeStatus, view: View): stri
     rows.push(cells.map((cell) => escapeControls(cell)))
   }
   const head = ['ID', 'NAME', 'ROLE', 'LINK', 'LAG', 'RTT', 'URL', 'KEY']
-  // The borders of the shell's table leave no room for the key on 80 columns.
+  // With borders, the shell's table has no room for the KEY column on a terminal of 80 columns.
   const count = view.isShell && view.isTerminal ? head.length - 1 : head.length
   return tableText(
     view,

@@ -1,4 +1,4 @@
-/** The command that saves how clusters are reached. */
+/** The declaration of `context`, which saves connection settings under a name. */
 import type { CommandSpec } from '../declaration.ts'
 import { CLUSTER, COMMON } from '../flags.ts'
 
@@ -11,7 +11,7 @@ export const CONTEXT: CommandSpec = {
     'context use <name>': 'commands go there from now on; `local` is this machine',
     'context remove <name>': 'forget a context',
   },
-  // Only flags are saved, so the help names no variable of the environment.
+  // `context add` saves only flags, so the mentions of environment variables are removed from the help texts.
   flags: {
     ...Object.fromEntries(
       Object.entries(CLUSTER)

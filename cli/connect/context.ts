@@ -74,7 +74,7 @@ async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
   }
 }
 
-/** As it is written while it has two readings, because only the cluster knows which one is its own. */
+/** Returns the topic in canonical form, or as typed if it can be parsed in two ways: only the cluster knows which of them applies. */
 async function topicToSave(invocation: Invocation): Promise<string | null> {
   const source = wantedTopic(invocation)
   if (source === null) return null

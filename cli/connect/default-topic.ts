@@ -1,6 +1,6 @@
 /**
- * One topic for nodes that share a disk and are given no topic, such as the containers of a compose file. The first node makes it. When
- * several start at once, all use the same topic.
+ * Creates a topic file for nodes that share a disk and are given no topic, such as the containers of a compose file. The first node creates it.
+ * When several start at once, all use the same topic.
  */
 import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
@@ -12,7 +12,7 @@ import { CommandError } from '../command.ts'
 export function ensureTopicFile(path: string): void {
   try {
     if (nodeDisk.stat(path) === null) makeTopic(path)
-    // Also when another node has just made the file: the cluster must not exist on disk before its topic does.
+    // Sync even if another node has just created the file: the topic must be durable before any data of the cluster is.
     nodeDisk.syncDirectory(dirname(path))
   } catch (error) {
     const reason = (error as Error).message
@@ -20,7 +20,7 @@ export function ensureTopicFile(path: string): void {
   }
 }
 
-/** The file appears whole or not at all. If another node was faster, its file stays. */
+/** Creates the file atomically. If another node was faster, its file is kept. */
 function makeTopic(path: string): void {
   try {
     writeWhole(path, `${randomTopic()}\n`, { isExclusive: true })

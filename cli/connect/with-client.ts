@@ -1,4 +1,4 @@
-/** A connection to the cluster that the command line means, for the time of one command, and where the command prints. */
+/** Connects to the cluster that the command line names, for the duration of one command, and builds the View that the command prints to. */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
@@ -12,14 +12,14 @@ export { durationOf, timeoutOf } from '../../locate/wanted.ts'
 
 export interface ClientTarget
   extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {
-  /** Default: the command does not know the topic. */
+  /** Omitted if the command does not know the topic. */
   readonly proof?: Target['proof'] | undefined
-  /** What the command may do. A token has its role in itself. */
+  /** The role to request when authenticating with the topic. A token carries its own role. */
   readonly role: ClientRole
   readonly timeoutMs: number
-  /** False stays with the node that was named. Default true. */
+  /** If false, the client stays connected to the named node. Default: true. */
   readonly followLeader?: boolean
-  /** A short command about the cluster itself, which a node at `--max-clients` still lets in. */
+  /** Marks a short administrative command, which a node admits even when it has reached `--max-clients`. */
   readonly operator?: boolean
 }
 
@@ -28,7 +28,7 @@ export const OPERATOR = { operator: true } as const
 /** Loads the client library only here: commands that need no connection start without it. */
 export async function openClient(target: ClientTarget): Promise<Client> {
   const library = await import('../../client/connect-to.ts')
-  // A full node is as unavailable as one that does not answer. Any other overload is a plain error.
+  // A node that refuses the connection as overloaded counts as unavailable. An overload after connecting is an ordinary error.
   const connect: typeof library.connectTo = (...given) =>
     library.connectTo(...given).catch((error) => {
       throw error?.code === 'overloaded' ? Object.assign(error, { isUnavailable: true }) : error
@@ -42,8 +42,8 @@ export async function openClient(target: ClientTarget): Promise<Client> {
 }
 
 /**
- * A connection to exactly the node of this data directory. Containers that share a volume see each other's directories and have
- * the same loopback address. So the node is asked for its key first, and no other node is stopped in its place.
+ * Connects to the node of this data directory, and verifies its key. Containers that share a volume see each other's directories and record the
+ * same loopback address, so without the check a command such as `stop` could hit the wrong node.
  */
 export async function openNode(
   { path, endpoint }: NodeDirectory,
@@ -73,8 +73,8 @@ export async function openNode(
 }
 
 /**
- * Asks a node of this user on this machine. Null when no node runs. Containers that share a volume list the nodes of the others too, so
- * the first one that answers with its own key is asked.
+ * Runs `work` against a local node of this user, or returns null if none runs. Containers that share a volume also see each other's nodes, so it
+ * uses the first node that answers with the expected key.
  */
 export async function askLocalNode<T>(
   invocation: Invocation,
@@ -98,7 +98,7 @@ export async function askLocalNode<T>(
   return null
 }
 
-/** `role`: the weakest one that may do the work. */
+/** Finds the cluster, connects and runs `work`. `role` is the least privileged role that `work` needs. */
 export async function withClient<T>(
   invocation: Invocation,
   role: ClientRole,
@@ -112,7 +112,7 @@ export async function withClient<T>(
   )
 }
 
-/** Connects, works and closes. */
+/** Connects to `target`, runs `work` and closes the connection. */
 export async function withClientAt<T>(
   target: ClientTarget,
   work: (client: Client) => Promise<T>,

@@ -1,4 +1,4 @@
-/** The backup that `snapshot restore` reads: what it says it is, and a verified copy in a snapshot folder. */
+/** Reads the backup file of `snapshot restore`: parses its header, and copies it into a snapshot folder with verification. */
 import { createHash } from 'node:crypto'
 import type { Disk } from '../../directory/disk.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -22,12 +22,12 @@ const NOTHING = new Uint8Array(0)
 
 export interface BackupFile {
   readonly path: string
-  /** For messages: the path, or `stdin`. */
+  /** The name used in messages: the path, or `stdin`. */
   readonly name: string
   readonly offer: SnapshotOffer
 }
 
-/** Of the backup, not of a node. */
+/** Returns the error for a damaged backup. Its hint is about the backup, not about a node's data. */
 export function damaged(message: string): CommandError {
   const hint = 'Restore another backup: this one cannot be trusted'
   return new CommandError('corrupt-snapshot', message, hint)
@@ -50,7 +50,7 @@ export async function readBackup(
   return { path, name, offer: { clusterId, index, term, sizeBytes, checksum: hash.digest('hex') } }
 }
 
-/** The same for a stream, which is first written to `path`. */
+/** Like `readBackup`, for a stream. The stream is first written to `path`. */
 export async function receiveBackup(
   invocation: Invocation,
   { name, chunks }: InputStream,
@@ -63,7 +63,7 @@ export async function receiveBackup(
       async (advance) => {
         let isFirst = true
         for await (const chunk of chunks) {
-          // A wrong stream may have no end.
+          // Check the header early, because a stream that is not a backup may never end.
           if (isFirst && chunk.length >= SNAPSHOT_HEADER_BYTES) headerBytesOf(chunk, name)
           isFirst = false
           await write(chunk)
@@ -75,7 +75,7 @@ export async function receiveBackup(
   return readBackup(invocation, path, name)
 }
 
-/** Only the files of a snapshot folder are verified and loaded. */
+/** Copies the backup into `folder`, because the storage code verifies and loads only files in a snapshot folder. */
 export async function copyBackup(
   invocation: Invocation,
   { path, offer }: BackupFile,
@@ -88,7 +88,7 @@ export async function copyBackup(
   await promised((done) => receiver.finish(done))
 }
 
-/** The disk of the machine, whose readers report their bytes. */
+/** Wraps the real disk so that its readers report the bytes they read to `advance`. */
 export function countingDisk(advance: Advance): Disk {
   return {
     ...nodeDisk,

@@ -67,7 +67,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-/** Describes the first word of the commands of two words. */
+/** The help text of each command group, such as `snapshot` in `snapshot save`. */
 export const GROUPS: Readonly<Record<string, string>> = {
   founding: 'give up a founding that cannot end',
   snapshot: 'back up the whole state, or restore a backup as a new cluster',

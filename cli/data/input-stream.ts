@@ -3,13 +3,13 @@ import { createReadStream, statSync } from 'node:fs'
 import { CommandError, type Io, UsageError } from '../command.ts'
 
 export interface InputStream {
-  /** For messages. */
+  /** The name used in messages. */
   readonly name: string
   /** Throws CommandError `io`. */
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
-/** Null for a regular file. Throws CommandError `no-data` when there is nothing to read. */
+/** Returns null for a regular file. Throws CommandError `no-data` if the path is missing or is a directory. */
 export function inputStream(io: Io, file: string): InputStream | null {
   if (['-', '/dev/stdin', '/dev/fd/0'].includes(file)) {
     if (io.stdin.isTTY === true)

@@ -18,7 +18,7 @@ import {
 import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
 import { CommandError, dataFlag, type Invocation } from '../command.ts'
 
-/** The only directory that `fits`. `isNamed`: the user gave it by `--data`. Throws CommandError when there is none, or more than one. */
+/** Returns the only directory that `fits` accepts, or throws CommandError. `isNamed` tells `fits` whether `--data` named the directory. */
 export async function theDirectory(
   invocation: Invocation,
   kind: string,
@@ -65,8 +65,8 @@ export function nameOf(path: string): string {
 }
 
 /**
- * Runs `work` in the data directory of the only stopped node that fits, and keeps that node from starting. `none`: the error for a directory
- * that `--data` names and that holds no node.
+ * Runs `work` on the data directory of the only matching stopped node, holding its lock so that the node cannot start. `none` builds the error
+ * for a directory that holds no node.
  */
 export async function inStoppedNode<T>(
   invocation: Invocation,
@@ -78,7 +78,7 @@ export async function inStoppedNode<T>(
     'stopped node',
     ({ live, path }, isNamed) => !live && (isNamed || holdsNode(nodeDisk, path)),
   )
-  // Checked before the lock is taken, because the lock would leave its folder in a directory that belongs to another program.
+  // Check before locking: taking the lock would leave a lock folder in a directory that may belong to another program.
   if (!holdsNode(nodeDisk, path)) throw none(path)
   const { lock } = await takeDirectory(nodeDisk, { data: path })
   try {
@@ -88,20 +88,20 @@ export async function inStoppedNode<T>(
   }
 }
 
-/** The user has named a directory that the command cannot use. */
+/** Returns the error for a directory that the user named and the command cannot use. */
 function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
   if (!live) return new CommandError('no-data', `there is no ${kind} in ${path}`)
   const hint = `Stop it first with: raft-p2p stop ${dataFlag(path)}`
   return new CommandError('locked', `the node of ${path} is running`, hint)
 }
 
-/** The command that starts the node of this directory again. `join` finds a slot by the topic; any other directory must be named. */
+/** Returns the command that restarts the node of this directory. `join` finds a default directory (a slot) by the topic; others need `--data`. */
 export function joinCommand(path: string, topic = '<topic>'): string {
   const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
   return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
 }
 
-/** Null when there is none or it is damaged: commands that only read continue without it. */
+/** Returns null if the identity file is missing or damaged, because read-only commands can continue without it. */
 export function identityOf(path: string): IdentityRecord | null {
   try {
     return readIdentity(nodeDisk, path)
@@ -110,7 +110,7 @@ export function identityOf(path: string): IdentityRecord | null {
   }
 }
 
-/** The topic the user named, else the only one that has data here. */
+/** Returns the topic that the user named, or else the only topic that has data on this machine. */
 export async function topicOf(invocation: Invocation): Promise<string> {
   const named = await topicHere(invocation)
   if (named !== null) return named

@@ -3,7 +3,10 @@ import type { NewCluster } from '../../node/snapshots/reseed.ts'
 import { FLOOR_MAX, floorAt } from '../../node/snapshots/revision-floor.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
 
-/** Checks `--revision-above` now. The function gives the floor at the time of its call, which comes after the confirmation. */
+/**
+ * Validates `--revision-above` and returns a function that computes the new cluster's minimum revision. That depends on the wall clock, so
+ * callers call it after the user has confirmed.
+ */
 export function floorOf(invocation: Invocation): () => number {
   const text = textFlag(invocation, 'revision-above') ?? '0'
   if (!/^\d+$/.test(text) || Number(text) > FLOOR_MAX) {

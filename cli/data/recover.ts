@@ -1,6 +1,6 @@
 /**
- * `raft-p2p recover`: after a lost quorum, on one node that is not running: a new cluster with the data of this node, which leads it
- * alone (docs/operating/recover.md). It also imports a directory of the preview, and salvages a damaged one. The old data is archived, never deleted.
+ * `raft-p2p recover`: after a lost quorum, turns the data of one stopped node into a new single-node cluster (docs/operating/recover.md). It
+ * also imports a data directory of the preview release, and salvages a damaged one. The old data is archived, never deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
@@ -29,7 +29,7 @@ import { inStoppedNode, joinCommand } from './local-data.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 import { type Salvaged, salvage } from './salvage.ts'
 
-/** The digits of the old clusterId that are typed as confirmation. */
+/** How many digits of the old clusterId the user types to confirm. */
 const DIGITS = 8
 const WARNING = [
   'If a majority of them can still run, start them instead: nothing is lost then.',
@@ -139,7 +139,7 @@ function reportNew(
   return report(invocation, { data: path, clusterId, index: made?.start.index ?? null }, [
     `The data of ${path} is now cluster ${clusterId}.`,
     `Start it with: ${joinCommand(path)}`,
-    // With an invitation to the old cluster the node would be refused, and told to give up this data.
+    // An invitation names the old cluster id. A node started with it would be refused, and advised to discard this data.
     `If it was started with an invitation, that is <topic>.${clusterId} now.`,
     `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
   ])

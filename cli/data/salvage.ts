@@ -16,9 +16,9 @@ import { machineFor } from '../node/own-machine.ts'
 
 export interface Salvaged {
   readonly old: OldState
-  /** A new one if the stored one is lost. */
+  /** The stored identity, or a new one if that is lost. */
   readonly identity: IdentityRecord
-  /** Sentences for the operator. */
+  /** Sentences that tell the operator what is lost. */
   readonly loss: readonly string[]
 }
 

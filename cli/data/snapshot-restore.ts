@@ -1,6 +1,6 @@
 /**
- * `raft-p2p snapshot restore <file>`: a data directory that begins a new cluster from a backup. The directory must be blank; the
- * file is verified before anything of it counts. `-` is stdin.
+ * `raft-p2p snapshot restore <file>`: creates a data directory for a new cluster from a backup. The directory must be empty, and the file is
+ * verified before any of it is used. `-` is stdin.
  */
 import { randomBytes } from 'node:crypto'
 import { dataRoot, foreignNames, holdsNode, takeDirectory } from '../../directory/directory.ts'
@@ -35,7 +35,7 @@ import {
 import { type InputStream, inputStream } from './input-stream.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
 
-/** The copy of the file while it is read. */
+/** The temporary folder that holds a copy of the backup during the restore. */
 const COPY_FOLDER = 'restoring'
 
 export const restore: Run = async (given) => {
@@ -44,7 +44,7 @@ export const restore: Run = async (given) => {
   const [file = ''] = invocation.args
   const floor = floorOf(invocation)
   const source = inputStream(invocation.io, file) ?? (await readBackup(invocation, file))
-  // Checked before the lock is taken, because the lock would leave its folder in a directory that belongs to another program.
+  // Check before locking: taking the lock would leave a lock folder in a directory that may belong to another program.
   if ('data' in wanted && !holdsNode(nodeDisk, wanted.data)) refuseForeign(wanted.data)
   const directory = await takeDirectory(nodeDisk, wanted)
   const { path, lock } = directory
@@ -94,7 +94,7 @@ export const restore: Run = async (given) => {
   }
 }
 
-/** The restored data replaces folders of the same names, and with them perhaps the backup itself. */
+/** Refuses a directory with unrelated files. The restore would replace folders of the same names, which might hold the backup itself. */
 function refuseForeign(path: string): void {
   const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER])
   if (name === undefined) return
@@ -122,7 +122,7 @@ async function wantedDirectory(
   return { dataRoot: dataRoot(), discoveryKey: Buffer.from(discoveryKey).toString('hex') }
 }
 
-/** Works in `folder`, which is gone afterwards. */
+/** Loads the state from the backup, using `folder` as temporary space and removing it afterwards. */
 async function load(invocation: Invocation, source: InputStream | BackupFile, folder: string) {
   nodeDisk.remove(folder)
   const removeFolder = atAnyEnd(() => nodeDisk.remove(folder))

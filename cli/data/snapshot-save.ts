@@ -1,6 +1,6 @@
 /**
- * `raft-p2p snapshot save <file>`: the whole state of the cluster as one checksummed file, taken while writes go on. The file gets its
- * name only when all of it is there and its checksum fits. `-` is stdout.
+ * `raft-p2p snapshot save <file>`: saves the whole state of the cluster as one checksummed file, while writes continue. The file gets its final
+ * name only when it is complete and its checksum matches. `-` is stdout.
  */
 import { createHash } from 'node:crypto'
 import type { Client, Snapshot } from '../../client/client.ts'
@@ -26,7 +26,7 @@ export const save: Run = async (invocation) => {
   const target = await findCluster(invocation)
   const timeoutMs = timeoutOf(invocation)
   const saved = await withOutput(invocation, file, (write) =>
-    // The snapshot belongs to the connection, which therefore stays with its node.
+    // A snapshot transfer is tied to its connection, so the client must not follow the leader to another node.
     withClientAt(
       { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
       async (client) => transfer(invocation, await begin(client, timeoutMs), write),
@@ -48,7 +48,7 @@ async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
   }
 }
 
-/** Without a leader there is no backup: it must hold every write that was acknowledged before. */
+/** Explains a timeout. A backup needs a leader, because it must contain every write that was acknowledged before it. */
 async function whyNone(client: Client, timeoutMs: number): Promise<CommandError> {
   const status = await client.status({ timeoutMs: STATUS_MS_MAX }).catch(() => null)
   if (status === null) {

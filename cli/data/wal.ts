@@ -34,7 +34,7 @@ export const dump: Run = async (invocation) => {
   return isDamaged ? EXIT.error : EXIT.ok
 }
 
-/** What a later version wrote might be shown as damage. A damaged identity is no reason to refuse. */
+/** Refuses a directory of a newer version, whose records might be reported as damage. A damaged identity file is tolerated. */
 function refuseNewer(directory: string): void {
   const path = resolve(directory)
   try {

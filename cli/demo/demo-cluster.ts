@@ -1,6 +1,6 @@
 /**
- * The three nodes of a demo: real processes of this executable, on loopback, with their data in one temporary folder. Each node watches a
- * pipe to this process (lifeline.ts), so that nothing is left behind however the demo ends.
+ * The three nodes of a demo: real processes of this executable, on loopback, with their data in one temporary folder. Each node exits when its
+ * pipe from this process closes (lifeline.ts), so that nothing is left behind however the demo ends.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
@@ -24,7 +24,7 @@ const FIRST_PORT = 7700
 const PROBE_MS_MAX = 5000
 const START_MS_MAX = 20_000
 const STOP_MS_MAX = 6000
-/** The last lines of a node's log, shown when it fails. */
+/** How many lines of a node's log are kept, to be shown if it fails. */
 const LOG_LINES_KEPT = 20
 
 export type DemoState = 'running' | 'paused' | 'killed'
@@ -32,14 +32,14 @@ export type DemoState = 'running' | 'paused' | 'killed'
 interface DemoNode {
   readonly name: string
   readonly arguments: string[]
-  /** 0: the port of its last start, or any free one. */
+  /** The port for `--listen`. With 0, the node takes the port of its last start, or any free one. */
   port: number
   child: ChildProcess
   state: DemoState
   /** Null until it listens. */
   url: string | null
   readonly log: string[]
-  /** Resolves with the exit of the present process. */
+  /** Resolves when the current process exits. */
   exited: Promise<void>
 }
 
@@ -80,7 +80,7 @@ export class DemoCluster {
     return this.#nodes.flatMap(({ url }) => (url === null ? [] : [url]))
   }
 
-  /** kill -9. */
+  /** Kills the node with SIGKILL and waits for its exit. */
   async kill(name: string): Promise<void> {
     const node = this.#find(name)
     if (node.state === 'killed') throw new CommandError('state', `${name} is not running`)
@@ -89,7 +89,7 @@ export class DemoCluster {
     await node.exited
   }
 
-  /** SIGSTOP: the process is there and silent, as on a machine that hangs. */
+  /** Freezes the node with SIGSTOP, which looks like a hung machine to the others. */
   pause(name: string): void {
     const node = this.#find(name)
     if (node.state !== 'running') throw new CommandError('state', `${name} is ${node.state}`)
@@ -106,7 +106,7 @@ export class DemoCluster {
     this.#notePaused()
   }
 
-  /** The same command with the same data; one that runs is killed first. Resolves when it listens. */
+  /** Restarts the node with the same arguments and data, killing it first if necessary. Resolves when it listens. */
   async restart(name: string): Promise<void> {
     const node = this.#find(name)
     if (node.state !== 'killed') await this.kill(name)
@@ -154,8 +154,8 @@ export class DemoCluster {
   }
 
   /**
-   * In a session of its own, so that Ctrl-C in the terminal reaches the demo alone, which then ends them in order. The
-   * pipe on stdin is the lifeline.
+   * Starts the node in its own process session, so that Ctrl-C reaches only the demo, which then stops the nodes gracefully. The node detects
+   * the demo's exit by the pipe on its stdin.
    */
   #launch(node: DemoNode): void {
     const child = spawn(...ownCommand(...node.arguments, '--listen', `127.0.0.1:${node.port}`), {
@@ -203,7 +203,7 @@ export class DemoCluster {
     }
   }
 
-  /** If this process is killed, the other nodes read here which ones to resume. */
+  /** Writes the pids of the paused nodes to a file, so that the other nodes can resume them if this process is killed. */
   #notePaused(): void {
     const pids = this.#nodes.filter((one) => one.state === 'paused').map((one) => one.child.pid)
     writeWhole(join(this.folder, PAUSED_FILE), pids.join('\n'))
@@ -220,7 +220,7 @@ export class DemoCluster {
 
   async #close(): Promise<void> {
     for (const node of this.#nodes) {
-      // A stopped process takes no other signal until it goes on.
+      // A paused process handles SIGTERM only after SIGCONT.
       if (node.state === 'paused') node.child.kill('SIGCONT')
       if (node.state !== 'killed') node.child.kill('SIGTERM')
     }
@@ -248,7 +248,7 @@ function listeningUrl(line: string): string | null {
   }
 }
 
-/** Connects, and does not try to listen: macOS lets 127.0.0.1 hide a node on all addresses. */
+/** Tests whether a port is in use by connecting to it. Binding would not tell: macOS allows 127.0.0.1 while a node listens on 0.0.0.0. */
 async function isAnswering(port: number): Promise<boolean> {
   const socket = connect({ host: '127.0.0.1', port, signal: AbortSignal.timeout(PROBE_MS_MAX) })
   try {

@@ -23,7 +23,7 @@ export const demo: Run = async ({ io, json }) => {
   const starting = DemoCluster.start()
   const interrupted = endOnSignal(starting)
   const cluster = await starting
-  // For an exit that cannot wait for `cluster.close()`.
+  // Clean up synchronously if the process exits without awaiting `cluster.close()`.
   process.once('exit', () => {
     cluster.abandon()
     rmSync(cluster.folder, { recursive: true, force: true })
@@ -35,7 +35,7 @@ export const demo: Run = async ({ io, json }) => {
   }
 }
 
-/** Resolves at the first signal; a second one does not wait for anything. */
+/** Resolves at the first signal, once the cluster has started. A second signal exits immediately. */
 function endOnSignal(starting: Promise<DemoCluster>): Promise<number> {
   return new Promise((resolve) => {
     let count = 0
@@ -59,7 +59,7 @@ interface Surface {
 }
 
 async function attach({ io, json, isInteractive }: Surface, cluster: DemoCluster): Promise<number> {
-  // With the topic the shell may do all that its help lists, and follows a node to a new port.
+  // Authenticating with the topic gives the shell the admin role, and keeps working when a node restarts on a new port.
   const { proof } = await findCluster({ flags: { data: cluster.directory }, io: { env: {} } })
   const client = await openClient({
     urls: cluster.urls,
@@ -110,7 +110,7 @@ function nodeLines(cluster: DemoCluster): string[] {
 function demoCommands(cluster: DemoCluster, client: Client): Record<string, DotCommand> {
   const names = cluster.nodes.map(({ name }) => name)
   const all = ['leader', ...names]
-  /** A command about one node: `act` says what it did. */
+  /** Builds a dot command that takes one node. `act` returns the message to print. */
   const about = (
     usage: string,
     help: string,

@@ -42,7 +42,7 @@ function wakePaused(folder: string): void {
     try {
       process.kill(pid, 'SIGCONT')
     } catch {
-      // It has ended.
+      // The process has exited.
     }
   }
 }

@@ -5,7 +5,7 @@ import type { FunctionRecord } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { UsageError } from '../command.ts'
 
-/** As a `Host` header has it: in lower case and Punycode. Null: it is no host name. */
+/** Normalises a host name as in a `Host` header: lower case and Punycode. Returns null if it is invalid. */
 export function hostNameIn(text: string): string | null {
   const name = /[/:?#@\\]/.test(text) ? '' : domainToASCII(text).replace(/\.$/, '')
   return /^[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && name.length <= 253 ? name : null

@@ -14,7 +14,7 @@ import { buildProject, type Project } from './project/project.ts'
 import { type Choices, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'
 
-/** `--cron none` ends the schedule of the version before; so for the other flags. */
+/** The value of `--cron`, `--watch`, `--port` or `--host` that clears the setting of the previous version. */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
 
@@ -50,7 +50,7 @@ export function printWarnings({ io }: Invocation, { warnings }: Project): void {
     io.stderr.write(`raft-p2p: warning: ${escapeControls(text, 'layout')}\n`)
 }
 
-/** The flags `--cron` and `--watch`. */
+/** Parses the flags `--cron` and `--watch`. */
 export async function triggersOf(invocation: Invocation): Promise<Choices> {
   const [cron, watch] = [textFlag(invocation, 'cron'), textFlag(invocation, 'watch')]
   const texts = cron === null || cron === NONE ? [] : [...new Set(cron.split('\n'))]

@@ -25,7 +25,7 @@ export interface DevNode {
 
 const LOG_LINES_KEPT = 20
 
-/** Commands in other terminals find it only by `--data`, so a `deploy` there never reaches it by mistake. */
+/** Starts the node. Other commands find it only by `--data`, so a `deploy` in another terminal never reaches it by mistake. */
 export async function startDevNode(): Promise<DevNode> {
   const folder = await mkdtemp(join(tmpdir(), `${DEMO_FOLDER_PREFIX}dev-`))
   const directory = join(folder, 'node')

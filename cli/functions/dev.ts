@@ -38,17 +38,17 @@ interface Session {
   readonly path: string
   readonly access: Access
   readonly triggers: Choices
-  /** The first version decides both. */
+  /** The function's name and port. The first deploy fixes both for the rest of the session. */
   name: string | null
   port: number | null
-  /** Of what runs now. */
+  /** Identifies the running version's code, schedules and settings. Empty before the first deploy. */
   fingerprint: string
 }
 
 const LOOPBACK = '127.0.0.1'
-/** wrangler's. */
+/** The same default as wrangler's. */
 const PORT_DEFAULT = 8787
-/** A file that a failed build has missed may appear in a folder that it has not read. */
+/** The retry interval after an unresolved import. The missing file may appear in a folder that is not polled for changes. */
 const RETRY_MS = 2000
 const TIMEOUT_MS = 30_000
 
@@ -90,14 +90,14 @@ async function startHost(
   closers: (() => unknown)[],
 ): Promise<Access> {
   await node.listening
-  // The user's variables and contexts name other clusters.
+  // The environment is emptied, because the user's variables and contexts name other clusters.
   const where = { args: [], flags: { data: node.directory }, json: false, io: { ...io, env: {} } }
   const target = await findCluster(where)
   const connect = () => openClient({ ...target, role: 'admin', timeoutMs: TIMEOUT_MS })
   const client = await connect()
   closers.push(() => client.close())
   const log = (_: string, line: string): void => {
-    // Ctrl-C also reaches the function's process.
+    // Hide the readiness line, and the exit that Ctrl-C causes in the function's process.
     if (!/^version \d+ is ready$|^the process ended: .*SIGINT$/.test(line))
       io.stdout.write(`${escapeControls(line, 'layout')}\n`)
   }
@@ -130,7 +130,7 @@ async function deployAlways(session: Session, signal: AbortSignal): Promise<void
   }
 }
 
-/** False: the change of the files has not changed the function. */
+/** Builds and deploys the project. Returns false, without deploying, if the result equals the running version. */
 async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const { invocation, path, access, name } = session
   const environment = textFlag(invocation, 'env')
@@ -155,7 +155,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   return true
 }
 
-/** The first of wrangler's files for local secrets that exists. */
+/** Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`, preferring the variant for the environment. */
 function localVariables(folder: string, environment: string | null, touch: Touch): Variables {
   const names = ['.dev.vars', '.env'].flatMap((name) =>
     environment === null ? name : [`${name}.${environment}`, name],
@@ -166,7 +166,7 @@ function localVariables(folder: string, environment: string | null, touch: Touch
   return file ? (parseEnv(readTextFile(file, INPUT_BYTES_MAX.secret)) as Variables) : {}
 }
 
-/** 0: any. Rejects when the port is in use. */
+/** Returns `port` if it is free, or any free port for 0. Rejects if the port is in use. */
 async function freePort(port: number): Promise<number> {
   const server = createServer().listen(port, LOOPBACK)
   await once(server, 'listening').catch(({ message }: Error) => {

@@ -39,7 +39,7 @@ async function follow(invocation: Invocation, access: Access, name: string): Pro
   return EXIT.ok
 }
 
-/** A function may print what a stranger has sent to it. */
+/** Formats a log line. Control characters are escaped, because a function may log untrusted input. */
 function shown({ at, node, text }: NodeLine): string {
   return escapeControls(`${at} ${node}  ${text}`, 'layout')
 }

@@ -53,7 +53,7 @@ export const functions: Run = async (invocation) => {
   if (name !== undefined) checkName(name)
   return withClient(invocation, 'admin', async (client) => {
     const access = await accessOf(client)
-    // A rollback also brings back a function whose key was deleted.
+    // These actions need no existing function: `rollback` restores a deleted one, and `set` and `secret` may precede the first deploy.
     const isNeeded = name !== undefined && !['rollback', 'set', 'secret'].includes(word)
     if (isNeeded && !(await exists(access, name))) {
       throw new CommandError('not-found', `there is no function ${name}`)
@@ -62,7 +62,7 @@ export const functions: Run = async (invocation) => {
   })
 }
 
-/** Also one that has only secrets so far, or only the files of an interrupted deploy. */
+/** Whether the function exists, even if it has only secrets so far, or only the files of an interrupted deploy. */
 async function exists({ client }: Access, name: string): Promise<boolean> {
   const prefixes = [keyOfPending(name), blobsPrefix(name)]
   const pages = await Promise.all(
@@ -73,7 +73,7 @@ async function exists({ client }: Access, name: string): Promise<boolean> {
 
 // --- actions -------------------------------------------------------------------------------------
 
-/** Deploys the code before the present one. After another rollback that is one step further back. */
+/** Deploys the previous code again. Each further rollback goes one more version back. */
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
   const record = await addVersion(access, name, async (present) => {
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
@@ -86,7 +86,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
 
 async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
   const [word, , key = '', value = ''] = invocation.args
-  // The message leaves the key out: it may be a secret in the wrong place.
+  // The message omits the key, because the user may have typed the secret in its position.
   if (!VARIABLE.test(key)) {
     throw new UsageError('a KEY has letters, digits and "_", and is none of kv, lock and once')
   }
@@ -154,7 +154,7 @@ async function remove(invocation: Invocation, access: Access, name: string): Pro
   return report(invocation, { name }, [`removed ${name}`])
 }
 
-/** Resolves when the hosts serve the version. */
+/** Waits until the hosts serve the version, then prints the result. */
 async function served(
   invocation: Invocation,
   access: Access,

@@ -1,4 +1,4 @@
-/** The secret of `functions secret`. Never an argument: the process list and the history of the shell would show it. */
+/** Reads the value of `functions secret` from stdin. An argument would show in the process list and the shell history. */
 import { isUtf8 } from 'node:buffer'
 import { declaredEncoding, decodeSource, encodingOf } from '../../base/text/decode.ts'
 import { INPUT_BYTES_MAX, readStreamBytes } from '../../base/text/read.ts'
@@ -17,8 +17,8 @@ export async function givenSecret(invocation: Invocation): Promise<string | Uint
 }
 
 /**
- * Text without its last line end, or else the bytes as they are. A single line that has a line end loses the white space around it, so
- * `printf ' a '` gives a secret with spaces.
+ * Returns text without its final newline, or the unchanged bytes if they are not text. A single line that ends in a newline is also trimmed;
+ * input without a newline is not, so `printf ' a '` gives a secret with spaces.
  */
 export function secretIn(bytes: Uint8Array): string | Uint8Array {
   const text = textIn(bytes)
@@ -28,7 +28,10 @@ export function secretIn(bytes: Uint8Array): string | Uint8Array {
   return /[\r\n]/.test(line) ? text.replace(/\r?\n$/, '') : line
 }
 
-/** A random key is often valid Windows-1252, so an encoding other than UTF-8 counts only with more signs of a text. */
+/**
+ * Decodes the bytes, or returns null if they are binary. Random bytes are often valid Windows-1252, so encodings other than UTF-8 need further
+ * evidence, such as a byte order mark or a final newline.
+ */
 function textIn(bytes: Uint8Array): string | null {
   const encoding = encodingOf(bytes)
   const text = decoded(bytes, encoding)

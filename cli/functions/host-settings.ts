@@ -6,12 +6,12 @@ import { UsageError } from '../command.ts'
 
 interface Given {
   readonly proxies: readonly string[]
-  /** 0: never. */
+  /** The idle time after which a function's process is stopped. 0 means never. */
   readonly idleMs?: number | undefined
   readonly unconfined: boolean
 }
 
-/** `prefix`: how the names of the command's flags begin. */
+/** `prefix` is the start of the flag names in messages: `--` for `serve`, `--functions-` for `join`. */
 export function hostSettings(
   { proxies, idleMs, unconfined }: Given,
   prefix: string,

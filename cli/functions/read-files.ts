@@ -1,18 +1,18 @@
 /**
- * The files that a build has read, and whether one has changed since. It polls: that also notices an editor that saves by renaming, and works on
- * mounts of containers.
+ * Tracks the files that a build has read, and detects changes by polling. Polling also works with editors that save by renaming, and on
+ * container mounts.
  */
 import { statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
 const POLL_MS = 150
-/** With many assets, polling takes at most a tenth of the time. */
+/** The pause is at least this many times as long as a poll, so that polling many assets takes at most a tenth of the time. */
 const PAUSE_FACTOR = 10
 
 export class ReadFiles {
   readonly #stamps = new Map<string, string>()
 
-  /** Before the file is read, so that a save during the build counts as a change. */
+  /** Call this before reading the file, so that a save during the build counts as a change. */
   add(path: string): void {
     if (!this.#stamps.has(path)) this.#stamps.set(path, stampOf(path))
   }
@@ -23,7 +23,7 @@ export class ReadFiles {
     while (!signal.aborted && performance.now() < endMs) {
       const startMs = performance.now()
       const hasChanged = [...this.#stamps].some(([path, stamp]) => stampOf(path) !== stamp)
-      // Also after a change: an editor may be in the middle of saving.
+      // Pause even after a change, because an editor may be in the middle of saving.
       await pause(Math.max(POLL_MS, PAUSE_FACTOR * (performance.now() - startMs)))
       if (hasChanged) return
     }

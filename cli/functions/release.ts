@@ -7,7 +7,7 @@ import { UsageError } from '../command.ts'
 import { checkAddressesAreFree } from './addresses.ts'
 import type { Project } from './project/project.ts'
 
-/** What is absent stays as in the present version. */
+/** The settings of a deploy. An omitted field keeps its value from the current version. */
 export type Choices = Partial<
   Pick<FunctionRecord, 'crons' | 'watch' | 'port' | 'hosts' | 'settings'>
 >
@@ -57,13 +57,13 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
   )
 }
 
-/** Loads it here as the machines will, so that a version that cannot run is refused. Returns notes for the user. */
+/** Loads the function locally as the hosts will, so that a version that cannot run is refused. Returns notes for the user. */
 async function tryOut(
   { path: given, config, source }: Project,
   draft: Planned,
   choices: Choices,
 ): Promise<string[]> {
-  // Bun cannot confine the module. The hosts report a version that does not start.
+  // The trial is skipped on Bun, which cannot sandbox the module. The hosts still report a version that does not start.
   if ('Bun' in globalThis) return []
   const { name, bindings, settings, secrets } = draft
   const path = config === null ? given : name

@@ -16,7 +16,7 @@ export interface HostOutcome {
 
 /** A process may take 15 s to start. */
 const WAIT_MS_MAX = 25_000
-/** A node that this client's node has no link to may still reach the leader. */
+/** How long to wait for a host whose link is down. It may lack a link only to this client's node, and still reach the leader. */
 const DOWN_MS_MAX = 2000
 const POLL_MS = 50
 
@@ -40,7 +40,7 @@ export async function rollout(access: Access, record: FunctionRecord): Promise<H
   }
 }
 
-/** Null: the host has not got to this version yet. */
+/** Returns null if the host has not yet started or failed this version. */
 export function outcomeOf(
   host: Presence,
   record: FunctionRecord,
@@ -54,7 +54,7 @@ export function outcomeOf(
     reason: reason || null,
   })
   const shared = [`${url}/fn/${record.name}/`]
-  // Scripts take the first URL of a plain module for the one under /fn/.
+  // Scripts written for 0.1.0 expect the first URL of a plain module to be the one under /fn/.
   const isAsOfOld = runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
   if (functions === undefined) {
     return isAsOfOld ? outcome(shared, '') : outcome([], 'it runs raft-p2p 0.1.0: upgrade it')
@@ -73,14 +73,17 @@ export function outcomeOf(
   return outcome([], `${stays}this one does not start: ${status.failed.reason}`)
 }
 
-/** Of several nodes on one machine one has the function's port, and another takes it when that one stops. */
+/**
+ * Whether `other` runs on the same machine as `host` and serves the function's port. Only one host on a machine can bind the port; another takes
+ * it over when that one stops.
+ */
 function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionRecord): boolean {
-  // Hosts on two machines may have one address, such as 127.0.0.1, but then mostly one shared port too.
+  // Hosts on different machines can both report 127.0.0.1. Then their shared ports usually match too, so equal URLs are excluded.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
   return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
 }
 
-/** The result of a command that has made a version. */
+/** Prints the result of a command that created a version. Returns an error code if a host failed to start it. */
 export function reportVersion(
   invocation: Invocation,
   record: FunctionRecord,
@@ -96,7 +99,7 @@ export function reportVersion(
   return nodes.some(({ state }) => state === 'failed') ? EXIT.error : EXIT.ok
 }
 
-/** For `--json`. `cron` is the first schedule. */
+/** Returns the record for `--json`, without code and secret values. `cron` is the first schedule. */
 export function shown({ code: _, bundle: __, secrets, ...record }: FunctionRecord): object {
   const crons = record.crons.map(({ text }) => text)
   return { ...record, cron: crons[0] ?? null, crons, secrets: Object.keys(secrets) }

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p completion`: Tab for bash, zsh and fish. At each Tab the script of a shell hands the
- * words to this command, which answers from table.ts. So a saved script fits every later version.
+ * `raft-p2p completion`: shell completion for bash, zsh and fish. On each Tab, the shell's script passes the words to this command, which
+ * answers from table.ts. A saved script therefore works with every later version.
  */
 
 import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
@@ -8,7 +8,7 @@ import { type Invocation, report, UsageError } from '../command.ts'
 import { GROUPS } from '../data/commands.ts'
 import type { CommandSpec } from '../declaration.ts'
 
-/** Each shell completes names of files when this command offers nothing. */
+/** The script for each shell. It falls back to file names when this command offers nothing. */
 const SCRIPTS: Readonly<Record<string, string>> = {
   bash: `_raft_p2p() {
   local IFS=$'\\n'
@@ -30,7 +30,7 @@ compdef _raft_p2p raft-p2p`,
 end
 complete -c raft-p2p -f -a '(__raft_p2p)'`,
 }
-/** What stands between a word and its help. bash shows no help. */
+/** The separator between a completion and its description. bash shows no descriptions. */
 const SEPARATORS: Readonly<Record<string, string>> = { zsh: ':', fish: '\t' }
 
 type Offer = readonly [word: string, help: string]
@@ -47,7 +47,7 @@ export function completion(commands: readonly CommandSpec[], invocation: Invocat
   return report(invocation, Object.fromEntries(offers), lines)
 }
 
-/** What the last of `words` may become. */
+/** Returns the completions for the last of `words`. */
 export function offersFor(
   commands: readonly CommandSpec[],
   words: readonly string[],
@@ -74,7 +74,7 @@ export function offersFor(
   return candidates().filter(([word]) => word.startsWith(partial))
 }
 
-/** What the flag in `word` takes, such as `FILE`. Undefined for a switch and for any other word. */
+/** Returns the placeholder of the flag in `word`, such as `FILE`, or undefined for a switch and for any other word. */
 function takenBy(word: string | undefined, spec: CommandSpec | undefined): string | undefined {
   const flags = Object.keys(spec?.flags ?? {}).map((flag) => flag.split(' '))
   return flags.find(([name]) => `--${name}` === word)?.[1]
@@ -101,7 +101,7 @@ function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]):
   return [...offers]
 }
 
-/** `members add` of `members add <id>`. */
+/** Returns the literal words at the start of a form: `members add` for `members add <id>`. */
 function fixedWords(form: string): string[] {
   const words = form.split(' ')
   const end = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word))

@@ -2,10 +2,10 @@
 import { distance } from '../../base/options/nearest.ts'
 import { CommandError } from '../command.ts'
 
-/** Users type what is suggested. These commands remove data or a member, or stop a node. */
+/** These commands remove data or a member, or stop a node. They are never suggested, because users run suggestions without checking. */
 const NEVER_SUGGESTED = new Set(['del', 'leave', 'recover', 'rejoin', 'restore', 'stop'])
 
-/** `group`: the word before, such as `snapshot`, or empty. */
+/** `group` is the preceding word, such as `snapshot`, or empty for a top-level command. */
 export function unknownCommand(
   name: string,
   { names, group }: { readonly names: readonly string[]; readonly group: string },
@@ -14,7 +14,7 @@ export function unknownCommand(
     .map((known) => ({ known, typos: distance(name, known) }))
     .filter(({ known, typos }) => typos <= Math.min(2, known.length / 3))
     .sort((a, b) => a.typos - b.typos)[0]?.known
-  // `leavee` is not meant to be `leader` either.
+  // If the best match is destructive, suggest nothing: the second best, such as `leader` for `leavee`, would be wrong.
   const nearest = near === undefined || NEVER_SUGGESTED.has(near) ? null : near
   const full = [group, name].filter((word) => word !== '').join(' ')
   return new CommandError(

@@ -30,7 +30,7 @@ export function comparisonOf(invocation: Invocation): Exchange {
   return { key, expected, value }
 }
 
-/** What follows `--ttl`, in ms. */
+/** Parses the value of `--ttl` into milliseconds. */
 export function ttlFrom(text: string | undefined): number {
   const ttlMs = parseDurationMs(text ?? '') ?? 0
   if (ttlMs >= 1 && ttlMs <= KEY_TTL_MS_MAX) return ttlMs

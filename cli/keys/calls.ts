@@ -6,7 +6,7 @@ import { jsonLine } from './keys.ts'
 
 export interface CallArguments {
   readonly name: string
-  /** Each is JSON, or else the text that it is. */
+  /** Each argument is parsed as JSON, or passed as a string if it is not valid JSON. */
   readonly args: readonly string[]
 }
 

@@ -7,7 +7,7 @@ import { tellingOutages } from '../output/outages.ts'
 import type { Action, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
-/** A write repeats a value up to this size, and tells the size of a larger one. */
+/** A write echoes a value up to this size. For a larger value it prints only the size. */
 const ECHO_BYTES_MAX = 200
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
@@ -121,14 +121,14 @@ export const cas: Action<Exchange> = async (client, { key, expected, value }, vi
 
 export interface WatchArguments {
   readonly prefix: BytesLike
-  /** The first revision, or a cursor; null: what changes from now on. */
+  /** The first revision or a cursor. Null starts at the next change. */
   readonly from: number | string | null
   readonly hasCursors: boolean
-  /** Ends after so many changes; null: when it is interrupted. */
+  /** The number of changes after which the watch ends. With null it runs until it is interrupted. */
   readonly limit: number | null
 }
 
-/** A line for each change. */
+/** Prints one line for each change. */
 export const watch: Action<WatchArguments> = async (
   client,
   { prefix, from, limit, hasCursors },

@@ -1,4 +1,4 @@
-/** The command lease, of the command line and the shell. */
+/** The `lease` command, for the command line and the shell. */
 
 import { EXIT, UsageError } from '../../base/command-error.ts'
 import { parseDurationMs } from '../../base/duration.ts'
@@ -19,7 +19,7 @@ export const lease: Run = async (invocation) => {
 
 export const leaseLine: ReadLine = (line) => leaseCommand(line.words().map(({ text }) => text))
 
-/** Reads the words behind `lease`. Throws UsageError. */
+/** Parses the words after `lease`. Throws UsageError. */
 function leaseCommand(words: readonly string[]): Work {
   const [name = '', value, ...more] = words
   const verb = name.toLowerCase()
@@ -88,7 +88,7 @@ async function list(client: ShellClient, view: View): Promise<number> {
   }
   const rows = all.map((one) => [one.lease, one.ttlMs, one.remainingMs, one.keys].map(String))
   const head = ['LEASE', 'TTL MS', 'LEFT MS', 'KEYS']
-  // Loaded late, as in list.ts.
+  // Imported lazily, so that the command line starts without loading the table package.
   const { tableText } = await import('../output/tables.ts')
   await view.print(view.json ? jsonLine(all) : tableText(view, head, rows))
   return EXIT.ok

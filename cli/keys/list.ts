@@ -1,4 +1,4 @@
-/** `list` of the command line and the shell. */
+/** The `list` command, for the command line and the shell. */
 import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
 import type { Consistency, KvItem, ListOptions } from '../../client/client.ts'
@@ -7,9 +7,9 @@ import type { Action, ShellClient, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 import { jsonLine, linesOf } from './keys.ts'
 
-/** Keys of one request. */
+/** The number of keys fetched per request. */
 const PAGE = 1000
-/** What the shell lists on a terminal when no limit is given. */
+/** The default limit when the shell prints a table on a terminal. */
 const LIMIT_ON_TERMINAL = 100
 const NEWLINE = Uint8Array.of(10)
 /** Where the library and deployed functions keep their records. */
@@ -19,13 +19,13 @@ export interface ListArguments extends Pick<ListOptions, 'from' | 'to' | 'atRevi
   readonly prefix: Uint8Array
   readonly limit: number | null
   readonly keysOnly: boolean
-  /** Without a prefix: the internal keys too. A list with a prefix never leaves a key out. */
+  /** Whether a list without a prefix includes the internal keys. A list with a prefix never hides a key. */
   readonly all: boolean
   /** Default: linearizable. */
   readonly consistency?: Consistency | undefined
 }
 
-/** Page by page, so that a long list needs no memory. Each page shows one moment. */
+/** Lists page by page, so that plain output uses bounded memory. Each page is consistent, but pages may be from different revisions. */
 export const list: Action<ListArguments> = async (client, given, view) => {
   const { keysOnly } = given
   const isTable = view.isShell && view.isTerminal && !view.json && !keysOnly
@@ -46,7 +46,7 @@ export const list: Action<ListArguments> = async (client, given, view) => {
   return EXIT.ok
 }
 
-/** `hidden`: the internal prefixes under which keys were left out. */
+/** Passes each page to `take`. The result's `hidden` lists the internal prefixes whose keys were left out. */
 async function eachPage(
   client: ShellClient,
   { prefix, limit, all, ...options }: ListArguments,
@@ -75,7 +75,7 @@ async function eachPage(
   }
 }
 
-/** Jumps over the rest of a hidden prefix: no text has the byte 0xff. */
+/** Returns the key after which the next page starts. It skips the rest of a hidden prefix by appending 0xff, which UTF-8 never contains. */
 function behind(key: Uint8Array, hiddenPrefix: string | undefined): Uint8Array {
   if (hiddenPrefix === undefined || key[hiddenPrefix.length] === 0xff) return key
   return Uint8Array.of(...key.subarray(0, hiddenPrefix.length), 0xff)

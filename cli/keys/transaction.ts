@@ -7,7 +7,7 @@ import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
 import type { ShellClient, View } from '../output/types.ts'
 import { jsonLine, linesOf } from './keys.ts'
 
-/** `text`: JSON, in the form that `raft-p2p txn --help` shows. */
+/** `text` is JSON, in the format that `raft-p2p txn --help` shows. */
 export async function txn(client: ShellClient, text: string, view: View): Promise<number> {
   const outcome = await client.txn(transactionIn(text), { signal: view.signal })
   const { succeeded, revision, results } = outcome

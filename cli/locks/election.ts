@@ -1,4 +1,4 @@
-/** The command elect, of the command line and the shell: shows the elected process, or has this process elected. */
+/** The `elect` command, for the command line and the shell: shows the elected process, or makes this process a candidate. */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -17,7 +17,7 @@ export async function showElected(client: ShellClient, name: string, view: View)
   return EXIT.ok
 }
 
-/** A line now and after each change. */
+/** Prints the current leader, and then one line after each change. */
 export async function watchElected(client: ShellClient, name: string, view: View): Promise<number> {
   try {
     await tellingOutages(client, view, async () => {

@@ -1,6 +1,6 @@
 /**
- * Runs another command while this process holds a lock or an office, and ends it when that is lost. It returns only when the command and
- * all that it started have ended, because the caller then releases the lock.
+ * Runs a child command while this process holds a lock or a leadership, and terminates it if that is lost. It returns only when the command and
+ * all its descendants have exited, because the caller then releases the lock.
  */
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,16 +10,19 @@ import { onEndingSignal } from '../signals.ts'
 import { Job } from './job.ts'
 import { processTable } from './process-table.ts'
 
-/** Of the lease. Its last tenth is left when the lock is lost, so the command has ended before another process can have the lock. */
+/**
+ * The time from SIGTERM to SIGKILL after the lock is lost, as a share of the lease's TTL. The client reports the loss with a tenth of the TTL
+ * left, so the command is dead before another process can get the lock.
+ */
 const END_SHARE = 0.05
-/** After a signal, what the command leaves behind has this long to clean up. */
+/** After a signal, processes that outlive the command have this long to clean up before SIGKILL. */
 const GRACE_MS = 5_000
-/** Between two looks at the job: while the command runs, and after it. */
+/** The intervals between scans of the job's processes: while the command runs, and at most after it has exited. */
 const RUNNING_LOOK_MS = 1_000
 const LEFT_LOOK_MS_MAX = 200
 const SIGNALED = 128
 
-/** Besides those of `onEndingSignal`, all that would end this process. Node cannot safely catch SIGSEGV, SIGBUS, SIGFPE and SIGILL. */
+/** The fatal signals that `onEndingSignal` does not cover. Node cannot safely catch SIGSEGV, SIGBUS, SIGFPE and SIGILL. */
 const OTHER_SIGNALS = [
   ...(['SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGVTALRM', 'SIGPROF', 'SIGXCPU'] as const),
   ...(['SIGABRT', 'SIGTRAP', 'SIGSYS', 'SIGIO', 'SIGPWR', 'SIGSTKFLT'] as const),
@@ -29,32 +32,32 @@ interface HeldCommand {
   readonly client: Client
   /** The file and its arguments. */
   readonly command: readonly string[]
-  /** Was asked for with `outlivesProcess`: the command may go on when this process is gone. */
+  /** The lock or leadership. It must be acquired with `outlivesProcess`, because the command may keep running if this process is killed. */
   readonly held: Held
   readonly ttlMs: number
-  /** Where the command finds the token. */
+  /** The environment variable that passes the fencing token to the command. */
   readonly tokenVariable: string
 }
 
-/** Resolves with the exit code, or 128 and the number of the signal that ended it, as shells do. */
+/** Resolves with the command's exit code, or with 128 plus the signal number if a signal killed it, as shells do. */
 export async function runHeldCommand(
   { io }: Invocation,
   { client, command, held, ttlMs, tokenVariable }: HeldCommand,
 ): Promise<ExitCode> {
-  /** The signals that the job was given. */
+  /** The signals that the job has received so far. */
   const given = new Set<NodeJS.Signals>()
   let killAtMs = Number.POSITIVE_INFINITY
   const timers: NodeJS.Timeout[] = []
   const end = (graceMs: number): void => {
     if (killAtMs <= performance.now() + graceMs) return
     killAtMs = performance.now() + graceMs
-    // Many programs skip their clean-up at a second SIGTERM. A stopped one acts on it only when it continues.
+    // Many programs skip their clean-up on a second SIGTERM, so it is sent once. A suspended process needs SIGCONT to handle it.
     if (!given.has('SIGTERM')) job.kill('SIGTERM')
     given.add('SIGTERM')
     job.kill('SIGCONT')
     timers.push(setTimeout(() => job.kill('SIGKILL'), graceMs))
   }
-  // Before the command starts: no signal may end this process from then on.
+  // Install the handlers before the command starts, so that no signal can end this process while the command runs.
   onEverySignal((signal) => {
     given.add(signal)
     if (!mayBeFromKeyboard(signal)) job.kill(signal)
@@ -62,7 +65,7 @@ export async function runHeldCommand(
   const job = new Job(command, { ...io.env, [tokenVariable]: String(held.token) })
   const exited = exitOf(job)
   if (job.child.pid === undefined) return exited
-  // Others wait no longer when both processes are gone.
+  // Have the lease revoked as soon as both this process and the command have exited, so that waiters need not wait for the TTL.
   void client.endLeaseWith(held.lease, [job.child.pid])
   const lose = (): void => end(ttlMs * END_SHARE)
   if (held.signal.aborted) lose()
@@ -81,7 +84,7 @@ export async function runHeldCommand(
     )
   }
   timers.push(setTimeout(note, RUNNING_LOOK_MS))
-  // One look misses the child of a process that forks and exits meanwhile.
+  // Scan twice: a single scan can miss the child of a process that forks and exits during it.
   for (let lookMs = 5; job.look().length > 0 || job.look().length > 0; lookMs *= 2) {
     if (given.size > 0) end(GRACE_MS)
     if (performance.now() >= killAtMs) job.kill('SIGKILL')
@@ -96,7 +99,7 @@ export async function runHeldCommand(
 function exitOf({ child }: Job): Promise<ExitCode> {
   return new Promise((resolve, reject) => {
     child.on('error', ({ message }) => {
-      // Also told when a command of another user, such as sudo, takes no signal. It goes on then, and so does the lock.
+      // `error` also fires when a signal cannot be sent to another user's process, such as sudo. The command keeps running and the lock stays held.
       if (child.pid !== undefined) return
       reject(new CommandError('command-failed', `the command did not start: ${message}`))
     })
@@ -113,18 +116,18 @@ function onEverySignal(listener: (signal: NodeJS.Signals) => void): void {
   }
 }
 
-/** Ctrl-C and Ctrl-\ reach the whole foreground group, and the command must not get them twice. */
+/** Whether the signal may come from Ctrl-C or Ctrl-\. Those reach the whole foreground process group, so forwarding them would deliver them twice. */
 function mayBeFromKeyboard(signal: NodeJS.Signals): boolean {
   if (signal !== 'SIGINT' && signal !== 'SIGQUIT') return false
   return processTable().some(({ pid, isForeground }) => pid === process.pid && isForeground)
 }
 
-/** A stopped process does not renew its lease, so the job stops and continues with it. */
+/** Suspends and resumes the job together with this process (Ctrl-Z), because a suspended process does not renew its lease. */
 function suspendWith(job: Job): void {
   const suspend = (): void => {
     job.kill('SIGTSTP')
     process.off('SIGTSTP', suspend)
-    // Returns when this process continues.
+    // This call returns when the process is resumed.
     process.kill(process.pid, 'SIGTSTP')
     process.on('SIGTSTP', suspend)
     job.kill('SIGCONT')

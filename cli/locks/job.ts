@@ -1,8 +1,8 @@
 /**
- * A command and the processes that it starts. They stay in the caller's process group, because Node can make a new group only together
- * with a new session. That would take /dev/tty, Ctrl-C and Ctrl-Z from the command, and hide it from a supervisor that kills the group.
- * The group may hold strangers too, such as the other end of a pipe, so members are found by descent, and orphans by a variable that they
- * inherited. A process that starts a session of its own is a daemon, and has left the job.
+ * A command and the processes that it starts. They stay in the caller's process group, because Node can create a group only together with a new
+ * session. That would cut the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the group. The group may
+ * also hold unrelated processes, such as the other end of a pipe. So the job's processes are found by ancestry, and orphans by an inherited
+ * environment variable. A process that starts its own session is a daemon, and has left the job.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -10,21 +10,21 @@ import { type ProcessRow, processTable } from './process-table.ts'
 
 export class Job {
   readonly child: ChildProcess
-  /** The id is in the name, so that the job of a nested command keeps the variable of the outer one. */
+  /** The variable that marks the job's processes. The id is in its name, so that a nested job does not overwrite the outer job's marker. */
   readonly #variable = `_RAFT_P2P_JOB_${randomBytes(8).toString('hex')}`
-  /** The start of each member, by pid, as of the last look. */
+  /** The start time of each of the job's processes, by pid, as of the last `look`. */
   #members = new Map<number, string>()
 
   constructor([file = '', ...args]: readonly string[], env: NodeJS.ProcessEnv) {
     this.child = spawn(file, args, { stdio: 'inherit', env: { ...env, [this.#variable]: '1' } })
   }
 
-  /** Of the command itself. */
+  /** Whether the command itself has exited. Its descendants may still be running. */
   get hasExited(): boolean {
     return this.child.exitCode !== null || this.child.signalCode !== null
   }
 
-  /** The pids of the live members. It remembers them, so an orphan without the variable stays a member. */
+  /** Returns the pids of the job's live processes. It remembers them, so that an orphan without the marker variable is still found later. */
   look(): number[] {
     const table = processTable()
     const { pid: first } = this.child
@@ -42,7 +42,7 @@ export class Job {
     return [...this.#members.keys()]
   }
 
-  /** Sends the signal to every member. */
+  /** Sends the signal to every process of the job. */
   kill(signal: NodeJS.Signals): void {
     const others = this.look().filter((pid) => pid !== this.child.pid)
     this.child.kill(signal)
@@ -50,7 +50,7 @@ export class Job {
       try {
         process.kill(pid, signal)
       } catch {
-        // It has ended, or it belongs to another user, as after sudo. Then it goes on, and so does the lock.
+        // The process has exited, or belongs to another user, as after sudo. In that case it keeps running and the lock stays held.
       }
     }
   }

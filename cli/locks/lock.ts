@@ -1,4 +1,4 @@
-/** `raft-p2p lock` and `raft-p2p elect`: hold a lock or an office for as long as another command runs. */
+/** `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership for as long as another command runs. */
 import type { Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, switchFlag, UsageError } from '../command.ts'
@@ -9,7 +9,7 @@ import { runHeldCommand } from './held-command.ts'
 
 export const lock: Run = async (invocation) => {
   const [name = '', ...command] = invocation.args
-  // Locks may have these two names, too.
+  // A lock may itself be named `list` or `break`. `--`, `--ttl` or `--wait` shows that the user wants to acquire it.
   const { ttl, wait } = invocation.flags
   const isHolding = process.argv.includes('--') || (ttl ?? wait) !== undefined
   if ((name === 'list' || name === 'break') && !isHolding) {
@@ -69,7 +69,7 @@ export const elect: Run = async (invocation) => {
   })
 }
 
-/** The signal aborts when this process is told to end. */
+/** Parses `--ttl` and `--wait`. The returned signal aborts when this process is told to terminate. */
 function optionsOf(invocation: Invocation): LockOptions & { ttlMs: number; signal: AbortSignal } {
   const ttlMs = durationOf(invocation, 'ttl') ?? LEASE_MS_DEFAULT
   if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {

@@ -5,17 +5,17 @@ import { readdirSync, readFileSync } from 'node:fs'
 export interface ProcessRow {
   readonly pid: number
   readonly parent: number
-  /** The id of its session. The `ps` of macOS shows none, so there its process group stands in. */
+  /** The session id. The `ps` of macOS shows none, so there it is the process group id. */
   readonly session: number
-  /** Tells it from a later process with the same pid. */
+  /** The start time, which distinguishes the process from a later one with the same pid. */
   readonly start: string
-  /** Its process group gets the signals of the terminal's keys. */
+  /** Whether it is in the terminal's foreground process group, which receives Ctrl-C. */
   readonly isForeground: boolean
   /** Contains `NAME=value` for each variable that it started with. Empty for a process of another user. */
   readonly environment: () => string
 }
 
-/** Without zombies: they run no code, and the first process of a container may never reap them. */
+/** Lists the processes, except zombies: they run no code, and PID 1 of a container may never reap them. */
 export function processTable(): ProcessRow[] {
   return process.platform === 'linux' ? tableOfProc() : tableOfPs()
 }
@@ -23,7 +23,7 @@ export function processTable(): ProcessRow[] {
 function tableOfProc(): ProcessRow[] {
   return readdirSync('/proc').flatMap((name) => {
     const stat = /^\d+$/.test(name) ? readText(`/proc/${name}/stat`) : ''
-    // The name of the program stands in brackets and may contain anything.
+    // The program name is in parentheses and may contain any character, so parsing starts after the last `)`.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     const [state, parent, group, session, , foreground] = fields
     const [threads, start] = [fields[17], fields[19]]

@@ -1,4 +1,4 @@
-/** `lock list` and `lock break`, of the command line and the shell. */
+/** `lock list` and `lock break`, for the command line and the shell. */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -9,7 +9,7 @@ import { tableText } from '../output/tables.ts'
 import type { ShellClient, View, Work } from '../output/types.ts'
 import { wholeNumber } from '../output/words.ts'
 
-/** Reads the words behind `lock`. Throws UsageError. */
+/** Parses the words after `lock`. Throws UsageError. */
 export function queueCommand([verb = '', name, token, ...more]: readonly string[]): Work {
   if (verb.toLowerCase() === 'list' && token === undefined) {
     return (client, view) => list(client, name, view)
@@ -40,7 +40,7 @@ function rowsOf({ kind, name, holders, waiters, count }: Queue): string[][] {
   ]
 }
 
-/** By its lease, so a holder that has come since the look is not hit. */
+/** Breaks the lock by revoking the holder's lease, so that a new holder that took over since the query is not affected. */
 async function breakLock(
   client: ShellClient,
   { name, token }: { readonly name: string; readonly token: number | null },

@@ -1,4 +1,4 @@
-/** How the shell reads LOCK and ELECT. */
+/** Parses the shell commands LOCK and ELECT. */
 import { UsageError } from '../../base/command-error.ts'
 import type { ReadLine } from '../declaration.ts'
 import { textOfWord } from '../output/words.ts'

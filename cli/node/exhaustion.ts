@@ -1,13 +1,13 @@
 /**
- * Keeps the node running when the system has no free file descriptor or buffer. Discovery libraries throw then, inside timers of their own.
- * Storage does not: its failures are StorageErrors, which the node handles. Any other uncaught exception is a bug and ends the process.
+ * Keeps the node running when the system is out of file descriptors or buffers. The discovery libraries then throw from their own timers, where
+ * nothing can catch it. Storage failures are StorageErrors, which the node handles. Any other uncaught exception is a bug and ends the process.
  */
 import type { Log } from '../../options/log.ts'
 
 const EXHAUSTED: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOBUFS'])
 const QUIET_MS = 10_000
 
-/** Takes the place of the present listeners for uncaught exceptions, and passes every other exception on to them. */
+/** Replaces the `uncaughtException` listeners with one that logs resource exhaustion and passes every other exception on to them. */
 export function surviveExhaustion(log: Log): void {
   const others = process.listeners('uncaughtException')
   let toldMs = Number.NEGATIVE_INFINITY
@@ -24,13 +24,13 @@ export function surviveExhaustion(log: Log): void {
   })
 }
 
-/** An error of a system call: `syscall` names the call. */
+/** Whether a system call failed for lack of file descriptors or buffers. */
 export function isExhaustion(error: unknown): boolean {
   if (!(error instanceof Error)) return false
   const { code, syscall, info } = error as NodeJS.ErrnoException & {
     readonly info?: { readonly code?: string }
   }
-  // The system's own errors of `node:os` keep the reason in `info`.
+  // The SystemErrors of `node:os` have their error code in `info`.
   const reason = info?.code ?? code
   return (syscall !== undefined || info !== undefined) && EXHAUSTED.has(reason ?? '')
 }

@@ -7,7 +7,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
 
-/** The steps behind what the sentences tell. `--log pretty` shows them. */
+/** Low-level events that are hidden, because the sentences summarise them. `--log pretty` shows them. */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
 export interface StoryParts {
@@ -25,9 +25,9 @@ export class JoinStory {
   readonly #colors: ReturnType<typeof pc.createColors>
   /** Null until the node is ready, and while it stops. */
   #status: (() => NodeStatus) | null = null
-  /** The last sentence on each subject. Some events repeat without news. */
+  /** The last sentence printed on each subject, so that a repeated event does not print it again. */
   readonly #told = new Map<string, string>()
-  /** Since the last link was lost. */
+  /** The highest number of founders seen since a peer last disconnected. */
   #mostFounders = 0
 
   constructor(parts: StoryParts) {
@@ -41,19 +41,19 @@ export class JoinStory {
     }, 'info')
   }
 
-  /** `next`: what the user can type now. `flags` make a command reach this node. */
+  /** Prints the "ready" message. `next` suggests a first command, and `flags` are the flags that a command needs to reach this node. */
   ready(status: () => NodeStatus, next: string, flags: string): void {
     this.#status = status
     const now = status()
     this.#told.set('leader', leaderText(now))
     this.#told.set('members', membersText(now))
     this.#say(`${membersText(now)} ${leaderText(now)}`)
-    // The link itself holds a token, and this output may be kept or shared.
+    // Print the command and not the link, because the link contains a token and this output may be saved or shared.
     this.#say(`For a link to the dashboard: raft-p2p dashboard${flags}`)
     this.#say(`${now.name} is ready. ${next}`, this.#colors.green)
   }
 
-  /** Returns whether the event needs no line of the log. */
+  /** Prints the sentence for an info event, if it has one. Returns false if the event should go to the ordinary log instead. */
   #tell(event: string, fields: LogFields, name: string): boolean {
     switch (event) {
       case 'node.listening':
@@ -101,7 +101,7 @@ export class JoinStory {
     }
   }
 
-  /** Returns whether the event had a sentence of its own. */
+  /** Prints a warning or an error as a sentence. Returns false if the event has no text for one. */
   #warn(level: string, { detail, text = detail, reason, advice }: LogFields): boolean {
     if (typeof text !== 'string') return false
     const all = [reason, text, advice].filter((part) => typeof part === 'string').join('; ')
@@ -116,7 +116,7 @@ export class JoinStory {
     return true
   }
 
-  /** Names come from other machines, and must not control the terminal. */
+  /** Prints a sentence with the time. Control characters are escaped, because names come from other machines. */
   #say(sentence: string, paint = (text: string) => text): void {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
     this.#parts.write(`${time} ${paint(escapeControls(sentence))}\n`)

@@ -60,7 +60,7 @@ export const join: Run = async (invocation) => {
       `a node runs on Linux and macOS, on Windows inside WSL, but not on ${process.platform}`,
     )
   }
-  // The reader of the log may end. The node continues.
+  // The node keeps running if the reader of its log closes the pipe.
   io.stderr.on('error', () => {})
   const output = {
     color: io.stderr.isTTY === true && !io.env.NO_COLOR,
@@ -81,7 +81,7 @@ export const join: Run = async (invocation) => {
   }
 }
 
-/** readline draws its prompt and the typed text again when its output reports a new size. */
+/** Writes a log line above the shell's prompt. The `resize` event makes readline redraw the prompt and the typed text. */
 function writeAbovePrompt({ stdout, stderr }: Invocation['io'], line: string): void {
   const isShared = stdout.isTTY === true && stderr.isTTY === true
   stderr.write(isShared ? `\r\u001b[K${line}` : line)
@@ -118,7 +118,7 @@ interface Prepared {
   readonly options: NodeOptions
   readonly parsed: ParsedTopic
   readonly log: Log
-  /** Null when the node writes a log. */
+  /** Null when the node writes an ordinary log instead of the sentences of JoinStory. */
   readonly story: JoinStory | null
 }
 
@@ -167,7 +167,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   return code
 }
 
-/** A service that ends on a full disk is soon given up by its supervisor, and stays down when there is room again. */
+/** Retries the start while the disk is full. If the node exited, its supervisor would soon give up, and it would stay down after space is freed. */
 async function whenRoom<T>(log: Log, start: () => Promise<T>): Promise<T> {
   for (let attempt = 0; ; attempt++) {
     try {
@@ -182,7 +182,7 @@ async function whenRoom<T>(log: Log, start: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The data directory has the admin token, so the shell may do all that its help lists. */
+/** Opens the shell on this node. It uses the admin token from the data directory, so that every shell command is allowed. */
 async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
   const { attachShell } = await import('../shell/repl.ts')
   const target = await findCluster({
@@ -197,7 +197,7 @@ async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
   }
 }
 
-/** SIGTERM and SIGINT stop the node in order, within 5 s. A second signal ends the process at once, which is as safe as kill -9. */
+/** Handles shutdown. SIGTERM and SIGINT stop the node gracefully within 5 s. A second signal exits at once, which is as safe as kill -9. */
 class Ending {
   readonly ended: Promise<{ code: number; reason: string }>
   readonly #log: Log
@@ -217,7 +217,7 @@ class Ending {
     })
   }
 
-  /** `stop` runs when the node must end: at once if that was asked for before. */
+  /** Registers the function that stops the node, and calls it at once if shutdown was already requested. */
   attach(stop: () => Promise<void>): void {
     this.#stop = stop
     if (this.#reason !== null) this.#perform(stop, this.#reason)

@@ -18,7 +18,7 @@ import { type Invocation, UsageError } from '../command.ts'
 const NOT_UTF8 =
   'the module is not valid UTF-8, and the runtime reads its other bytes as U+FFFD. Save it as UTF-8'
 
-/** Null: the key-value store. */
+/** Loads the custom state machine. Returns null if the node runs the built-in key-value store. */
 export async function ownMachine(options: NodeOptions, log: Log): Promise<StateMachine | null> {
   const { machineExec: command, machineTimeoutMs: timeoutMs } = options
   if ([command, options.machine, options.functions].filter(Boolean).length > 1) {
@@ -34,8 +34,8 @@ export async function ownMachine(options: NodeOptions, log: Log): Promise<StateM
 }
 
 /**
- * For commands that read the data of the cluster with this configuration. Refuses another machine:
- * it would make another state from the same log. A snapshot may go to another version.
+ * Returns the state machine for a command that reads a cluster's data offline. Refuses a machine other than the one in `record`, because it
+ * would compute a different state from the same log. `any-version` accepts another version of it, which is safe for a snapshot.
  */
 export async function machineFor(
   invocation: Invocation,
@@ -74,7 +74,7 @@ function startProgram(parts: ProgramParts): StateMachine {
   }
 }
 
-/** True also for a file that cannot be read: the import says why. */
+/** Also returns true for an unreadable file, so that the import reports the real error. */
 function isSavedAsUtf8(path: string): boolean {
   try {
     return isUtf8(readFileBytes(path, INPUT_BYTES_MAX.module))

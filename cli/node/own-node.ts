@@ -1,4 +1,4 @@
-/** `stop`, `leave` and `rejoin`: what ends the node of this machine, or its place in the cluster. Data is archived, never deleted. */
+/** `stop`, `leave` and `rejoin`: stop this machine's node, or end its membership. Data is archived, never deleted. */
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
@@ -15,7 +15,7 @@ import { confirmOnTerminal } from '../output/confirm.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
-/** A node that ends hands over, flushes and closes its links. Each step has a limit of its own. */
+/** A stopping node hands over leadership, flushes and closes its links. Each of these steps has its own timeout. */
 const STOP_MS_MAX = 10_000
 const LEAVE_MS_MAX = 15_000
 const POLL_MS = 25
@@ -42,7 +42,7 @@ export const stop: Run = async (invocation) => {
   )
 }
 
-/** Asks the node itself: the process id in its directory may belong to another process by now, or to another container. */
+/** Stops the node by a request, not a signal: the pid in its directory may have been reused, or belong to another container. */
 async function stopNode(node: NodeDirectory): Promise<void> {
   const client = await openNode(node, ASK_MS_MAX)
   try {
@@ -103,7 +103,7 @@ async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void>
   }
 }
 
-/** Null when the node knows no leader; undefined when it does not answer, because it ends. */
+/** Returns the leader's id, null if the node knows no leader, or undefined if it does not answer, as when it is shutting down. */
 async function leaderOf(client: Client): Promise<number | null | undefined> {
   try {
     return (await client.status({ timeoutMs: STATUS_MS_MAX })).leaderId
@@ -149,7 +149,7 @@ export const rejoin: Run = (invocation) =>
         `Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
       ])
     }
-    // An invite, because a blank node with the bare topic could help to found a second cluster.
+    // Suggest an invitation, because a blank node with the bare topic could take part in founding a second cluster.
     const topic = clusterId === null ? '<topic>' : `<topic>.${clusterId}`
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path} now lies in ${archived}.`,

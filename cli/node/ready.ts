@@ -6,7 +6,7 @@ import { localNodes } from '../../locate/find-cluster.ts'
 import { CommandError, type Run, report } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 
-/** A node with `--data` that cannot write to the user's data folder leaves no record there. */
+/** The address to try when no node is found. A node with `--data` is not registered if it cannot write to the user's data folder. */
 const UNRECORDED_URL = 'ws://127.0.0.1:7700'
 
 export const checkReady: Run = async (invocation) => {
@@ -26,7 +26,7 @@ export const checkReady: Run = async (invocation) => {
 
 async function askReadiness(url: string, timeoutMs: number): Promise<void> {
   const { get } = url.startsWith('wss:') ? await import('node:https') : await import('node:http')
-  // The request holds no secret, and a certificate seldom names the loopback address.
+  // The certificate is not verified: the request holds no secret, and certificates seldom name the loopback address.
   const options = {
     rejectUnauthorized: false,
     agent: false,

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p join --functions`: `raft-p2p serve` beside the node, for as long as the node runs. It is a process of its own, so that what functions do
- * cannot hold up heartbeats.
+ * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process for as long as the node runs. A separate process keeps functions from
+ * delaying heartbeats.
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -31,7 +31,7 @@ export function serveFlags(options: NodeOptions): string[] {
   ]
 }
 
-/** Returns what ends it. That resolves when another machine can do its work. */
+/** Starts `serve`, and restarts it whenever it exits. Returns a function that stops it and resolves once another machine can take over its work. */
 export function serveBeside({ directory, listen, flags, log }: Beside): () => Promise<void> {
   const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
   const address = listen.port === undefined ? host : `${host}:${listen.port}`

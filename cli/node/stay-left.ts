@@ -14,7 +14,7 @@ function markIn(directory: string): string {
   return resolve(directory, RETIRED_PREFIX + encodeURIComponent(hostname()))
 }
 
-/** The mark is written while the node still holds its directory. */
+/** Writes a marker file when the node stops after leaving its cluster, while it still holds the directory's lock. */
 export function markWhenLeft(node: LocalNode, log: Log): void {
   const { beforeStop, directory } = node
   node.beforeStop = () => {
@@ -28,7 +28,7 @@ export function markWhenLeft(node: LocalNode, log: Log): void {
   }
 }
 
-/** If the node of this host has left, waits for a signal and returns true. `data`: as `--data` names it. */
+/** If this host's node has left its cluster, waits for a signal and returns true. `data` is the value of `--data`. */
 export async function idleIfLeft(data: string | null, log: Log): Promise<boolean> {
   const directories = data === null ? await listSlots(nodeDisk, dataRoot()) : [{ path: data }]
   const mark = directories

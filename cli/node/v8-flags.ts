@@ -1,19 +1,19 @@
 /**
- * Tunes V8 for a process that is only a node: a flag holds for all of it. A command cannot choose the flags that it starts with, so these
- * are flags that V8 reads again while it runs.
+ * Tunes V8 for a process that runs only a node, since V8 flags affect the whole process. The executable cannot choose its own startup flags, so
+ * it uses only flags that V8 rereads at run time.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 /** The young generation has two semi-spaces of this size. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
-/** More is of no use: V8 also collects after this many bytes of new buffers. */
+/** The headroom that the heap gets before the next full collection. More would not help: V8 also collects after this many bytes of new buffers. */
 const HEAP_ROOM_BYTES = 64 * 1024 * 1024
-/** While full collections are further apart, V8 decides how far the heap grows. */
+/** If full collections are further apart than this, heap growth is left to V8. */
 const GAP_MS_MIN = 2000
 /**
- * V8 optimises a function by the share of its bytecode that has run. Each turn of a node takes short paths through long functions, which would
- * stay slow for a long time. These flags lower the thresholds; V8 12 (Node 22) has renamed them.
+ * V8 optimises a function once enough of its bytecode has run. A node takes short paths through long functions in each event-loop turn, so they
+ * would stay unoptimised for a long time. These flags lower the thresholds; their names changed in V8 12 (Node 22).
  */
 const EARLY_OPTIMISATION =
   Number(process.versions.v8.split('.')[0]) < 12
@@ -46,22 +46,22 @@ export class V8Flags {
   #percent = 0
   #collectedFullyMs = Number.NEGATIVE_INFINITY
 
-  /** `given`: the flags that the process was started with. What an operator has set there stays. */
+  /** `given` holds the flags that the process was started with. A flag that the operator set there is never overridden. */
   constructor(given: string, setFlag: (flag: string) => void = setFlagsFromString) {
     this.#given = given.replaceAll('_', '-')
     this.#setFlag = setFlag
   }
 
   start(): void {
-    // Commands live long while a log is replayed or a burst waits. V8 would conclude that all of them do, and allocate them in the old
-    // generation from then on, where they keep their buffers until a full collection.
+    // Commands are long-lived during a log replay or a burst. V8 would then pretenure all later ones into the old generation, where they would
+    // keep their buffers alive until a full collection.
     this.#set('pretenuring', '--no-allocation-site-pretenuring')
     for (const flag of EARLY_OPTIMISATION) this.#set(flag.slice(0, flag.indexOf('=')), flag)
   }
 
   /**
-   * Bounds the young generation, which grows only in a collection and shrinks again when the node is idle. Under load Node 24 would grow it
-   * to 128 MiB, four times as much as Node 20, and keep the dead buffers that it refers to for as much longer.
+   * Called after each collection, to cap the young generation. It grows only during a collection, and shrinks when the node is idle. Under load
+   * Node 24 would grow it to 128 MiB, four times as much as Node 20, and retain dead buffers correspondingly longer.
    */
   collected(semiSpaceBytes: number): void {
     const mayGrow = semiSpaceBytes < SEMI_SPACE_BYTES_MAX * 0.75
@@ -71,13 +71,13 @@ export class V8Flags {
   }
 
   /**
-   * Keeps full collections rare under large values. V8 counts new buffers against the room of the heap, and gives a small heap with few new
-   * objects about 8 MiB. It then collects after every fifty writes of 64 KiB, which takes half of a node's CPU time.
+   * Keeps full collections rare when values are large. V8 counts new buffers against the heap's headroom, which is about 8 MiB for a small heap
+   * with few new objects. It then collects after every fifty writes of 64 KiB, which takes half of a node's CPU time.
    */
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN
     this.#collectedFullyMs = atMs
-    // 0 leaves it to V8, as for a heap that is larger than the room.
+    // 0 restores V8's default. The formula also gives 0 for a heap larger than HEAP_ROOM_BYTES.
     const percent = isFrequent ? 100 * Math.floor(HEAP_ROOM_BYTES / heapBytes) : 0
     if (percent === this.#percent) return
     this.#percent = percent

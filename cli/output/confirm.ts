@@ -20,8 +20,8 @@ export async function confirm(
 }
 
 /**
- * Asks the user before a node or a member is removed for good. Only a terminal can answer: a script has confirmed by naming the command.
- * Throws CommandError `not-confirmed`.
+ * Asks for confirmation before a node or a member is removed permanently. It asks only on a terminal and without `--yes`; a script is never
+ * asked. Throws CommandError `not-confirmed`.
  */
 export async function confirmOnTerminal(
   invocation: Invocation,

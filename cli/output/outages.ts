@@ -1,6 +1,6 @@
 /**
- * Tells on stderr when a command that waits for changes can get none, and when it can again. The client retries without a word, and an outage
- * would look like a time without changes.
+ * Reports on stderr when a command that waits for changes loses the cluster, and when the cluster is back. The client retries silently, so an
+ * outage would otherwise look like a period without changes.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { failureOf } from '../../base/command-error.ts'
@@ -8,9 +8,9 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { ShellClient, View } from './types.ts'
 
 const PAUSE_MS = 1000
-/** Longer than the client needs to move to another node. */
+/** The timeout of a probe. It is longer than the client needs to fail over to another node. */
 const ANSWER_MS_MAX = 3000
-/** The node answers, so these say nothing about an outage. */
+/** Error codes that come from a node that answers, and so do not indicate an outage. */
 const ANSWERED: readonly string[] = ['unauthorised', 'forbidden-origin', 'bad-request']
 
 export async function tellingOutages<T>(

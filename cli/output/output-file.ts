@@ -1,10 +1,10 @@
-/** The file that a command fills, or stdout for `-`. A file gets its name only when the command has succeeded. */
+/** The output file of a command, or stdout for `-`. A file gets its final name only when the command has succeeded. */
 import { AtomicFile } from '../../base/files/atomic-file.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 import { unwritable } from './unwritable.ts'
 
-/** Waits while the reader is slow. */
+/** Writes bytes, with backpressure. */
 export type Write = (bytes: Uint8Array) => Promise<void>
 
 export function isStdout(file: string): boolean {
@@ -18,7 +18,7 @@ export async function withOutput<T>(
   work: (write: Write) => Promise<T>,
 ): Promise<T> {
   if (isStdout(file)) {
-    // After a failure it never resolves: cli.ts ends the process.
+    // After a write error the promise never resolves, because cli.ts ends the process.
     return work(
       (bytes) => new Promise((done) => io.stdout.write(bytes, (error) => error ?? done())),
     )
@@ -43,7 +43,7 @@ export async function withOutput<T>(
   }
 }
 
-/** As `report`, but on stderr when stdout has the data. */
+/** Like `report`, but prints to stderr if the data went to stdout. */
 export function reportOutput(
   { io, json }: Invocation,
   file: string,

@@ -27,7 +27,7 @@ export async function withProgress<T>(
   const bar = new SingleBar({
     stream: io.stderr,
     clearOnComplete: true,
-    // Cuts a long line, and leaves the modes of the terminal alone.
+    // This option truncates long lines instead of changing the terminal's wrap mode.
     linewrap: true,
     format: () => progressLine(task, done, performance.now() - startMs, io.stderr.columns || 80),
   })
@@ -36,7 +36,7 @@ export async function withProgress<T>(
   try {
     return await work((amount) => {
       done += amount
-      // Draws when the work leaves no turn to the bar's timer.
+      // Redraw here too, because synchronous work can keep the bar's timer from firing.
       bar.update(0)
     })
   } finally {
@@ -44,7 +44,7 @@ export async function withProgress<T>(
   }
 }
 
-/** `saving [=====     ]  50%  12 MiB of 24 MiB  3 s left` */
+/** Formats the bar: `saving [=====     ]  50%  12 MiB of 24 MiB  3 s left` */
 export function progressLine(task: Task, done: number, elapsedMs: number, columns: number): string {
   const { label, unit, total } = task
   const formatAmount = (amount: number): string =>
@@ -58,7 +58,7 @@ export function progressLine(task: Task, done: number, elapsedMs: number, column
   const left = isEstimated ? `  ${Math.ceil((elapsedMs / share - elapsedMs) / 1000)} s left` : ''
   const percent = `${Math.floor(share * 100)}%`.padStart(4)
   const amounts = `${formatAmount(Math.min(done, total))} of ${formatAmount(total)}${suffix}`
-  // By the longest that the text can be, so that the bar keeps its width.
+  // Size the bar for the longest possible text, so that its width stays constant.
   const room =
     columns -
     `${label} [] 100%  ${formatAmount(total)} of ${formatAmount(total)}${suffix}  9999 s left `

@@ -2,7 +2,7 @@
 import Table from 'cli-table3'
 import type { View } from './types.ts'
 
-/** cli-table3 takes seconds for many thousand rows. */
+/** Larger tables get no borders, because cli-table3 takes seconds for many thousand rows. */
 const DRAWN_ROWS_MAX = 1000
 
 /** Columns of text without colour or borders: the same on a terminal and in a pipe. */
@@ -19,7 +19,7 @@ export function alignedLines(
   )
 }
 
-/** The cells must be harmless already. Ends in a newline. */
+/** Formats a table, ending in a newline. The caller must have escaped control characters in the cells. */
 export function tableText(
   view: View,
   head: readonly string[],

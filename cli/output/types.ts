@@ -2,13 +2,13 @@
 
 import type { Client } from '../../client/client.ts'
 
-/** Commands are lent a client, and leave it open. */
+/** A client that commands borrow and must not close. */
 export type ShellClient = Omit<Client, 'close'>
 
 /** A command that only this shell has, such as the demo's `.kill`. */
 export interface DotCommand {
   readonly help: string
-  /** Default: its name. */
+  /** Defaults to the command's name. */
   readonly usage?: string
   /** Returns what is printed. What it throws is shown with its `hint`; `code` decides the exit code. */
   // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing is meant.
@@ -24,20 +24,20 @@ export interface ShellOptions {
   readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean }
   readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number }
   readonly errorOutput: NodeJS.WritableStream
-  /** For the prompt: a phrase, or a masked topic. */
+  /** The cluster's name in the prompt: a phrase, or a masked topic. */
   readonly topic: string
-  /** Lines typed before, with keys and values in them, so that only the user may read it. Null keeps none. */
+  /** The history file, or null for none. It contains keys and values, so only the user may read it. */
   readonly historyFile: string | null
   readonly color: boolean
-  /** By name, with its dot. */
+  /** Extra commands by name, including the leading dot. */
   readonly dotCommands?: Readonly<Record<string, DotCommand>>
-  /** One JSON value for each command. */
+  /** Whether each command prints one JSON value. */
   readonly json?: boolean
 }
 
 /**
- * Shows what cannot be undone and asks the user whether to go on. Null where no user can answer: a script has confirmed by naming the
- * command.
+ * Shows what cannot be undone and asks the user whether to continue. Null where no user can answer, as in a script; the command then proceeds
+ * without asking.
  */
 export type Confirm = ((what: readonly string[]) => Promise<boolean>) | null
 
@@ -46,14 +46,14 @@ export interface View {
   readonly json: boolean
   /** The shell answers in sentences (`Success! Set "a" to: "1"`), the command line in short lines (`OK a = 1`). */
   readonly isShell: boolean
-  /** Control characters of keys, values and names must not reach a terminal. */
+  /** Whether the output is a terminal. If so, control characters in keys, values and names must be escaped. */
   readonly isTerminal: boolean
   readonly color: boolean
   /** Columns of the terminal. */
   readonly width: () => number
-  /** Writes to the output and waits when it is slow. */
+  /** Writes to the output, with backpressure. */
   readonly print: (text: string | Uint8Array) => Promise<void>
-  /** A line for the user that is no part of the result. It goes where errors go. */
+  /** Prints a note for the user to stderr, apart from the result. */
   readonly remark: (line: string) => void
   readonly confirm: Confirm
   /** Cancels the calls of the command. */

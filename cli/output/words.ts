@@ -16,7 +16,7 @@ export interface Word {
 
 const ENCODER = new TextEncoder()
 const LOSSY = new TextDecoder()
-/** Pasted from a page or a terminal, these make another word than the one that is seen. */
+/** No-break spaces, the zero-width space and ESC. In pasted text they make a word differ from how it looks. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape of a colour code is meant.
 const DECEPTIVE = /[\u00a0\u202f\u200b\x1b]/
 const WORDS_MAX = 65_536
@@ -93,21 +93,21 @@ export class LineReader {
   }
 }
 
-/** For an argument that is no key or value, and so cannot be bytes. Throws UsageError. */
+/** Decodes an argument that must be text, unlike keys and values, which may be any bytes. Throws UsageError. */
 export function textOfWord({ bytes }: Word): string {
   const text = decodeIfUtf8(bytes)
   if (text === null) throw new UsageError(`${wordFor(bytes)} is not valid UTF-8`)
   return text
 }
 
-/** `what` names the argument in the error. Throws UsageError. */
+/** Parses an integer of at least 1. `what` names the argument in the error. Throws UsageError. */
 export function wholeNumber(text: string | undefined, what: string): number {
   const value = parseWholeNumber(text ?? '')
   if (value !== null && value >= 1) return value
   throw new UsageError(`${what} takes a whole number from 1, not ${JSON.stringify(text ?? '')}`)
 }
 
-/** Reads a quoted word that begins at `start`. Not `closed`: the line ended first. */
+/** Reads a quoted word that begins at `start`. `closed` is false if the line ends before the closing quote. */
 export function unquote(
   line: string,
   start: number,
@@ -165,7 +165,7 @@ export function decodeIfUtf8(bytes: Uint8Array): string | null {
   }
 }
 
-/** A word that reads back as these bytes: bare when it can be, else quoted. */
+/** Formats bytes as a shell word that parses back to the same bytes. By default it is quoted only if necessary. */
 export function wordFor(bytes: Uint8Array, quotes: 'if needed' | 'always' = 'if needed'): string {
   const text = decodeIfUtf8(bytes)
   const isPlain = text !== null && text !== '' && !/[\p{C}\p{Z}"\\]/u.test(text)
@@ -187,7 +187,7 @@ function escapeBytes(bytes: Uint8Array): string {
     .join('')
 }
 
-/** Bytes for a terminal: as text if they are valid UTF-8, else with escapes. */
+/** Formats bytes for a terminal: as text if they are valid UTF-8, and otherwise with escapes. */
 export function shown(bytes: Uint8Array, kept: 'none' | 'layout' = 'none'): string {
   const text = decodeIfUtf8(bytes)
   return text === null ? escapeBytes(bytes) : escapeControls(text, kept)

@@ -1,4 +1,4 @@
-/** Reads the arguments in a line of the shell. What is wrong with them is a UsageError. */
+/** Parses the arguments in a line of the shell. Invalid arguments throw UsageError. */
 
 import { UsageError } from '../../base/command-error.ts'
 import type { Expected } from '../../client/client.ts'
@@ -6,7 +6,7 @@ import type { FlagSpec } from '../../options/config.ts'
 import type { Work } from '../output/types.ts'
 import { type LineReader, type Word, wholeNumber } from '../output/words.ts'
 
-/** A command without arguments. */
+/** Returns the parser of a command that takes no arguments. */
 export function alone(run: Work): (line: LineReader) => Work {
   return (line) => {
     if (!line.atEnd) throw new UsageError('this command takes no arguments')
@@ -20,7 +20,7 @@ export function keyFrom(line: LineReader): Word {
   return key
 }
 
-/** The flags in front of the key, each with the word behind it if it takes one, and the key. */
+/** Parses the leading flags, each with its value if it takes one, and then the key. */
 export function flagsAndKeyFrom(
   line: LineReader,
   specs: readonly FlagSpec[],
@@ -45,7 +45,7 @@ export function endAfterKey(line: LineReader): void {
   throw new UsageError('this command takes one key', 'Write a key with spaces in quotes: "a key"')
 }
 
-/** `key expected`, or `--absent key`, or `--revision N key`, as the command `cas` has it. */
+/** Parses the condition of CAS: `key expected`, `--absent key` or `--revision N key`. */
 export function comparisonFrom(line: LineReader): { key: Uint8Array; expected: Expected } {
   const first = keyFrom(line)
   if (!first.quoted && first.text === '--absent') {
@@ -60,7 +60,7 @@ export function comparisonFrom(line: LineReader): { key: Uint8Array; expected: E
   return { key: first.bytes, expected: expected.bytes }
 }
 
-/** A prefix, and the words that stand behind their names. */
+/** Parses an optional prefix followed by named values, as in `users/ LIMIT 10`. */
 export function rangeFrom<Name extends string>(
   words: readonly Word[],
   command: string,

@@ -1,4 +1,4 @@
-/** Completion by Tab: names of commands, and keys, for which the cluster is asked with a short timeout. */
+/** Tab completion in the shell, for command names and keys. Keys are fetched from the cluster with a short timeout. */
 
 import type { DotCommand, ShellClient } from '../output/types.ts'
 import { decodeIfUtf8, unquote, wordFor } from '../output/words.ts'
@@ -41,7 +41,7 @@ export async function complete(
   return NOTHING
 }
 
-/** In upper or lower case, as the user began. */
+/** Completes a command name, in the letter case that the user began with. */
 function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotCommand>): Completion {
   const isDotted = partial.startsWith('.')
   const isLower = partial !== '' && partial === partial.toLowerCase()
@@ -71,7 +71,7 @@ async function keys(client: Pick<ShellClient, 'listBytes'>, rest: string): Promi
   const page = await client.listBytes(prefix, options)
   const hits = page.items
     .map(({ key }) => wordFor(key, isQuoted && decodeIfUtf8(key) !== null ? 'always' : 'if needed'))
-    // The typed text does not change, so a key that needs quotes fits only when the user began with a quote.
+    // Completion cannot change what was typed, so a key that needs quotes is offered only if the user began with a quote.
     .filter((hit) => hit.startsWith(rest))
   return { hits, partial: rest }
 }

@@ -10,7 +10,7 @@ import { LineReader } from '../output/words.ts'
 import { alone } from './arguments.ts'
 import { CLIENT_COMMANDS } from './table.ts'
 
-/** Where the help of a command begins. A longer usage has a line of its own. */
+/** The column at which HELP prints descriptions. A longer usage gets its own line. */
 const HELP_COLUMN = 27
 
 const PADDED = 'the white space at the end of the line is part of the value'
@@ -38,7 +38,7 @@ const OWN_COMMANDS: readonly ShellCommand[] = [
   },
 ]
 
-/** In the order of HELP. */
+/** All shell commands, in the order in which HELP lists them. */
 export const SHELL_COMMANDS: readonly ShellCommand[] = [
   ...CLIENT_COMMANDS.flatMap(({ shell, help }) =>
     shell === undefined ? [] : [{ help, ...shell }],
@@ -50,7 +50,7 @@ export const SHELL_COMMANDS: readonly ShellCommand[] = [
     : [],
 )
 
-/** The shell loads them once, when it starts. */
+/** Loads the parsers of all commands. The shell calls this once, at its start. */
 export async function loadLineReaders(): Promise<LineReaders> {
   const readers = new Map<ShellCommand, ReadLine>()
   for (const command of SHELL_COMMANDS) readers.set(command, await command.load())
@@ -94,14 +94,14 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   }
 }
 
-/** Refuses what the command line would read in another way, and the shell would silently take for a key. */
+/** Refuses command-line syntax that the shell would silently take for a key, such as `'a key'` or `--stale`. */
 function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
   const hint = 'Write such a key in double quotes: "a key"'
   if (/^('[^'\s]*\s[^']*'|“[^”\s]*\s[^”]*”)(\s|$)/.test(rest)) {
     throw new UsageError('only straight double quotes join words', hint)
   }
   const flag = /^--([a-z-]+)/.exec(rest)?.[1]
-  // Alone after GET or DEL it can only be the key.
+  // A single word after a command such as GET or DEL can only be the key, even if it looks like a flag.
   if (usage.includes(' key') && !/\s\S/.test(rest)) return
   if (flag === undefined || new RegExp(`(--|\\[)${flag}\\b`, 'i').test(`${usage} ${help}`)) return
   const isKnown = CLIENT_COMMANDS.some(({ flags }) =>

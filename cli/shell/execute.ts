@@ -6,7 +6,7 @@ import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { findCommand, type LineReaders } from './dispatch.ts'
 
-/** Hints name commands of the command line. These are commands of the shell as well. */
+/** Matches `raft-p2p status` and the like in hints, so that the shell can show its own command (`STATUS`) instead. */
 const OWN_COMMAND = /raft-p2p (status|members|leader)\b(?! -)/g
 
 /** What stays the same from line to line. */

@@ -9,7 +9,7 @@ import { complete } from './completion.ts'
 import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'
 
-/** How often the prompt looks at the leader that the client knows. This sends no request. */
+/** How often the prompt polls the client's cached leader. This sends no request. */
 const WATCH_MS = 200
 const STATUS_TIMEOUT_MS = 1000
 
@@ -30,7 +30,7 @@ class InteractiveShell {
   readonly #typedAhead: string[] = []
   /** Cancels the command that runs; null while none does. */
   #running: AbortController | null = null
-  /** Takes the answer to a question; null when none is open. */
+  /** Receives the answer to the pending confirmation, or is null if there is none. */
   #answer: ((isYes: boolean) => void) | null = null
   #closed = false
   #watch: ReturnType<typeof setInterval> | null = null
@@ -71,7 +71,7 @@ class InteractiveShell {
     this.#watch = setInterval(() => this.#refreshPrompt(), WATCH_MS)
   }
 
-  /** The next line is the answer, even if it was pasted as a command. */
+  /** Asks for confirmation. The next line entered is the answer, even if it was pasted as a command. */
   async #confirm(what: readonly string[]): Promise<boolean> {
     for (const line of what) this.#options.output.write(`${escapeControls(line, 'layout')}\n`)
     // Makes #refreshPrompt draw the usual prompt again after the question.

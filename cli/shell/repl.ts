@@ -19,9 +19,9 @@ export const repl: Run = async (invocation) => {
 }
 
 export interface Attachment {
-  /** What the prompt calls the cluster; never a topic that is a secret. Default: as the node masks it. */
+  /** The cluster's name in the prompt, which must never be a secret topic. Defaults to the masked topic from the node's status. */
   readonly topic?: string
-  /** False: what the user types is not saved in a file. */
+  /** Whether typed lines are saved to the history file. */
   readonly keepsHistory: boolean
   readonly dotCommands?: Readonly<Record<string, DotCommand>>
   readonly json: boolean

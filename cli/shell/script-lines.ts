@@ -1,4 +1,4 @@
-/** The lines of a script on stdin, each as soon as it has ended: another program may wait for the answer before it writes the next. */
+/** Splits a script on stdin into lines. Each is yielded at once, because another program may wait for the answer before it writes the next. */
 import { UsageError } from '../../base/command-error.ts'
 import { decodeSource, type Encoding, encodingOf } from '../../base/text/decode.ts'
 import { INPUT_BYTES_MAX, tooLarge } from '../../base/text/read.ts'
@@ -40,7 +40,7 @@ export async function* linesOf(input: AsyncIterable<string | Uint8Array>): Async
   else if (last !== '') yield last.replace(/\r$/, '')
 }
 
-/** UTF-16 becomes UTF-8. Other bytes pass. */
+/** Converts UTF-16 input to UTF-8, and passes other input through unchanged. */
 async function* withoutUtf16(
   input: AsyncIterable<string | Uint8Array>,
 ): AsyncGenerator<Uint8Array> {

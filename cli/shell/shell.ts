@@ -13,7 +13,7 @@ export type { DotCommand, ShellClient, ShellOptions } from '../output/types.ts'
 
 const WIDTH_DEFAULT = 80
 
-/** Resolves with the exit code: without a terminal the first failed command's. The client stays open. */
+/** Runs the shell and leaves the client open. Resolves with the exit code, which for a script is that of the first failed command. */
 export async function runShell(options: ShellOptions): Promise<number> {
   const { input, output, errorOutput } = options
   const isTerminal = input.isTTY === true && output.isTTY === true
@@ -66,7 +66,7 @@ async function runLines(
   return first
 }
 
-/** Waits while the reader is slow. A reader that has gone is no failure of the command. */
+/** Writes with backpressure. Write errors are ignored, because a closed pipe is not a failure of the command. */
 function write(stream: NodeJS.WritableStream, text: string | Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     stream.write(text, () => resolve())

@@ -12,13 +12,13 @@ import { headerRules, redirectRules } from './asset-rules.ts'
 import type { Touch } from './wrangler-file.ts'
 
 const MIB = 1024 * 1024
-/** These two are Cloudflare's. */
+/** The limits on file size and file count are the same as Cloudflare's. */
 const FILE_BYTES_MAX = 25 * MIB
 const FILES_MAX = 20_000
-/** Every member holds them in memory, and up to five versions of them. */
+/** The limit on a function's assets in total. Every member holds up to five versions of them in memory. */
 const TOTAL_BYTES_MAX = 128 * MIB
 const IGNORE_FILE = '.assetsignore'
-/** With `"directory": "."` wrangler would publish these too, secrets included. */
+/** Files that are never served. With `"directory": "."` wrangler would publish them, secrets included. */
 const NEVER_SERVED = [
   `/${IGNORE_FILE}`,
   '/_headers',

@@ -31,7 +31,7 @@ export function headerRules(text: string, file: string, warnings: string[]): Hea
   let rule: HeaderRule | null = null
   eachLine(text, file, warnings, (line) => {
     if (ADDRESS.test(line)) {
-      // The headers below an invalid pattern must not go to the one before.
+      // If the pattern is invalid, the headers below it must not be added to the previous rule.
       rule = null
       rule = { pattern: patternOf(line), set: [], unset: [] }
       rules.push(rule)
@@ -41,7 +41,7 @@ export function headerRules(text: string, file: string, warnings: string[]): Hea
     if (rule === null || name === undefined) {
       throw new Error('write a path, and below it lines of "Name: value" or "! Name"')
     }
-    // Throws now what a response would throw later.
+    // Validate the header now, so that it cannot throw while a response is built.
     new Headers([[name, value]])
     if (unset === undefined) rule.set.push([name.toLowerCase(), value])
     else rule.unset.push(name)
@@ -49,7 +49,7 @@ export function headerRules(text: string, file: string, warnings: string[]): Hea
   return rules
 }
 
-/** Encoded as the path of a request is. */
+/** Returns the pattern, percent-encoded like the path of a request. */
 function patternOf(text: string): string {
   const [, host = '', path = ''] = /^(?:https?:\/\/([^/]*))?(.*)/.exec(text) ?? []
   if (/[?#]/.test(path)) throw new Error('a pattern cannot match a query or a fragment')

@@ -16,7 +16,7 @@ export interface ModuleRule {
 }
 
 export interface BundleOptions {
-  /** Paths in the source map and in the options are relative to it. */
+  /** The project folder. Paths in the source map and in the options are relative to it. */
   readonly root: string
   readonly rules: readonly ModuleRule[]
   readonly esbuild: BuildOptions
@@ -33,7 +33,7 @@ export interface Bundle extends Source {
   readonly warnings: readonly string[]
 }
 
-/** Each function's process must parse it within its heap. */
+/** The bundle is limited because each function's process must parse it within its heap limit. */
 const BUNDLE_BYTES_MAX = INPUT_BYTES_MAX.module
 const ERRORS_SHOWN_MAX = 10
 const DEFAULT_RULES: readonly ModuleRule[] = [
@@ -100,7 +100,7 @@ export async function bundle(
     only?.format === 'esm' &&
     !only.imports.some(({ path }) => path.startsWith('cloudflare:')) &&
     LOADERS[extname(main)] === undefined &&
-    // It may have JSX.
+    // A `.js` file may contain JSX, which needs the bundler. Then this transform fails.
     (await esbuild.transform(text).catch(() => null)) !== null
   return {
     code,
@@ -124,7 +124,7 @@ function oversized(what: string): UsageError {
   return new UsageError(`${what}; a function has at most ${BUNDLE_BYTES_MAX} bytes of code`)
 }
 
-/** `net` is `node:net`, as with the flag nodejs_compat. Bun counts some npm packages among its built-ins. */
+/** Resolves `net` to `node:net` and so on, like the flag nodejs_compat. The `isBuiltin` test drops the npm packages that Bun lists as built-ins. */
 function builtins(alias: Readonly<Record<string, string>>): Plugin {
   const names = builtinModules.filter((name) => isBuiltin(`node:${name}`) && !(name in alias))
   return {
@@ -136,7 +136,7 @@ function builtins(alias: Readonly<Record<string, string>>): Plugin {
   }
 }
 
-/** Gives esbuild the main module, which may be a pipe or in UTF-16, and makes modules of text, data and WebAssembly. */
+/** An esbuild plugin that supplies the main module, which may be a pipe or UTF-16, and turns text, data and WebAssembly files into modules. */
 function files(parts: {
   readonly main: string
   readonly text: string
@@ -183,11 +183,11 @@ function failureOf({ errors, message }: BuildFailure, root: string): CommandErro
   return new UsageError(lines.join('\n'), lacksPackage ? "Install the project's packages" : null)
 }
 
-/** `src/index.ts:3:7: text`, then the line, and a mark under the column. */
+/** Formats an esbuild message as `src/index.ts:3:7: text`, followed by the source line and a caret under the column. */
 function describe({ location, text }: Message, root: string): string {
   if (location === null) return text
   const { file, line, lineText } = location
-  // esbuild counts bytes.
+  // esbuild counts columns in bytes.
   const before = Buffer.from(lineText).subarray(0, location.column).toString()
   const head = `${relative('', resolve(root, file))}:${line}:${before.length + 1}: ${text}`
   if (lineText.length > 200) return head

@@ -1,4 +1,4 @@
-/** What the keys of a wrangler file mean here. Each key is used, known to be harmless, or refused by name. */
+/** Interprets the keys of a wrangler file. Each key is either used, known to be safe to ignore, or refused by name. */
 import { dirname, resolve } from 'node:path'
 import { distance } from '../../../base/options/nearest.ts'
 import type { Assets, Compatibility, Cron } from '../../../functions/store/record.ts'
@@ -8,18 +8,18 @@ import type { BundleOptions, ModuleRule } from './bundle.ts'
 import { cloudflareCron } from './cron.ts'
 import { type Kind, LIST, oneOf, SWITCH, Table, TEXT, TEXTS, tableOf } from './wrangler-file.ts'
 
-/** Paths are absolute. */
+/** A parsed wrangler file. All paths are absolute. */
 export interface Config {
   readonly name: string | null
-  /** Null: assets only. */
+  /** The main module, or null for a project that has only assets. */
   readonly main: string | null
   readonly bundling: BundleOptions
   readonly build: { command: string; cwd: string; watched: readonly string[] } | null
   readonly vars: Readonly<Record<string, unknown>>
-  /** By binding. Null: the namespace has no id. */
+  /** KV namespace ids by binding name. The id is null if the file gives none. */
   readonly kv: Readonly<Record<string, string | null>>
   readonly assets: (Omit<Assets, 'manifest'> & { readonly directory: string }) | null
-  /** Null: the file says nothing, and the present version's stay. */
+  /** Null if the file does not set them. The deployed version's are then kept. */
   readonly crons: readonly Cron[] | null
   readonly hosts: readonly string[] | null
   readonly compatibility: Compatibility
@@ -28,7 +28,7 @@ export interface Config {
   readonly warnings: readonly string[]
 }
 
-/** About Cloudflare's account, network and tools, and about files that wrangler or Vite generate. */
+/** Keys that are ignored. They concern Cloudflare's account, network and tools, or files that wrangler or Vite generate. */
 const HARMLESS =
   `$schema account_id workers_dev preview_urls previews observability logpush placement
   upload_source_maps send_metrics dependencies_instrumentation keep_vars compliance_region legacy_env env
@@ -50,12 +50,12 @@ const PRODUCTS: Readonly<Record<string, string>> = {
   site: 'Workers Sites; use "assets"',
   pages_build_output_dir: 'Pages; use "assets"',
 }
-/** An environment does not take these from the top level. */
+/** Keys that a wrangler environment does not inherit from the top level. */
 const NOT_INHERITED =
   `vars define secrets kv_namespaces durable_objects d1_databases r2_buckets queues services
   workflows hyperdrive vectorize ai analytics_engine_datasets`.split(/\s+/)
 
-/** Functions always have Node's modules, and reach other sites over the network. */
+/** Compatibility flags that cause no warning. Functions always have Node's modules, and reach other sites over the network. */
 const FLAGS_IN_EFFECT =
   /^(nodejs_|enable_nodejs_|assets_navigation_|global_fetch_strictly_public$|enable_request_signal$|(no_)?websocket_standard_binary_type$)/
 const NAVIGATION_SINCE = '2025-04-01'
@@ -70,7 +70,7 @@ const WORKER_FIRST: Kind<boolean | string[]> = {
     SWITCH.has(one) || (TEXTS.has(one) && one.every((rule) => /^!?\//.test(rule))),
 }
 
-/** `environment`: a key of `env`. Throws UsageError. */
+/** Reads a wrangler file. `environment` selects a section of its `env`. Throws UsageError. */
 export function configOf(file: string, environment: string | null): Config {
   const table = inEnvironment(file, environment).ignore(HARMLESS)
   const root = resolve(dirname(file))
@@ -83,7 +83,7 @@ export function configOf(file: string, environment: string | null): Config {
     main: main === undefined ? null : resolve(root, main),
     bundling: bundlingOf(table, root),
     build: buildOf(table.table('build'), root),
-    // A date of TOML becomes a string.
+    // The JSON round trip turns TOML dates into strings.
     vars: JSON.parse(JSON.stringify(table.table('vars').ignoreAll().values)),
     kv: namespacesOf(table),
     assets: assetsOf(table, root, compatibility),

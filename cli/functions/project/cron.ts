@@ -37,7 +37,7 @@ export function cloudflareCron(text: string): Cron {
   }
 }
 
-/** `source` names where it was written. */
+/** Validates a cron expression. `source` is the flag or key to name in the error. */
 export async function checkCron({ text, expression }: Cron, source: string): Promise<void> {
   try {
     await ticksOf(new Croner(expression, { timezone: 'UTC' }), undefined, undefined)

@@ -22,7 +22,7 @@ import { type Touch, wranglerFileIn } from './wrangler-file.ts'
 
 export interface BuildRequest {
   readonly path: string
-  /** Null: the one in the wrangler file. */
+  /** The function's name. Null uses the name in the wrangler file. */
   readonly name: string | null
   readonly environment: string | null
   readonly mode: 'production' | 'development'
@@ -41,7 +41,7 @@ export interface Project {
 }
 
 const VARS_BYTES_MAX = 256 * 1024
-/** Escapes make the code longer in the record, which must fit into a value of 1 MiB with the secrets. */
+/** The limit on the code after JSON escaping. The function's record, with its secrets, must fit into a value of 1 MiB. */
 const ESCAPED_CODE_BYTES_MAX = 980_000
 const ASSETS_ONLY: Source = {
   code: 'export default { fetch: (request, env) => env.ASSETS.fetch(request) }',
@@ -146,7 +146,7 @@ function checkBindings({ vars, kv, assets }: Config, file: string): void {
   }
 }
 
-/** Its output goes to stderr, so that `--json` stays one value. */
+/** Runs the project's build command. Its output goes to stderr, so that stdout holds only the result of `--json`. */
 function runBuildCommand(
   { command, cwd, watched }: NonNullable<Config['build']>,
   touch: Touch,

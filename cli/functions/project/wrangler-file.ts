@@ -42,7 +42,7 @@ export function tableOf(file: string): Table {
 }
 
 export interface Kind<T> {
-  /** Completes `"key" takes ...`. */
+  /** Describes the expected value in error messages, such as "a string". */
   readonly name: string
   readonly has: (value: unknown) => value is T
 }
@@ -66,7 +66,7 @@ export function oneOf<const T extends string>(...words: readonly T[]): Kind<T> {
 export class Table {
   readonly values: Readonly<Record<string, unknown>>
   readonly #file: string
-  /** Of this object in the file, with a final dot. */
+  /** The path of this object in the file, with a trailing dot. Empty for the top level. */
   readonly #path: string
   readonly #read = new Set<string>()
   readonly #inner: Table[] = []
@@ -94,7 +94,7 @@ export class Table {
     throw this.error(key, 'is missing')
   }
 
-  /** An empty one if the key is absent. */
+  /** Returns the nested object at `key`, or an empty one if the key is absent. */
   table(key: string, values: unknown = this.values[key] ?? {}): Table {
     this.#read.add(key)
     const inner = new Table(this.#file, `${this.#path}${key}.`, values)
@@ -106,7 +106,7 @@ export class Table {
     return (this.get(key, LIST) ?? []).map((values, at) => this.table(`${key}[${at}]`, values))
   }
 
-  /** All values, under keys of the user's choice. */
+  /** Returns all entries of an object whose keys the user chooses. Each value must be of `kind`. */
   all<T>(kind: Kind<T>): Record<string, T> {
     const entries = Object.keys(this.values).map((key) => [key, this.required(key, kind)])
     return Object.fromEntries(entries)
@@ -121,7 +121,7 @@ export class Table {
     return this.ignore(Object.keys(this.values))
   }
 
-  /** The keys that nobody has read, here and further in. Generated files list unused features with empty values. */
+  /** Returns the unread keys, including nested ones. Empty values are skipped, because generated files list unused features that way. */
   unread(): string[] {
     const own = Object.keys(this.values).filter(
       (key) => !this.#read.has(key) && !asksNothing(this.values[key]),
@@ -129,7 +129,7 @@ export class Table {
     return [...own.map((key) => this.#path + key), ...this.#inner.flatMap((one) => one.unread())]
   }
 
-  /** The keys that were asked for, here and further in. */
+  /** Returns the keys that were looked up, including nested ones. */
   known(): string[] {
     const own = [...this.#read].map((key) => this.#path + key)
     return [...own, ...this.#inner.flatMap((one) => one.known())]

@@ -13,7 +13,7 @@ import type { NodeDirectory } from '../directory/directory.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 
-/** What the path of a demo begins with. Commands with another data root do not see that demo. */
+/** Returns the path prefix of demo folders. It contains a hash of the data root, so commands with another root do not see the demo. */
 export function demoPathPrefix(root: string): string {
   const digits = createHash('sha256').update(root).digest('hex').slice(0, 8)
   return join(tmpdir(), `${DEMO_FOLDER_PREFIX}${digits}-`)
@@ -36,7 +36,7 @@ function demoFolders(root: string): string[] {
   }
 }
 
-/** Another user can make a folder or a link of this name, to lead commands to a node of its own. */
+/** Whether this user alone owns the folder. Another user could create a folder or symlink of this name, to direct commands to their own node. */
 function isPrivate(path: string): boolean {
   const stat = lstatSync(path, { throwIfNoEntry: false })
   return (

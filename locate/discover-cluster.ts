@@ -10,12 +10,12 @@ import type { Discovered } from './known-cluster.ts'
 import { NodeSearch } from './node-search.ts'
 
 const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'no-punch', 'peer']
-/** A search that no client has taken over by then ends, so that a command that does not connect can exit. */
+/** A search is closed if no client has used it within this time, so that a command that never connects can exit. */
 const UNUSED_MS = 2000
 
 /**
- * The first of these topics that has nodes. `given`: the options of `join`, which mean the same here. `isPatient`: the user has set no
- * time limit.
+ * Searches for all `topics` at once, and returns the first one that has nodes. `given` holds the discovery options, as for `join`. `isPatient`
+ * is true if the user set no timeout, so that hole punching may take longer.
  */
 export async function discoverCluster(
   topics: readonly DerivedTopic[],

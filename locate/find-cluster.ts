@@ -8,7 +8,7 @@ export * from './known-cluster.ts'
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
 export function findCluster(wanted: Wanted): Promise<Target> {
   return findKnownCluster(wanted, async (...search) => {
-    // The DHT and the link need it. Without it the search would only report that it found nothing.
+    // The DHT and the encrypted link need the native addons. Load them first, or a failure would look like an empty search.
     await loadNativeCode()
     return (await import('./discover-cluster.ts')).discoverCluster(...search)
   })

@@ -1,6 +1,6 @@
 /**
- * How a command finds the cluster it talks to: `--connect`, else the topic's nodes on this machine, else discovery; and
- * with which token. It only looks: it must never announce, take a lock or write into a data directory.
+ * Locates the cluster that a command talks to, and chooses the token. It tries `--connect`, then the topic's nodes on this machine, then
+ * discovery. It is read-only: it must never announce, take a lock or write into a data directory.
  */
 
 import { resolve } from 'node:path'
@@ -42,24 +42,24 @@ import { textFlag, warn } from './wanted.ts'
 export interface Target {
   /** ws:// or wss:// addresses, at least one. */
   readonly urls: readonly string[]
-  /** Null for addresses that were only discovered: a token goes only where the user or a node of this machine says. */
+  /** Null for discovered addresses: a token is sent only to addresses that the user named or a local node recorded. */
   readonly token: string | null
   /** Set when the token is from a data directory. */
   readonly local?: LocalAccess | undefined
-  /** Set when the addresses were discovered: it knows later ones, and how to reach nodes behind NAT. */
+  /** Set if the addresses were discovered. The finder keeps them current, and can reach nodes behind NAT. */
   readonly finder?: OpenFinder | undefined
-  /** With a finder: await it after closing the last client, or the process may exit before its goodbye has left. */
+  /** Set with `finder`. Await it after closing the last client, or the process may exit before the client's close message is sent. */
   readonly ended?: (() => Promise<void>) | undefined
   /** Which certificates count for wss://. Default: those that the system's authorities vouch for. */
   readonly tls?: TlsTrust | undefined
   /**
-   * The topic's link capability; null when the command does not know the topic. Client and node prove it to each other, so that it is
-   * safe at any address.
+   * Resolves with the topic's link capability, or null if the command does not know the topic. Client and node prove to each other that they
+   * know it, so it is safe to use with any address.
    */
   readonly proof: () => Promise<Uint8Array | null>
 }
 
-/** `index`: of the topic that has nodes. */
+/** The result of discovery. `index` tells which of the searched topics has nodes. */
 export interface Discovered extends Required<Pick<Target, 'urls' | 'finder' | 'ended'>> {
   readonly index: number
 }
@@ -102,7 +102,7 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   }
   const named = await topicNamed(wanted)
   const candidates = data === null && named !== null ? await named.candidates() : []
-  // A damaged topic has no nodes here, but version 0.1.0 may have formed a cluster under it elsewhere.
+  // A malformed topic has no local nodes, but version 0.1.0 accepted it and may have formed a cluster under it elsewhere.
   const nodes = candidates.length > 0 && named?.isRefused ? [] : await localNodes(wanted)
   const found = listening(nodes)
   if (found.length > 0) {
@@ -117,12 +117,12 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
     if (textFlag(wanted, 'token') !== null) {
       warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
     }
-    // Each reading of a topic has a discovery key of its own.
+    // Each way to parse the topic has its own discovery key, so the search that succeeded tells which one the cluster uses.
     const { index, ...found } = discovered
     const reading = named.settle(candidates[index] as string)
     return { ...found, token: null, proof: proofOf(reading, env) }
   }
-  // Throws for a damaged topic.
+  // This throws if the topic is malformed, which is the more useful error.
   await named.here()
   throw new CommandError(
     'unreachable',
@@ -131,18 +131,18 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   )
 }
 
-/** Null under a saved context: the variable may have been set for another cluster. */
+/** Reads a credential from the environment. Returns null under a saved context, because the variable may be meant for another cluster. */
 function credentialIn(wanted: Wanted, variable: string): string | null {
   const context = textFlag(wanted, 'context') ?? LOCAL
   return context === LOCAL ? wanted.io.env[variable] || null : null
 }
 
-/** Where the topic is: in a flag, a file or the environment; null when none names it. */
+/** Returns the source of the topic (a flag, a file or the environment), or null if none is given. */
 export function wantedTopic(wanted: Wanted): TopicSource | null {
   return namedCluster(wanted).topic
 }
 
-/** That topic, read. Throws CommandError. */
+/** Reads the topic from its source, or returns null if there is none. Throws CommandError. */
 export async function topicNamed(
   wanted: Wanted,
   source = wantedTopic(wanted),
@@ -150,12 +150,15 @@ export async function topicNamed(
   return source && (await import('./named-topic.ts')).namedTopic(wanted, source)
 }
 
-/** That topic in the grammar of `parseTopic`, as far as this machine knows. Throws TopicError. */
+/** Returns the topic in the syntax of `parseTopic`. An ambiguous topic is resolved from local data only. Throws TopicError. */
 export async function topicHere(wanted: Wanted): Promise<string | null> {
   return (await topicNamed(wanted))?.here() ?? null
 }
 
-/** With `--connect` alone, the topic of the environment counts if the nodes there have it: it may be that of another cluster. */
+/**
+ * Returns the link capability for `urls`. A topic from the environment may be another cluster's, so with `--connect` alone it is used only if
+ * those nodes accept it.
+ */
 async function proofAt(urls: readonly string[], wanted: Wanted): Promise<Uint8Array | null> {
   const own = await topicNamed(wanted)
   if (own !== null) return proofOf(await own.at(urls), wanted.io.env)()
@@ -186,7 +189,7 @@ export function connectUrls(text: string): string[] {
 }
 
 export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
-  // Loaded late: a command beside its node needs no topic.
+  // Imported lazily: a command that talks to a local node needs no topic.
   return (await import('./named-topic.ts')).derive(topic, env)
 }
 
@@ -208,14 +211,14 @@ export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
   return nodesOfUser(wanted.io.env, key)
 }
 
-/** A demo counts only while no other node runs: it must not disturb the scripts of a real cluster. */
+/** Lists this user's nodes. Demo nodes are included only while no other node runs, so that they cannot disturb scripts for a real cluster. */
 export async function nodesOfUser(env: Env, discoveryKey?: string): Promise<NodeDirectory[]> {
   const own = await listNodes(nodeDisk, dataRoot(env), discoveryKey)
   if (own.some(({ live }) => live)) return own
   return [...own, ...(await demoNodes(dataRoot(env), discoveryKey))]
 }
 
-/** What to add to a command in another terminal, so that it reaches the node of this directory. */
+/** Returns the flags that a command in another terminal needs to reach the node of this directory: none, or ` --data DIR`. */
 export async function flagsToReach(directory: string, { env }: Wanted['io']): Promise<string> {
   try {
     const plain = withContext({ flags: {}, io: { env } })
@@ -223,7 +226,7 @@ export async function flagsToReach(directory: string, { env }: Wanted['io']): Pr
     const own = nodes.find(({ path }) => path === directory)
     if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
   } catch {
-    // A plain command would fail in the same way.
+    // A command without flags would fail in the same way, so it needs `--data`.
   }
   return ` ${dataFlag(directory)}`
 }
@@ -234,7 +237,7 @@ async function namedDirectory(data: string): Promise<NodeDirectory> {
     if (nodeDisk.stat(path)?.kind !== 'directory') {
       throw new CommandError('no-data', `there is no data directory ${path}`)
     }
-    // Fails if this user may not read the directory. The lock alone would not tell.
+    // Listing fails if this user may not read the directory. Checking the lock alone would not reveal that.
     nodeDisk.list(path)
     return await directoryAt(nodeDisk, path, { discovery: '', slot: null })
   } catch (error) {
@@ -277,7 +280,7 @@ function targetOf(nodes: readonly Listening[], token: string | null, env: Env): 
   }
 }
 
-/** `token`: the one that the user gave. */
+/** Uses `token` if the user gave one, and otherwise the admin token that the first node recorded. */
 function credentialsOf(
   nodes: readonly Listening[],
   token: string | null,
@@ -292,7 +295,7 @@ export function pathsOf(nodes: readonly NodeDirectory[]): string {
   return nodes.map(({ path }) => path).join('\n  ')
 }
 
-/** None of `nodes` answers: they are stopped, or still starting. */
+/** Returns the error for the case that none of `nodes` listens, because they are stopped or still starting. */
 function noneRuns(nodes: readonly NodeDirectory[], data: string | null): CommandError {
   const starting = nodes.find((node) => node.live)
   if (starting !== undefined) {
@@ -316,7 +319,7 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
   )
 }
 
-/** Derived only when it is needed: for a phrase that takes 0.4 s. */
+/** Derives the link capability lazily, because that takes 0.4 s for a phrase. */
 function proofOf(topic: string | null, env: Env): Target['proof'] {
   return async () => (topic === null ? null : (await derive(topic, env)).linkCapability)
 }
@@ -333,7 +336,7 @@ function fingerprintsOf(nodes: readonly Listening[]): string[] {
   return nodes.flatMap(({ endpoint }) => endpoint.fingerprint ?? [])
 }
 
-/** What `--tls-ca` names, as PEM. */
+/** Reads the PEM file that `--tls-ca` names, if any. */
 function certificatesIn(wanted: Wanted): string | undefined {
   const path = textFlag(wanted, 'tls-ca') ?? credentialIn(wanted, 'RAFT_P2P_TLS_CA')
   if (path === null) return undefined

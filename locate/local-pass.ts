@@ -1,11 +1,11 @@
-/** Which token, of those that the nodes of this user have left in their directories, may go to an address. */
+/** Local nodes record tokens in their data directories. This file decides which of them may be sent to an address. */
 import { clientUrl } from '../client/connection/addresses.ts'
 import type { LocalAccess, LocalPass } from '../client/connection/local-web-socket.ts'
 import { directoryAt, type Endpoint, type NodeDirectory } from '../directory/directory.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { runsInOtherContainer } from '../directory/pid-namespace.ts'
 
-/** `endpoints`: of running nodes. Containers that share a volume all record one address; that of this container wins. */
+/** Picks the token for `url` from the endpoints of running nodes. If containers that share a volume record the same address, this container's wins. */
 export function passAmong(
   endpoints: readonly Endpoint[],
   url: string,
@@ -19,7 +19,7 @@ export function passAmong(
   return { url: clientUrl(endpoint.url), token, fingerprint: endpoint.fingerprint }
 }
 
-/** The admin token goes to the addresses of these nodes only while they run: a `watch` outlives its node. */
+/** Supplies a node's admin token only while that node runs. A `watch` can outlive the node, and another program may then take its port. */
 export function adminAccess(nodes: readonly NodeDirectory[]): LocalAccess {
   return {
     onlyWithPass: endpointsOf(nodes).map(({ url }) => clientUrl(url)),

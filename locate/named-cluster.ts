@@ -6,7 +6,7 @@ import { withLocalPaths } from '../options/given-options.ts'
 import type { Wanted } from './wanted.ts'
 import { textFlag } from './wanted.ts'
 
-/** `default-file`: `join` makes it if it is missing. */
+/** Where the topic comes from. `join` creates a `default-file` if it is missing. */
 export type TopicSource = {
   readonly kind: 'text' | 'file' | 'default-file'
   readonly value: string
@@ -18,7 +18,7 @@ export interface NamedCluster {
   readonly topic: TopicSource | null
 }
 
-/** The options of `join` that the environment and the config file give, below `flags`. Throws UsageError. */
+/** Gathers the options of `join` from `flags`, the environment and the config file, in that order of precedence. Throws UsageError. */
 export function givenOptions({ io, config }: Wanted, flags: Wanted['flags'] = {}): GivenOptions {
   return withLocalPaths(gatherOptions({ flags, env: io.env, file: config ?? null }))
 }
@@ -33,11 +33,11 @@ export function namedCluster(wanted: Wanted): NamedCluster {
   return { ...named, topic: existing(named.topic) }
 }
 
-/** What holds when no flag names a cluster. */
+/** Returns the cluster that the environment and the config file name. It applies when no flag names one. */
 export function clusterOfSettings(wanted: Wanted, given = givenOptions(wanted)): NamedCluster {
   const { env } = wanted.io
   const connect = env.RAFT_P2P_CONNECT || null
-  // The variable wins over the key of the config file.
+  // RAFT_P2P_CONNECT overrides `data` in the config file, but not RAFT_P2P_DATA.
   const data = connect === null || env.RAFT_P2P_DATA ? (given.get('data')?.text ?? null) : null
   const topic =
     source('text', env.RAFT_P2P_TOPIC || null) ??
@@ -54,7 +54,7 @@ export function topicOfFlags(wanted: Wanted): TopicSource | null {
   return source('text', text) ?? source('file', file)
 }
 
-/** A default topic that no node has made yet names no cluster. */
+/** Returns `topic`, or null if it is a default topic file that no node has created yet. */
 export function existing(topic: TopicSource | null): TopicSource | null {
   return topic?.kind === 'default-file' && !existsSync(topic.value) ? null : topic
 }

@@ -1,6 +1,7 @@
 /**
- * The topic that a command means. Where a written topic has two readings (protocol/secure/written-topic.ts), the data on this machine
- * decides, else the nodes at the addresses. Loaded late: a command beside its node needs no topic.
+ * Resolves the topic of a command. Some written topics have two readings: the intended one (`meant`), and the one that version 0.1.0 used
+ * (`former`); see protocol/secure/written-topic.ts. Local data decides between them, or else the remote nodes do. This file is imported lazily,
+ * because a command that talks to a local node needs no topic.
  */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
@@ -29,7 +30,7 @@ export function topicFrom({ kind, value }: TopicSource): WrittenTopic {
   return kind === 'text' ? topicInText(value) : topicInFile(value)
 }
 
-/** One for each command line, so that a pipe is read once and a warning is printed once. */
+/** Caches the topic for each command line, so that a pipe is read once and a warning is printed once. */
 const TOPICS = new WeakMap<Wanted['flags'], NamedTopic>()
 
 export function namedTopic(wanted: Wanted, source: TopicSource): NamedTopic {
@@ -48,12 +49,12 @@ export class NamedTopic {
     this.written = written
   }
 
-  /** After `candidates`: the topic is damaged, and no data here was made under it. */
+  /** Whether the topic is malformed and no local data was created under it. Valid only after `candidates` has run. */
   get isRefused(): boolean {
     return this.#settled === null && typeof this.written.meant !== 'string'
   }
 
-  /** The readings that may be the cluster's, the former one first. Throws TopicError when there is none. */
+  /** Returns the readings that the cluster may be using, that of 0.1.0 first. Throws TopicError if there is none. */
   async candidates(): Promise<string[]> {
     const { meant, former } = this.written
     if (this.#settled !== null) return [this.#settled]
@@ -63,19 +64,19 @@ export class NamedTopic {
     return typeof meant === 'string' ? [former, meant] : [former]
   }
 
-  /** As far as this machine knows. Throws TopicError. */
+  /** Returns the reading that local data uses, or else the intended one. Throws TopicError. */
   async here(): Promise<string> {
     await this.candidates()
     return this.#settled ?? meantTopic(this.written)
   }
 
-  /** The reading that the nodes at these addresses have. Throws TopicError, or RaftError when they cannot be asked. */
+  /** Returns the reading that the nodes at `urls` use. Throws TopicError, or RaftError if they cannot be reached. */
   async at(urls: readonly string[]): Promise<string> {
     if (this.written.former === null) return meantTopic(this.written)
     return this.#settled ?? this.#ask(urls)
   }
 
-  /** The same; null when the nodes have another topic. Throws RaftError when they cannot be asked. */
+  /** Like `at`, but always asks the nodes, and returns null if they have another topic. Throws RaftError if they cannot be reached. */
   async ifKnownAt(urls: readonly string[]): Promise<string | null> {
     try {
       return await this.#ask(urls)
@@ -98,7 +99,7 @@ export class NamedTopic {
     return this.settle(await underEitherReading(this.written, attempt))
   }
 
-  /** This reading is the cluster's. */
+  /** Records that the cluster uses this reading, and warns once if it is that of 0.1.0. */
   settle(topic: string): string {
     if (topic === this.written.former && this.#settled === null)
       warn(this.#wanted.io, FORMER_WARNING)

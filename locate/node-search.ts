@@ -1,6 +1,7 @@
 /**
- * Discovery for clients: turns what it finds into addresses, best first, and keeps them current. A node that is reached by a punch has the
- * address `ws://KEY.punched.invalid`, which no resolver is ever asked for. Every address is a hint: the node must prove the topic.
+ * Discovery for clients: turns its results into addresses, best first, and keeps them current. A node reached by hole punching gets the
+ * pseudo-address `ws://KEY.punched.invalid`, which is never looked up in DNS. Addresses are untrusted: each node must prove that it knows the
+ * topic.
  */
 import type { NodeFinder } from '../client/connection/node-finder.ts'
 import { type DiscoverOptions, discover, type NetworkDiscovery } from '../discovery/all.ts'
@@ -12,7 +13,7 @@ import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
 /** The longest search, and how long it continues after the first address: the other nodes answer soon after it. */
 const SEARCH_MS_MAX = 8000
 const MORE_MS = 500
-/** HyperDHT guesses ports for 35 s. */
+/** How long to wait for hole punching if the user set no timeout. HyperDHT guesses ports for 35 s. */
 const PATIENCE_MS = 45_000
 const DOCTOR = 'run `raft-p2p doctor` where a node runs'
 const HINTS_MAX = 256
@@ -25,17 +26,17 @@ export interface SearchOptions {
   readonly isPatient: boolean
 }
 
-/** It begins with one holder, and ends with the last one. */
+/** A reference-counted search. It starts with one holder, and closes when the last one calls `release`. */
 export class NodeSearch implements NodeFinder {
-  /** Resolves when there are addresses, or it is no use to wait for any. */
+  /** Resolves shortly after the first address is found, or when the search times out. */
   readonly settled: Promise<void>
   readonly named: readonly string[]
-  /** Null while it has a holder. */
+  /** Resolves when the search has closed. Null while it still has a holder. */
   ending: Promise<void> | null = null
   readonly #discovery: NetworkDiscovery
   readonly #punches: boolean
   readonly #patienceEndMs: number
-  /** The node of each address, the latest last. */
+  /** The node key for each address, in the order of discovery. */
   readonly #hints = new Map<string, string | null>()
   #holders = 1
   #connections = 0
@@ -71,7 +72,9 @@ export class NodeSearch implements NodeFinder {
     })
   }
 
-  /** The addresses of a node behind another router come last: the private one is that of some other machine here, if of any. */
+  /**
+   * Returns the addresses, best first. Those of nodes behind another NAT come last, because a private address of theirs is not valid on this network.
+   */
   urls(): string[] {
     const { seen } = this.#discovery.view()
     const hidden = new Set(seen.filter(this.#isHidden).map(({ nodeKey }) => nodeKey))
@@ -83,7 +86,10 @@ export class NodeSearch implements NodeFinder {
     return [...hinted(false), ...punched.map(punchedUrlOf), ...hinted(true)]
   }
 
-  /** Guessing a random port is not worth it, only to save a hop. */
+  /**
+   * Returns a hole-punching address for a node behind another NAT. Returns null if a router randomises ports: guessing is too costly just to
+   * save a hop.
+   */
   urlOfNode(nodeKey: string): string | null {
     const view = this.#discovery.view()
     const node = view.seen.find((one) => one.nodeKey === nodeKey)
@@ -124,7 +130,7 @@ export class NodeSearch implements NodeFinder {
     return `${found}. They are behind NAT, and ${why()}. Forward the TCP port of one node on its router, or add a node with a public address; ${DOCTOR}`
   }
 
-  /** False: it has ended. */
+  /** Adds a holder. Returns false if the search has already closed. */
   hold(): boolean {
     if (this.#holders > 0) this.#holders++
     return this.#holders > 0
@@ -133,14 +139,14 @@ export class NodeSearch implements NodeFinder {
   release(): void {
     if (--this.#holders > 0) return
     clearTimeout(this.#timer)
-    // A client that closes says goodbye first, over a stream that discovery owns.
+    // Discovery owns the punched streams, so it must stay open until the clients have sent their close messages.
     const gone = new Promise<void>((resolve) => {
       this.#disconnected = resolve
     })
     this.ending = this.#discovery.close(this.#connections === 0 ? undefined : gone)
   }
 
-  /** Behind a router that is not this machine's. */
+  /** Whether the node is behind a different NAT than this machine. */
   readonly #isHidden = ({ nat }: SeenNode): boolean =>
     nat.address !== null && nat.address !== this.#discovery.view().nat.address
 }

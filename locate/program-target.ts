@@ -1,6 +1,6 @@
 /**
- * Where `connect` of the client library goes, and with which credentials: as a command would in the same environment. The one file of cli/
- * that the library loads, and only when the program leaves something open. Discovery is native code, and is loaded only when it is needed.
+ * Chooses the addresses and credentials for `connect` of the client library, as a command would in the same environment. The library loads this
+ * file only if the program's options leave something open. Discovery needs native code, and is loaded only when it is used.
  */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
@@ -29,7 +29,7 @@ import type { Wanted } from './wanted.ts'
 const ADVICE =
   'Give connect an address, or set RAFT_P2P_CONNECT; for a node of this machine, RAFT_P2P_DATA or RAFT_P2P_TOPIC; for a private DHT, `bootstrap` or RAFT_P2P_BOOTSTRAP'
 
-/** `urls` null: the program gave none. What it gave wins over the environment. */
+/** `urls` is null if the program gave no address. The program's options override the environment. */
 export async function destinationOf(
   urls: readonly string[] | null,
   given: ConnectOptions,
@@ -49,22 +49,22 @@ export async function destinationOf(
   }
   const place = { urls: urls ?? target.urls, options: { ...given, tls: given.tls ?? target.tls } }
   if (topic !== undefined) return place
-  // Without a token the kernel may vouch for the program, which then has the write role. A pass gives no more.
+  // Withhold the admin token unless the program asks for that role. A local program gets the write role by its OS user or the write token.
   if (target.local !== undefined && role !== 'admin') return place
-  // The program's own class would show the token to whatever listens there later.
+  // With a custom WebSocket class, the token would also be sent to any program that takes over the node's port later.
   if (target.local !== undefined && given.WebSocket !== undefined) return place
   const credentials =
     target.token === null ? { topic: await topicOf(target) } : { token: target.token }
   return { ...place, options: { ...place.options, ...credentials }, local: target.local }
 }
 
-/** The write token of the node that listens there, if it is this user's and runs in this container. Never rejects. */
+/** Returns the write token of the node at `url`, if that node is this user's and runs in this container. Never rejects. */
 export async function writePassAt(url: string): Promise<LocalPass | null> {
   try {
     const wanted = await wantedWith({})
     const named = namesDirectory(wanted) ? await localNodes(wanted) : []
     const running = endpointsOf([...named, ...(await nodesOfUser(process.env))]).filter(
-      // A node of 0.1.0 keeps the record of its killed predecessor until it listens.
+      // Check the pid too: a restarted 0.1.0 node keeps its killed predecessor's endpoint record until it listens.
       (endpoint) => !runsInOtherContainer(endpoint) && processExists(endpoint.pid),
     )
     return passAmong(running, url, 'write')
@@ -73,7 +73,7 @@ export async function writePassAt(url: string): Promise<LocalPass | null> {
   }
 }
 
-/** A bundled program cannot prove a topic that is in its environment. It may need none. */
+/** Returns the link capability. A bundled program may lack the native code to derive it, which is tolerated for a local node that may not need it. */
 async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined> {
   try {
     return (await proof()) ?? undefined
@@ -83,7 +83,7 @@ async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined>
   }
 }
 
-/** Undefined for a link capability, which cannot find nodes, and for a file that has two readings. */
+/** Returns the topic as text for discovery. Returns undefined for a link capability, which cannot find nodes, and for ambiguous file contents. */
 async function topicText(topic: ConnectOptions['topic']): Promise<string | undefined> {
   if (!(topic instanceof Uint8Array)) return topic
   if (topic.length === CAPABILITY_BYTES) return undefined
@@ -93,7 +93,7 @@ async function topicText(topic: ConnectOptions['topic']): Promise<string | undef
   return typeof meant === 'string' && former === null ? spelledTopic(meant) : undefined
 }
 
-/** As `--connect` takes it. */
+/** Converts a client address to the form that `--connect` takes. */
 function nodeUrlOf(address: string): string {
   const { origin, pathname } = new URL(clientUrl(address))
   return origin + pathname.slice(0, -CLIENT_PATH.length)
@@ -105,7 +105,7 @@ async function wantedWith(flags: Wanted['flags']): Promise<Wanted> {
   return withContext({ flags, io: { env }, ...config })
 }
 
-/** The advice of a command names its flags. */
+/** Rethrows an error with advice for programs, because the original advice names command-line flags. */
 function explain(cause: unknown): never {
   if (!(cause instanceof CommandError)) throw cause
   if (cause.code !== 'unreachable' && !cause.message.includes('--data DIR')) throw cause

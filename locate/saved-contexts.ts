@@ -13,7 +13,7 @@ import { clusterOfSettings } from './named-cluster.ts'
 import type { Wanted } from './wanted.ts'
 import { type Env, textFlag } from './wanted.ts'
 
-/** Always there, and never saved: the nodes of this machine. */
+/** The built-in context for the nodes of this machine. It is never saved. */
 export const LOCAL = 'local'
 export const CONTEXTS_MAX = 1000
 /** Each of these flags names a cluster. */
@@ -85,8 +85,8 @@ export function contextCalled(name: string, { contexts }: SavedContexts): Contex
 }
 
 /**
- * Adds the flags of the context that applies, and its name as `context`. A context counts whole or
- * not at all, so that its token never goes to the address of another cluster.
+ * Adds the flags of the applicable context, and its name as `context`. A context is never combined with another source of addresses, so that its
+ * token cannot be sent to another cluster.
  */
 export function withContext<Given extends Wanted>(given: Given): Given {
   const name = nameFor(given)
@@ -96,7 +96,7 @@ export function withContext<Given extends Wanted>(given: Given): Given {
   return { ...given, flags: { ...saved, ...Object.fromEntries(own), context: name } }
 }
 
-/** In this order: flags, the environment and the config file, the context in use. */
+/** Returns the applicable context's name, or null. Flags take precedence, then the environment and the config file, then the current context. */
 function nameFor(given: Wanted): string | null {
   const { env } = given.io
   const named = textFlag(given, 'context')

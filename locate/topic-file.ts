@@ -6,7 +6,7 @@ import { type WrittenTopic, writtenTopic } from '../protocol/secure/written-topi
 
 const HINT = 'Make one with: raft-p2p topic > FILE'
 
-/** Read it once: it may be a pipe. Throws CommandError. */
+/** Reads a topic file. Call it only once, because the file may be a pipe. Throws CommandError. */
 export function topicInFile(path: string): WrittenTopic {
   const bytes = readTopicBytes(path)
   const written = writtenTopic(bytes, `the topic file ${path}`)
@@ -21,7 +21,7 @@ function readTopicBytes(path: string): Buffer {
     return readFileBytes(path, INPUT_BYTES_MAX.topic)
   } catch (error) {
     if (!isMissing(error)) throw error
-    // The topic itself may have been given in place of its file.
+    // Do not echo the path if it looks like a topic, which is a secret.
     const shown = /^rp1\w{20}/i.test(path)
       ? 'of that name: give a topic without --topic-file'
       : path

@@ -1,4 +1,4 @@
-/** What tells where the cluster is, and how long to wait for it. Flags win over the environment. */
+/** The inputs that locate a cluster, and helpers that read flags from them. Flags override the environment. */
 
 import { UsageError } from '../base/command-error.ts'
 import { parseDurationMs } from '../base/duration.ts'
@@ -22,7 +22,7 @@ export function textFlag({ flags }: Pick<Wanted, 'flags'>, flag: string): string
   return typeof value === 'string' ? value : null
 }
 
-/** Prints a warning on stderr, if there is one. */
+/** Prints a warning to `stderr`. Does nothing for the client library, which passes no `stderr`. */
 export function warn({ stderr }: Pick<Wanted['io'], 'stderr'>, text: string): void {
   stderr?.write(`raft-p2p: warning: ${escapeControls(text)}\n`)
 }
@@ -33,7 +33,7 @@ export function timeoutOf(wanted: Wanted): number {
   return ms
 }
 
-/** Undefined when the flag is not there. */
+/** Returns a duration flag in milliseconds, or undefined if it was not given. */
 export function durationOf(wanted: Wanted, flag: string): number | undefined {
   const text = textFlag(wanted, flag)
   if (text === null) return undefined

@@ -1,7 +1,7 @@
 /**
- * The options of `join`: flags over environment over `--config FILE`, validated once, here, each with the reason for its
- * default (limits.ts has what no flag sets). What leaves this file is complete and in range, in milliseconds and bytes.
- * It reads no file, no clock and no environment by itself, and must never print an unmasked topic.
+ * The options of `join`, each with the reason for its default; limits.ts has the values that no flag sets. Flags override the environment, which
+ * overrides `--config FILE`. Options are validated only here, and come out complete and in range, in milliseconds and bytes. This file reads no
+ * file, clock or environment itself, and must never print an unmasked topic.
  */
 
 import { UsageError } from '../base/command-error.ts'
@@ -20,12 +20,12 @@ export type LogFormat = 'pretty' | 'json'
 
 /** A flag, as `--help` shows it. */
 export interface FlagSpec {
-  /** Without dashes. */
+  /** The flag's name, without the leading dashes. */
   readonly flag: string
-  /** What it takes: D is a duration, BYTES a size, N a whole number. Null: a switch. */
+  /** The placeholder for the value, or null for a switch. D is a duration, BYTES a size, N a whole number. */
   readonly takes: string | null
   readonly help: string
-  /** What holds without the flag, as it would be typed; a sentence where it depends on other options. */
+  /** The default as it would be typed, or a description if it depends on other options. */
   readonly default?: string
 }
 
@@ -40,9 +40,9 @@ const HOUR_MS = 3_600_000
 /** How the text of an option is read. */
 interface Kind<T> {
   readonly takes: string | null
-  /** What an error says that it takes. */
+  /** Describes the valid values in error messages. */
   readonly wanted: string
-  /** Null: the text is refused. */
+  /** Parses the text, or returns null if it is invalid. */
   readonly read: (text: string) => NonNullable<T> | null
   /** The value of an option that is not given and has no default. */
   readonly absent: T
@@ -116,7 +116,7 @@ const SWITCH_OFF: Kind<boolean> = {
 
 /** All options of a node but its topic, in the order of `--help`. Each is a flag, an environment variable and a key of the `--config` file. */
 const OPTIONS = {
-  /** Founders needed. 3 is the smallest number that survives the loss of one. */
+  /** The number of nodes needed to found the cluster. 3 is the smallest number that survives the loss of one. */
   expect: {
     flag: 'expect',
     ...wholeNumber(1, 31),
@@ -138,7 +138,7 @@ const OPTIONS = {
     help: 'most voters; further nodes become stand-bys',
     default: '5',
   },
-  /** 10 min: longer than a reboot or an upgrade, shorter than a night. */
+  /** 10 minutes outlast a reboot or an upgrade, but do not leave the cluster a voter short overnight. */
   replaceAfterMs: {
     flag: 'replace-after',
     ...duration(1000, 30 * 24 * HOUR_MS),
@@ -152,7 +152,7 @@ const OPTIONS = {
     help: 'approve: an operator admits each new node with `members add`',
     default: 'auto',
   },
-  /** Null: the node makes one from the host's name. */
+  /** If null, the node derives its name from the host name. */
   name: {
     flag: 'name',
     ...text('NAME'),
@@ -160,13 +160,13 @@ const OPTIONS = {
     read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
     help: "name of this node; without it one from the host's name",
   },
-  /** Exactly this data directory; null: the first free slot of the topic. */
+  /** If null, the node takes the topic's first free default directory (slot). */
   data: {
     flag: 'data',
     ...text('DIR'),
     help: "data directory; without it the topic's first free one on this machine",
   },
-  /** `explicit.has('listen')` forbids a free port in place of one that is taken. */
+  /** If the default port is in use, the node takes a free one. It does not if the option was given (`explicit.has('listen')`). */
   listen: {
     flag: 'listen',
     takes: 'HOST:PORT',
@@ -176,7 +176,7 @@ const OPTIONS = {
     help: 'the one port for peers and clients; a free port if the default is in use',
     default: '0.0.0.0:7700',
   },
-  /** ws:// or wss:// URLs to announce instead of the guessed ones; empty: guess. */
+  /** The URLs to announce to other nodes. If empty, the node guesses its own addresses. */
   advertise: {
     flag: 'advertise',
     ...list('URL', 'ws:// or wss:// URLs of at most 512 characters', parseNodeUrl),
@@ -189,7 +189,7 @@ const OPTIONS = {
     ...text('FILE'),
     help: 'authorities whose client certificates may read and write through the etcd API, PEM',
   },
-  /** Off: a local shell needs no secret. */
+  /** Off by default, so that the user's local programs need no secret. */
   requireToken: {
     flag: 'require-token',
     ...SWITCH,
@@ -200,7 +200,7 @@ const OPTIONS = {
     ...SWITCH,
     help: 'after leave, idle and do not exit; later starts under this host name idle too',
   },
-  /** A phrase could be guessed by anyone who reads the public DHT. */
+  /** A phrase defaults to a private DHT, because anyone who reads the public DHT could guess it. */
   dht: {
     flag: 'dht',
     ...choice('private', 'public', 'off'),
@@ -254,7 +254,7 @@ const OPTIONS = {
     help: 'time between two heartbeats of the leader',
     default: '100ms',
   },
-  /** 1 s: above the pauses of a busy laptop; a crash is noticed by its closed link anyway. */
+  /** 1 s is longer than the pauses of a busy laptop. A crash is detected sooner anyway, because its link closes. */
   electionMs: {
     flag: 'election',
     ...duration(5 * LIMITS.tickMsMin, 600_000),
@@ -353,7 +353,7 @@ const OPTIONS = {
     ...text('FILE'),
     help: 'used when no topic is given; if FILE is missing, it is made with a random topic',
   },
-  /** Off: a phrase can be guessed, so a node with one refuses an address that the internet may reach. */
+  /** Off by default: a phrase can be guessed, so a node with one refuses an address that the internet may reach. */
   allowPhrase: {
     flag: 'allow-phrase',
     ...SWITCH,
@@ -397,7 +397,10 @@ export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>]
 export const JOIN_FLAGS: readonly FlagSpec[] = Object.values(OPTIONS)
 const FLAG_NAMES = JOIN_FLAGS.map(({ flag }) => [flag])
 
-/** Other files count UTF-16 units, the pattern counts code points. Many scripts need marks and joiners within a word. */
+/**
+ * The length is checked twice, because the pattern counts code points and other files count UTF-16 units. Combining marks and joiners are
+ * allowed, since many scripts need them within a word.
+ */
 function isNodeName(name: string): boolean {
   const isPrintable =
     /^[\p{L}\p{N}\p{P}\p{S}](?:(?:[\p{L}\p{M}\p{N}\p{P}\p{S} ]|\u200c|\u200d){0,62}[\p{L}\p{M}\p{N}\p{P}\p{S}])?$/u
@@ -422,7 +425,7 @@ export interface ConfigFile {
 }
 
 interface OptionSources {
-  /** By flag name without dashes; a switch is `true`, a list may be an array. Undefined and null: not given. */
+  /** Values by flag name, without dashes. A switch is `true`, and a list may be an array. Undefined and null mean "not given". */
   readonly flags: Readonly<Record<string, unknown>>
   readonly env: Readonly<Record<string, string | undefined>>
   readonly file?: ConfigFile | null
@@ -450,7 +453,7 @@ export function gatherOptions(sources: OptionSources): GivenOptions {
   return given
 }
 
-/** What only the command line reads. */
+/** The options that a program with an embedded node cannot set. */
 const COMMAND_LINE_ONLY = [
   'machine',
   'machineExec',
@@ -477,7 +480,7 @@ export type ProgramOptions = {
     | undefined
 }
 
-/** The same for the options of a program, over those of the environment. Throws UsageError. */
+/** Like `gatherOptions`, for a program that embeds a node. Its options override the environment. Throws UsageError. */
 export function gatherProgramOptions(
   options: ProgramOptions,
   env: OptionSources['env'],
@@ -494,7 +497,7 @@ export function gatherProgramOptions(
   return given
 }
 
-/** `lan: false` is `--no-lan`. */
+/** Converts a program's option to the value of its flag: `lan: false` becomes `--no-lan`. */
 function asFlag(name: string, flag: string, value: unknown): unknown {
   if (!flag.startsWith('no-') || value === undefined) return printable(flag, value)
   if (typeof value === 'boolean') return !value
@@ -507,7 +510,7 @@ function put(given: Map<string, Given>, flag: string, value: unknown, origin: st
   const texts = Array.isArray(value) ? value : [value]
   if (!texts.every(isText)) throw new UsageError(`${origin} must be a text, a number or a list`)
   const takes = JOIN_FLAGS.find((spec) => spec.flag === flag)?.takes ?? ''
-  // As a text, `false` or two paths would name a file of their own.
+  // Converted to text, `false` or a list of paths would be mistaken for one file name.
   if (/^(FILE|DIR)$/.test(takes) && (texts.length > 1 || typeof value === 'boolean')) {
     throw new UsageError(`${origin} takes one path`)
   }
@@ -523,7 +526,7 @@ function fileEntries(file: ConfigFile | null): Record<string, unknown> {
   return parsed as Record<string, unknown>
 }
 
-/** `known`: each name to show, with other spellings of it. */
+/** Returns a "did you mean" suffix, or ''. Each item of `known` is the name to suggest, followed by its other spellings. */
 function suggestion(word: string, known: readonly (readonly string[])[]): string {
   const plain = (name: string): string => name.replaceAll(/[-_]/g, '').toLowerCase()
   const near = known.find((names) => names.some((name) => plain(name) === plain(word)))
@@ -542,8 +545,8 @@ export function parseHostPort(text: string, anyHost: string | null): Endpoint | 
 }
 
 /**
- * The normalised ws:// or wss:// address, http(s) accepted, without a trailing slash. Null when malformed, or longer than what
- * peers take.
+ * Returns the normalised ws:// or wss:// URL, without a trailing slash. It also accepts http(s) and a missing scheme. Returns null if the URL is
+ * malformed, or longer than peers accept.
  */
 export function parseNodeUrl(text: string): string | null {
   const trimmed = text.trim()
@@ -558,7 +561,7 @@ export function parseNodeUrl(text: string): string | null {
   return normal.length > URL_CHARS_MAX ? null : normal
 }
 
-/** The same for what others name. A hint may come from a stranger: nothing is guessed from it. */
+/** Like `parseNodeUrl`, for untrusted addresses from peers and discovery. The scheme must be an explicit ws:// or wss://. */
 export function parsePeerUrl(text: string): string | null {
   return /^wss?:\/\//i.test(text) ? parseNodeUrl(text) : null
 }
@@ -635,7 +638,7 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
   }
 }
 
-/** The core's clock for a given heartbeat. */
+/** Returns the tick interval of the Raft core for a heartbeat interval. */
 export function tickMsFor(heartbeatMs: number): number {
   return Math.min(LIMITS.tickMsMax, Math.max(LIMITS.tickMsMin, heartbeatMs))
 }

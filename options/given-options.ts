@@ -1,4 +1,4 @@
-/** What the options of a node need from this machine: the config file, and the paths as they are here. */
+/** Loads the config file, and resolves the paths in a node's options for this machine. */
 import { existsSync } from 'node:fs'
 import { UsageError } from '../base/command-error.ts'
 import { expandHome, INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
@@ -28,7 +28,10 @@ export function withLocalPaths(given: GivenOptions): GivenOptions {
   return all
 }
 
-/** Version 0.1.0 read each letter of a Windows-1252 config file that is not ASCII as U+FFFD, and made its data directory there. */
+/**
+ * Returns the garbled spelling of `path` if only that exists. Version 0.1.0 read non-ASCII letters of a Windows-1252 config file as U+FFFD, and
+ * created its data directory under that name.
+ */
 function existingSpelling(path: string): string {
   const garbled = path.replaceAll(/\P{ASCII}/gu, '\ufffd')
   return garbled !== path && !existsSync(path) && existsSync(garbled) ? garbled : path

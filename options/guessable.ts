@@ -19,7 +19,10 @@ export function refuseGuessable(
   )
 }
 
-/** A punch lets in whoever reaches the DHT, whatever the node's own addresses are. Null: a phrase may punch. */
+/**
+ * Returns why a node whose topic is a phrase must not use hole punching, or null if it may. Hole punching lets in anyone who can reach the DHT,
+ * whatever the node's own addresses are.
+ */
 export function whyPhraseMayNotPunch(
   options: Pick<NodeOptions, 'dht' | 'bootstrap' | 'allowPhrase'>,
 ): string | null {

@@ -8,7 +8,7 @@ const KEY_BYTES = 32
 
 /** libsodium's layout: a public key of 32 bytes, and a secret key that is the seed and then the public key. */
 export function newKeyPair(): { publicKey: Uint8Array; secretKey: Uint8Array } {
-  // Encoded by this call. Node deadlocks if it collects the finished call while a KeyObject from it is exported as a JWK.
+  // Export the keys in this call. Node can deadlock if the key generation job is garbage-collected while one of its KeyObjects is exported as a JWK.
   const der = generateKeyPairSync('ed25519', {
     publicKeyEncoding: { type: 'spki', format: 'der' },
     privateKeyEncoding: { type: 'pkcs8', format: 'der' },

@@ -1,65 +1,68 @@
 /**
- * The limits and timeouts that no flag sets and that more than one file or the runtime needs. Those of one part alone stand with
- * it: TRANSPORT_LIMITS, GATEWAY_LIMITS, the constants of founding.ts and sessions.ts. Numbers only: this file imports nothing.
+ * The limits and timeouts that no flag sets and that several files share. Those of a single component are defined there: TRANSPORT_LIMITS,
+ * GATEWAY_LIMITS, and the constants of founding.ts and sessions.ts. This file holds only numbers and imports nothing.
  */
 
 /** What never comes from a flag: sizes and times that protect the node, each with its reason. */
 export const LIMITS = {
   /**
-   * The core's clock ticks once a heartbeat, within these bounds. An idle wake-up costs 0.1 to 0.4 ms of processor time, so that
-   * ticks are what an idle node pays for. Ten election timeouts to draw from are enough: the nodes' clocks tick at
-   * different moments, which keeps two of them from campaigning at once.
+   * The Raft core ticks once per heartbeat, within these bounds. Ticks are the main cost of an idle node, at 0.1 to 0.4 ms of CPU time per
+   * wake-up. A 100 ms tick leaves only ten values for the random election timeout. That is enough, because the nodes tick at different moments
+   * and so rarely campaign at once.
    */
   tickMsMin: 10,
   tickMsMax: 100,
 
-  /** One group commit: at 1 MiB the fsync is noise, beyond 4 MiB a slow disk would hold up acknowledgements. */
+  /** The size limit of one group commit. From 1 MiB the cost of the fsync is negligible; beyond 4 MiB a slow disk would delay acknowledgements. */
   maxSaveBytes: 4 * 1024 * 1024,
-  /** Proposed but not yet durable. Beyond it writes answer `overloaded`, so that a hung disk cannot fill the heap. */
+  /** The limit on bytes that are proposed but not yet durable. Beyond it writes fail with `overloaded`, so that a hung disk cannot fill the heap. */
   unsavedBytesMax: 64 * 1024 * 1024,
-  /** Applied entries that stay in memory. A follower that is further behind gets its entries from the disk. */
+  /** The bytes of applied entries that stay in memory. A follower that is further behind gets its entries from the disk. */
   appliedBytesMax: 256 * 1024,
 
-  /** One Append message; at least one entry is always sent, so that a large value passes. */
+  /** The size limit of one Append message. At least one entry is always sent, so that a large value gets through. */
   appendBytesMax: 1024 * 1024,
   /**
-   * A turn starts no further entry after this time. Only the clock knows what an entry costs: a range delete has a few bytes, and a command
-   * of a user's machine may do anything. A loop with 20 ms of other work in each turn still has half of its time for applying.
+   * The time budget for applying entries in one event-loop turn. Size does not predict cost: a range delete has a few bytes, and a custom state
+   * machine may do anything. With 20 ms of other work per turn, applying still gets half of the time.
    */
   applyMsMax: 20,
-  /** Entries applied before other work has its turn, however quick they are. */
+  /** The most entries applied in one event-loop turn, however quick they are. */
   applyCountMax: 4096,
   /** Unanswered Appends to one follower: a window of 256 covers 1 ms batches over a 250 ms WAN. */
   inflightAppendsMax: 256,
-  /** ... and their bytes, the bound on what one slow follower costs the leader. */
+  /** The bytes of unanswered Appends to one follower. This bounds the memory that a slow follower costs the leader. */
   inflightBytesMax: 16 * 1024 * 1024,
 
   /** The timeout of a request when the client names none: long enough for several elections. */
   requestTimeoutMs: 10_000,
-  /** Requests accepted and not yet answered, all clients together. Beyond it `overloaded`. */
+  /** The limit on accepted but unanswered requests of all clients together. Further requests fail with `overloaded`. */
   pendingRequestsMax: 20_000,
   pendingRequestBytesMax: 64 * 1024 * 1024,
 
-  /** Entries applied since the last snapshot that start the next one. Each holds all writes of a turn. A flag sets it. */
+  /** The default of `--snapshot-entries`: a snapshot starts after this many applied entries. One entry holds all writes of an event-loop turn. */
   snapshotEntries: 100_000,
-  /** But they must also have this part of the last snapshot's bytes, so that a write does not get dearer as the state grows. */
+  /** Those entries must also reach this share of the last snapshot's size, so that the cost per write does not grow with the state. */
   snapshotLogShare: 0.5,
-  /** Fewer entries start one when they have this many times the bytes of the state (thesis 5.1.2), within the two bounds below. */
+  /** Fewer entries trigger a snapshot once they reach this multiple of the state's size (thesis 5.1.2), clamped to the two bounds below. */
   snapshotLogFactor: 8,
   snapshotLogBytes: 64 * 1024 * 1024,
   /** A restart reads the log into memory and applies it: a few seconds for this many bytes. */
   snapshotLogBytesMax: 256 * 1024 * 1024,
-  /** Beyond that, the log may have this many times the bytes of the last snapshot, up to the bound: a snapshot is written and read back whole. */
+  /**
+   * For a large state, the log may grow to this multiple of the last snapshot's size, up to the bound below, because a snapshot is written and
+   * read back whole.
+   */
   snapshotLargeLogFactor: 2,
   snapshotLargeLogBytesMax: 768 * 1024 * 1024,
-  /** Newest entries that stay in the log after a snapshot covers them: a follower that was briefly away, a second under full load, needs no snapshot. */
+  /** The log tail kept after a snapshot covers it, so that a follower that was away briefly (a second at full load) needs no snapshot. */
   snapshotTailEntries: 10_000,
   snapshotTailBytes: 16 * 1024 * 1024,
   /** The log is kept for a follower that catches up from a snapshot, as long as the whole log is smaller than this. */
   snapshotPinnedBytesMax: 512 * 1024 * 1024,
-  /** What one pull asks for. */
+  /** The size of the chunk that a follower requests in one snapshot pull. */
   snapshotChunkBytes: 64 * 1024,
-  /** Unanswered pulls: 32 fill 100 Mbit/s at 150 ms, and are all that the transfer ever adds to a leader's queues. */
+  /** The limit on unanswered pulls. 32 saturate 100 Mbit/s at a 150 ms round trip, and bound what a transfer adds to the leader's queues. */
   snapshotPullsMax: 32,
   /** After this time without a chunk the pulls are sent again: a full queue may have dropped the answers. */
   snapshotPullAgainMs: 2000,
@@ -69,10 +72,10 @@ export const LIMITS = {
   snapshotRetryMs: 10_000,
   /** A file that is not pulled for this time is closed. */
   snapshotSendIdleMs: 30_000,
-  /** File and log are kept for a follower that has begun a snapshot, until it has caught up or made no progress for this time. */
+  /** The snapshot file and the log are kept for a follower that is installing it, until it has caught up or made no progress for this time. */
   snapshotHoldMs: 300_000,
 
-  /** The leader tells its view of the members this often, for `status` and readiness on followers. */
+  /** How often the leader broadcasts its view of the members, which followers need for `status` and readiness. */
   leaderViewMs: 1000,
   /** The status shows the last 16 values of `stateHash`, taken at log indexes that are multiples of 1,024. */
   hashEveryEntries: 1024,

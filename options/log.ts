@@ -33,7 +33,7 @@ export interface LogOptions {
   readonly write: (line: string) => void
   /** Colours in the pretty format. */
   readonly color?: boolean
-  /** Milliseconds since 1970. */
+  /** Returns the wall clock in milliseconds since 1970. */
   readonly now?: () => number
 }
 
@@ -70,7 +70,7 @@ export function logInto(tell: LogFunction, level: LogLevel): Log {
     try {
       tell(asked, event, fields, context())
     } catch (error) {
-      // It is the program's error, and must not end a turn of the node in the middle.
+      // The error belongs to the program's log function. Rethrow it later, so that it cannot interrupt the node in the middle of its work.
       setImmediate(() => {
         throw error
       })
@@ -108,7 +108,7 @@ function jsonLine({ time, level, event, context, fields }: Line): string {
 
 function prettyLine(line: Line, colors: Colors): string {
   const paint = paintOf(line, colors)
-  // The term stands in front of them, as among the common fields of JSON.
+  // The event's own `term` is dropped, because the context's term is printed first, as in the JSON format.
   const fields = Object.entries(line.fields)
     .filter(([name, value]) => value !== undefined && name !== 'term')
     .map(([name, value]) => `${colors.dim(`${name}=`)}${shown(plain(value))}`)
@@ -121,7 +121,7 @@ function prettyLine(line: Line, colors: Colors): string {
   return `${[...head, ...fields].join(' ')}\n`
 }
 
-/** Trouble by its level, everything else by its family: `leader.changed` is found at a glance. */
+/** Chooses an event's colour: by level for warnings and errors, and otherwise by prefix, so that `leader.changed` stands out. */
 function paintOf({ level, event }: Line, colors: Colors): (text: string) => string {
   if (level === 'error' || event === 'alarm.raised') return colors.red
   if (level === 'warn' || event === 'link.down') return colors.yellow
@@ -150,7 +150,7 @@ function plain(value: unknown): unknown {
   return value
 }
 
-/** Text from elsewhere (a peer's name, say) is quoted unless harmless, so that it cannot forge a line or colour it. */
+/** Quotes any value that is not a plain word, so that untrusted text such as a peer's name cannot forge a line or inject colours. */
 function shown(value: unknown): string {
   if (typeof value === 'string' && /^[\w.:/@[\]+-]+$/.test(value)) return value
   return safeJson(value)

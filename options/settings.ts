@@ -35,7 +35,7 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]
-  // The number of founders no longer limits the voters.
+  // After founding, `maxVoters` may be less than `expect`. Setting `expect` to 1 disables that check.
   if (!wanted.has('expect')) flags.expect = 1
   const options = resolveOptions(gatherOptions({ flags, env: {} }), {
     topic: '',
@@ -45,7 +45,7 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
   return Object.fromEntries([...wanted.keys()].map((name) => [name, options[name]]))
 }
 
-/** By either name. Throws UsageError. */
+/** Looks up a setting by its own name (`maxVoters`) or its flag (`max-voters`). Throws UsageError. */
 export function settingOf(word: string): { readonly name: SettingName; readonly flag: string } {
   const name = REPLICATED_SETTINGS.find((one) => one === word || flagOf(one) === word)
   if (name !== undefined) return { name, flag: flagOf(name) }

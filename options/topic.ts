@@ -33,7 +33,7 @@ export interface DerivedTopic {
   /** 32 bytes: the key both ends of a link prove to know, bound to its handshake. */
   readonly linkCapability: Uint8Array
   readonly isPhrase: boolean
-  /** For logs and `status`: enough to recognise a topic that one knows, and useless to guess it. */
+  /** A short form for logs and `status`. It is enough to recognise a known topic, but does not help to guess one. */
   readonly masked: string
   /** The client token of a role, base64url. From epoch 1 on it also depends on the secret of the cluster. */
   tokens(role: ClientRole, epoch: number, secret?: string | null): string

@@ -1,4 +1,4 @@
-/** The version of this package, as in package.json (a test compares them): reading a file for it would need a path. */
+/** The version of this package. It is a constant, because reading package.json would need its path. A test checks that the two agree. */
 export const VERSION = '0.2.0'
 
 /** The runtime and its version, as the status shows it. */

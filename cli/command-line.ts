@@ -100,6 +100,6 @@ function checkEncoding(text: string, name: string, called: string): void {
   if (!text.includes('\ufffd') || MAY_BE_GARBLED.includes(name) || hasExactArguments) return
   throw new UsageError(
     `${called} is not valid UTF-8`,
-    'Give a value that is bytes on stdin or with --file, and such a key in the shell: "\\xe9"',
+    'Pass a binary value on stdin or with --file. Write a binary key in the shell (repl), with escapes: "\\xe9"',
   )
 }

@@ -313,7 +313,7 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
     'unreachable',
     'no node of this user runs on this machine',
     stopped.length > 0
-      ? `Stopped, and started again by the same join or service:\n  ${pathsOf(stopped)}`
+      ? `These nodes are stopped. Start them with the same join or service as before:\n  ${pathsOf(stopped)}`
       : 'Start one with: raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
           'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
   )

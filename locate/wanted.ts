@@ -29,7 +29,7 @@ export function warn({ stderr }: Pick<Wanted['io'], 'stderr'>, text: string): vo
 
 export function timeoutOf(wanted: Wanted): number {
   const ms = durationOf(wanted, 'timeout') ?? TIMEOUT_MS_DEFAULT
-  if (ms < 1) throw new UsageError('--timeout takes more than 0 ms')
+  if (ms < 1) throw new UsageError('--timeout must be at least 1 ms')
   return ms
 }
 

@@ -76,7 +76,7 @@ function choice<T extends string>(first: T, ...others: readonly T[]): Kind<T> {
 }
 
 function text(takes: string): Kind<string | null> {
-  return { takes, wanted: 'a text', read: (given) => given || null, absent: null }
+  return { takes, wanted: 'a non-empty string', read: (given) => given || null, absent: null }
 }
 
 function list<T>(
@@ -142,7 +142,7 @@ const OPTIONS = {
   replaceAfterMs: {
     flag: 'replace-after',
     ...duration(1000, 30 * 24 * HOUR_MS),
-    help: 'a stand-by replaces a voter that is out of reach for so long',
+    help: 'a stand-by replaces a voter that is out of reach for this long',
     default: '10m',
   },
   /** `auto`: a node that proves the topic enters as a learner. `approve`: an operator adds each member. */
@@ -158,7 +158,7 @@ const OPTIONS = {
     ...text('NAME'),
     wanted: 'up to 64 printable characters',
     read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
-    help: "name of this node; without it one from the host's name",
+    help: 'name of this node; by default derived from the host name',
   },
   /** If null, the node takes the topic's first free default directory (slot). */
   data: {
@@ -258,7 +258,7 @@ const OPTIONS = {
   electionMs: {
     flag: 'election',
     ...duration(5 * LIMITS.tickMsMin, 600_000),
-    help: 'silence of the leader before an election, at random up to twice this',
+    help: 'time without a heartbeat before an election; randomised up to twice this',
     default: '1s',
   },
   snapshotEntries: {
@@ -277,7 +277,7 @@ const OPTIONS = {
   historyBytes: {
     flag: 'history-size',
     ...size(64 * KIB, GIB),
-    help: 'the latest changes that the cluster keeps for watches',
+    help: 'size of the recent changes that the cluster keeps for watches',
     default: '16MiB',
   },
   maxKeyBytes: { flag: 'max-key', ...size(1, 64 * KIB), help: 'largest key', default: '1KiB' },
@@ -318,7 +318,7 @@ const OPTIONS = {
   machineTimeoutMs: {
     flag: 'machine-timeout',
     ...duration(100, HOUR_MS),
-    help: 'your own state machine has failed when it takes longer for one request',
+    help: 'your own state machine counts as failed if one request takes longer than this',
     default: '5s',
   },
   functions: {
@@ -332,7 +332,7 @@ const OPTIONS = {
   functionsTrustProxy: {
     flag: 'functions-trust-proxy',
     ...list('NET', 'IP addresses or networks', (network) => network || null),
-    help: "believe these proxies' X-Forwarded-For and X-Forwarded-Proto in requests to functions",
+    help: "trust these proxies' X-Forwarded-For and X-Forwarded-Proto in requests to functions",
   },
   /** A process takes about 50 MB, and starts in about 0.1 s. */
   functionsIdleMs: {
@@ -369,7 +369,7 @@ const OPTIONS = {
     flag: 'log-level',
     ...choice<LogLevel>('debug', 'info', 'warn', 'error'),
     takes: 'LEVEL',
-    help: 'least level that is logged: debug, info, warn or error',
+    help: 'lowest level that is logged: debug, info, warn or error',
     default: 'info',
   },
   /** Attach the shell to this terminal. */
@@ -441,7 +441,7 @@ export function gatherOptions(sources: OptionSources): GivenOptions {
   for (const [flag, value] of Object.entries(fileEntries(sources.file ?? null))) {
     const origin = `"${flag}" in ${sources.file?.path}`
     if (!JOIN_FLAGS.some((spec) => spec.flag === flag)) {
-      throw new UsageError(`${origin} is no option of join${suggestion(flag, FLAG_NAMES)}`)
+      throw new UsageError(`${origin} is not an option of join${suggestion(flag, FLAG_NAMES)}`)
     }
     put(given, flag, value, origin)
   }
@@ -490,7 +490,7 @@ export function gatherProgramOptions(
     const spec = PROGRAM_SPECS.get(name)
     if (spec === undefined) {
       const known = [...PROGRAM_SPECS].map(([option, { flag }]) => [option, flag])
-      throw new UsageError(`"${name}" is no option of a node${suggestion(name, known)}`)
+      throw new UsageError(`"${name}" is not an option of a node${suggestion(name, known)}`)
     }
     put(given, spec.flag, asFlag(name, spec.flag, value), `"${name}"`)
   }
@@ -508,7 +508,7 @@ function put(given: Map<string, Given>, flag: string, value: unknown, origin: st
   if (value === undefined || value === null) return
   const isText = (item: unknown): boolean => ['string', 'number', 'boolean'].includes(typeof item)
   const texts = Array.isArray(value) ? value : [value]
-  if (!texts.every(isText)) throw new UsageError(`${origin} must be a text, a number or a list`)
+  if (!texts.every(isText)) throw new UsageError(`${origin} must be a string, a number or a list`)
   const takes = JOIN_FLAGS.find((spec) => spec.flag === flag)?.takes ?? ''
   // Converted to text, `false` or a list of paths would be mistaken for one file name.
   if (/^(FILE|DIR)$/.test(takes) && (texts.length > 1 || typeof value === 'boolean')) {
@@ -629,7 +629,7 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
     throw new UsageError('--tls-client-ca needs --tls-cert and --tls-key')
   }
   if ((options.tlsCert === null) !== (options.tlsKey === null)) {
-    throw new UsageError('--tls-cert and --tls-key are given together or not at all')
+    throw new UsageError('--tls-cert and --tls-key must be given together')
   }
   if (options.bootstrap.length > 0 && options.dht !== 'private') {
     throw new UsageError(

@@ -21,14 +21,14 @@ export const SETTING_FLAGS: readonly string[] = REPLICATED_SETTINGS.map(flagOf)
  */
 export function readSettings(given: unknown, present: Settings): Record<string, number | string> {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
-    throw new UsageError('settings are an object of names and values')
+    throw new UsageError('settings must be an object of names and values')
   }
   const wanted = new Map<SettingName, unknown>()
   for (const [word, value] of Object.entries(given)) {
     const { name } = settingOf(word)
     if (wanted.has(name)) throw new UsageError(`${word} is given twice`)
     if (typeof value !== 'string' && typeof value !== 'number') {
-      throw new UsageError(`${word} takes a text or a number`)
+      throw new UsageError(`${word} must be a string or a number`)
     }
     wanted.set(name, value)
   }
@@ -50,6 +50,6 @@ export function settingOf(word: string): { readonly name: SettingName; readonly 
   const name = REPLICATED_SETTINGS.find((one) => one === word || flagOf(one) === word)
   if (name !== undefined) return { name, flag: flagOf(name) }
   throw new UsageError(
-    `${JSON.stringify(word.slice(0, 40))} is no setting; there are ${SETTING_FLAGS.join(', ')}`,
+    `${JSON.stringify(word.slice(0, 40))} is not a setting; use one of ${SETTING_FLAGS.join(', ')}`,
   )
 }

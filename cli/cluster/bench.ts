@@ -68,7 +68,7 @@ function planOf(invocation: Invocation): Plan {
   if (clients > CLIENTS_MAX) throw new UsageError(`--clients takes at most ${CLIENTS_MAX}`)
   if (valueBytes === null) throw new UsageError('--value-size takes a size such as 256 or 4KiB')
   if (clients * valueBytes > MIB_MAX * 2 ** 20) {
-    throw new UsageError(`--clients times --value-size is at most ${MIB_MAX}MiB`)
+    throw new UsageError(`--clients times --value-size must be at most ${MIB_MAX}MiB`)
   }
   if (durationMs < 1 || durationMs > DURATION_MS_MAX) {
     throw new UsageError('--duration takes 1ms to 10m')

@@ -61,9 +61,9 @@ export function memberChangeOf(words: readonly string[]): MemberChange {
   const verb = name.toLowerCase()
   const known = Object.hasOwn(MEMBER_OPERATIONS, verb) ? MEMBER_OPERATIONS[verb] : undefined
   if (known === undefined) {
-    throw new UsageError(`members ${name} is unknown; there are ${VERB_NAMES}`)
+    throw new UsageError(`members ${name} is unknown; use one of ${VERB_NAMES}`)
   }
-  if (id === undefined) throw new UsageError(`members ${verb} takes a member`)
+  if (id === undefined) throw new UsageError(`members ${verb} takes a member, but none was given`)
   if (more.length > 0 || (standBy !== null && known.takesTwo !== true)) {
     throw new UsageError(
       known.takesTwo === true

@@ -29,8 +29,8 @@ export const status: Run = async (invocation) => {
   return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error
     // The default hint for a timeout is to run `status`, which is the command that has just failed.
-    const hint = 'Ask another node, or run on the machine of this one: raft-p2p doctor'
-    throw new CommandError('timeout', 'the node gives no answer in time', hint)
+    const hint = "Ask another node, or run this on the node's machine: raft-p2p doctor"
+    throw new CommandError('timeout', 'the node did not answer in time', hint)
   })
 }
 
@@ -61,7 +61,7 @@ export const leader: Run = async (invocation) => {
   const [action = 'show', to = null, ...more] = invocation.args
   if (action === 'show' && to === null) return withClient(invocation, 'read', showLeader, HERE)
   if (action !== 'transfer') {
-    throw new UsageError(`leader ${action} is unknown; there is: leader transfer [<id>]`)
+    throw new UsageError(`leader ${action} is unknown; use: leader transfer [<id>]`)
   }
   if (more.length > 0) throw new UsageError('leader transfer takes one member')
   const timeoutMs = timeoutOf(invocation)
@@ -87,7 +87,7 @@ export const config: Run = async (invocation) => {
     )
   }
   if (action !== 'set') {
-    throw new UsageError(`config ${action} is unknown; there are config get and config set`)
+    throw new UsageError(`config ${action} is unknown; use config get or config set`)
   }
   const change = { settings: assignments(words), options: changeOptionsOf(invocation) }
   return withClient(

@@ -4,7 +4,7 @@ import { CLIENT, COMMON, DATA, type Flags, TOPIC, YES } from '../flags.ts'
 
 const CHANGE: Flags = {
   'dry-run': 'print what would be done, and change nothing',
-  'if-config N': 'change nothing unless the present configuration has the log index N',
+  'if-config N': 'change nothing unless the current configuration has the log index N',
 }
 const REPEATING: Flags = {
   'interval D': 'time between two screens (default: 1s)',
@@ -15,7 +15,7 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'status',
     help: 'the cluster on one screen: what is wrong, what to run, what the next failure does',
-    flags: { watch: 'show it again and again; q ends', ...REPEATING, ...CLIENT },
+    flags: { watch: 'refresh the screen continuously; q quits', ...REPEATING, ...CLIENT },
     load: async () => (await import('./cluster.ts')).status,
     shell: {
       usage: 'STATUS',
@@ -25,7 +25,7 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
   },
   {
     usage: 'top',
-    help: 'writes, reads and latencies of each member, live; q ends',
+    help: 'writes, reads and latencies of each member, live; q quits',
     flags: { ...REPEATING, ...CLIENT },
     load: async () => (await import('./live-screen.ts')).top,
   },
@@ -137,10 +137,10 @@ export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
 
 export const BENCH: CommandSpec = {
   usage: 'bench',
-  help: 'measure the rate and the latency of your cluster; removes its keys afterwards',
+  help: 'measure the throughput and latency of your cluster; removes its keys afterwards',
   flags: {
     'op put|get|stale-get': 'what each client repeats (default: put)',
-    'clients N': 'requests under way at a time, up to 1000 (default: 64)',
+    'clients N': 'concurrent requests, up to 1000 (default: 64)',
     'value-size BYTES': 'size of each value (default: 256)',
     'duration D': 'up to 10m; Ctrl-C ends it early (default: 5s)',
     ...CLIENT,

@@ -159,7 +159,7 @@ export function clusterChecks(status: NodeStatus): Check[] {
   const passing = [
     ...networkChecks(status),
     offsetsMs.length < 2
-      ? check('clocks', 'skipped', 'no other member has told its time yet')
+      ? check('clocks', 'skipped', 'no other member has reported its clock yet')
       : check('clocks', 'ok', `${offsetsMs.length} members differ by ${durationText(spreadMs)}`),
     check('topic', 'ok', `${status.name} has met no second cluster on its topic`),
     check('founders', 'ok', `cluster ${status.clusterId} is founded`),

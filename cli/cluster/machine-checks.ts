@@ -117,7 +117,7 @@ async function echo(host: string, prepare: (socket: Socket) => void): Promise<st
 
 export async function checkRoom(directory: string): Promise<Check> {
   const bytes = await freeBytesAt(directory)
-  if (bytes === null) return check('disk', 'skipped', `the room in ${directory} is unknown`)
+  if (bytes === null) return check('disk', 'skipped', `the free space in ${directory} is unknown`)
   const detail = `${sizeText(bytes)} free in ${directory}`
   if (bytes >= FREE_BYTES_MIN) return check('disk', 'ok', detail)
   const command = `df -h ${shellWord(directory, '<data directory>')}`

@@ -7,7 +7,7 @@ import { type Check, check } from './machine-checks.ts'
 
 export function networkChecks(status: NodeStatus): Check[] {
   const { name, network, members, electionMs } = status
-  const tooOld = `${name} runs an older version, which does not tell`
+  const tooOld = `${name} runs an older version, which does not report this`
   const links = members.flatMap((member) =>
     member.link === 'self' ? [] : `${member.name} ${linkText(member)}`,
   )

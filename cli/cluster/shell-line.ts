@@ -27,7 +27,7 @@ export const leader: ReadLine = (line) => {
   const [action, to = null, ...more] = line.words().map(({ text }) => text)
   if (action === undefined) return showLeader
   if (action.toUpperCase() !== 'TRANSFER' || more.length > 0) {
-    throw new UsageError('LEADER takes TRANSFER and, if you choose, a member')
+    throw new UsageError('LEADER takes TRANSFER and an optional member, or no arguments')
   }
   return (client, view) => transferLeader(client, { to, timeoutMs: TRANSFER_MS_MAX }, view)
 }

@@ -61,8 +61,8 @@ export function topScreen(status: NodeStatus, look: Look): string {
     report?.freeBytes == null ? null : sizeText(report.freeBytes),
   ])
   const legend = [
-    "WRITES, READS: of the member's own clients, a second",
-    'COMMIT, FSYNC: mean/p99 in ms, of the last ten seconds',
+    "WRITES, READS: per second, by the member's own clients",
+    'COMMIT, FSYNC: mean/p99 in ms, over the last ten seconds',
   ]
   const titles = diagnose(status).findings.map((one) => findingTitle(one, look))
   if (titles.length > 0) titles.push(`What to do: ${paint.cyan('raft-p2p status')}`)

@@ -46,10 +46,13 @@ function list(invocation: Invocation, { current, contexts }: SavedContexts): num
 
 async function add(invocation: Invocation, saved: SavedContexts, name: string): Promise<number> {
   if (!NAME.test(name) || name === LOCAL) {
-    throw new UsageError(`a context is named by letters, digits, . - and _, but not "${LOCAL}"`)
+    throw new UsageError(
+      `a context name must have 1 to 64 letters, digits, ".", "-" or "_", must not begin with "." or "-", and must not be "${LOCAL}"`,
+    )
   }
   const others = saved.contexts.filter((one) => one.name !== name)
-  if (others.length >= CONTEXTS_MAX) throw new UsageError(`there are ${CONTEXTS_MAX} contexts`)
+  if (others.length >= CONTEXTS_MAX)
+    throw new UsageError(`the limit of ${CONTEXTS_MAX} contexts is reached; remove one first`)
   const contexts = [...others, { name, flags: await flagsOf(invocation) }]
   saveContexts(invocation.io.env, { ...saved, contexts })
   const line = `Saved ${name}. Give --context ${name}, or choose it: raft-p2p context use ${name}`
@@ -91,7 +94,7 @@ function use(invocation: Invocation, saved: SavedContexts, name: string): number
 }
 
 function remove(invocation: Invocation, saved: SavedContexts, name: string): number {
-  if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is always there`)
+  if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is built in and cannot be removed`)
   const gone = contextCalled(name, saved)
   const current = saved.current === name ? null : saved.current
   const contexts = saved.contexts.filter((one) => one !== gone)

@@ -42,7 +42,7 @@ export async function readBackup(
   const sizeBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
   const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)
   const header = decodeSnapshotHeader(nodeDisk.readPart(path, 0, length) ?? NOTHING)
-  if (typeof header === 'string') throw damaged(`${name} is no snapshot: ${header}`)
+  if (typeof header === 'string') throw damaged(`${name} is not a snapshot: ${header}`)
   refuseNewerData(levelOfConfiguration(header.meta.configuration.payload), `The backup ${name}`)
   const hash = createHash('sha256')
   await eachChunk(invocation, { label: 'checking', path, sizeBytes }, (bytes) => hash.update(bytes))
@@ -111,7 +111,7 @@ function headerBytesOf(head: Uint8Array, name: string): number {
   if (typeof version === 'number') refuseNewerData(version, `The backup ${name}`)
   const length = snapshotHeaderBytes(head)
   if (typeof length === 'number') return length
-  const what = `${name} is no snapshot: ${length}`
+  const what = `${name} is not a snapshot: ${length}`
   if (head[0] !== 0x1f || head[1] !== 0x8b) throw damaged(what)
   const hint = 'It is compressed: gunzip < FILE | raft-p2p snapshot restore - --data DIR'
   throw new CommandError('corrupt-snapshot', what, hint)

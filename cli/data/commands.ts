@@ -56,7 +56,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
     ],
     flags: {
       ...DATA,
-      'name NAME': "name of the node; without it one from the host's name",
+      'name NAME': 'name of the node; by default derived from the host name',
       ...REVISIONS,
       ...MACHINE,
       ...YES,
@@ -69,7 +69,7 @@ export const RECOVERY_COMMANDS: readonly CommandSpec[] = [
 
 /** The help text of each command group, such as `snapshot` in `snapshot save`. */
 export const GROUPS: Readonly<Record<string, string>> = {
-  founding: 'give up a founding that cannot end',
+  founding: 'give up founding a cluster when a founder is lost',
   snapshot: 'back up the whole state, or restore a backup as a new cluster',
   wal: 'print a log directory',
 }

@@ -60,7 +60,7 @@ export const restore: Run = async (given) => {
       throw new CommandError(
         'not-empty',
         `an earlier restore was cut short in ${path}`,
-        'End that one with: raft-p2p recover, or name another directory with --data DIR',
+        'Finish it with: raft-p2p recover, or name another directory with --data DIR',
       )
     }
     refuseForeign(path)
@@ -101,7 +101,7 @@ function refuseForeign(path: string): void {
   throw new CommandError(
     'not-empty',
     `${path} is not empty: there is ${name} in it`,
-    'Name a directory with --data DIR that is empty or not there yet',
+    'Name a directory with --data DIR that is empty or does not exist yet',
   )
 }
 
@@ -148,7 +148,7 @@ async function stateOf(
   const info = openSnapshots({ disk: nodeDisk, directory }).newest
   const record = info === null ? null : decodeConfigurationRecord(info.configuration.payload)
   if (info === null || record === null) {
-    throw new StorageError('corrupt-snapshot', `${backup.name} is no whole snapshot.`)
+    throw new StorageError('corrupt-snapshot', `${backup.name} is not a complete snapshot.`)
   }
   const isPreview = isPreviewSnapshot(nodeDisk, backup.path)
   const machine = await machineFor(invocation, isPreview ? null : record, 'any-version')

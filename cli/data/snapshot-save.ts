@@ -74,7 +74,7 @@ async function transfer(invocation: Invocation, snapshot: Snapshot, write: Write
     }
   })
   const sha256 = hash.digest('hex')
-  if (sha256 !== snapshot.checksum) throw brokenOff('its checksum is another')
+  if (sha256 !== snapshot.checksum) throw brokenOff('its checksum does not match')
   const { clusterId, index } = snapshot
   return { bytes, sha256, clusterId, index }
 }

@@ -11,12 +11,12 @@ const PROJECT: Flags = {
 export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'deploy [name] [file]',
-    help: 'run a Workers project or a module on the machines of the cluster; a new version takes the place of the old one',
+    help: 'run a Workers project or a module on the machines of the cluster; a new version replaces the old one',
     forms: {
       'deploy [folder]': 'the project with the wrangler file in this folder (default: .)',
       'deploy <name> <folder>': 'the same under another name',
       'deploy <name> <file>': 'a JavaScript or TypeScript module, with what it imports',
-      'deploy <name> --rollback': 'the code before the present one',
+      'deploy <name> --rollback': 'deploy the previous code again',
     },
     notes: [
       '--port, --host, --cron and --watch stay for later versions, until you give them as none.',
@@ -25,7 +25,7 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
       'port N': 'serve it at the root of this port on every machine',
       'host NAME,...': 'serve it at the root of these host names on the shared port',
       ...PROJECT,
-      rollback: 'without a file: deploy the code before the present one again',
+      rollback: 'without a file: deploy the previous code again',
       ...CLIENT,
     },
     load: async () => (await import('./deploy.ts')).deploy,
@@ -46,7 +46,7 @@ export const FUNCTION_COMMANDS: readonly CommandSpec[] = [
     help: 'list the deployed functions, or change one',
     forms: {
       functions: 'list the functions',
-      'functions rollback <name>': 'deploy the version before again',
+      'functions rollback <name>': 'deploy the previous version again',
       'functions remove <name>': 'remove a function with all its versions',
       'functions logs <name> [-f]': 'what it has printed, on all machines',
       'functions set <name> <KEY> <value>': 'give it a setting, as env.KEY',

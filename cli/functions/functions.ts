@@ -47,7 +47,9 @@ export const functions: Run = async (invocation) => {
   }
   if (args.length !== wanted.length) {
     const input = word === 'secret' ? ' < FILE' : ''
-    throw new UsageError(`write it so: raft-p2p functions ${[word, ...wanted].join(' ')}${input}`)
+    throw new UsageError(
+      `wrong number of arguments; use: raft-p2p functions ${[word, ...wanted].join(' ')}${input}`,
+    )
   }
   const [name] = args
   if (name !== undefined) checkName(name)
@@ -88,12 +90,18 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
   const [word, , key = '', value = ''] = invocation.args
   // The message omits the key, because the user may have typed the secret in its position.
   if (!VARIABLE.test(key)) {
-    throw new UsageError('a KEY has letters, digits and "_", and is none of kv, lock and once')
+    throw new UsageError(
+      'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',
+    )
   }
   const secret = word === 'secret' ? await givenSecret(invocation) : null
   const record = await addVersion(access, name, async (present) => {
     const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
-    if (isUnsigned) throw new CommandError('not-found', `deploy ${name} again first`)
+    if (isUnsigned)
+      throw new CommandError(
+        'not-found',
+        `${name} is not signed by an administrator: deploy ${name} again first`,
+      )
     if (word !== 'unset' && isBinding(present.bindings, key)) {
       throw new UsageError(`${key} is a binding of ${name}: choose another KEY`)
     }
@@ -105,7 +113,9 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
       throw new CommandError('not-found', `${name} has no ${key}`)
     }
     if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
-      throw new UsageError(`settings and secrets have at most ${VARIABLES_BYTES_MAX} bytes in all`)
+      throw new UsageError(
+        `settings and secrets may have at most ${VARIABLES_BYTES_MAX} bytes in all`,
+      )
     }
     return { ...present, settings, secrets }
   })

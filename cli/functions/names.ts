@@ -5,6 +5,6 @@ import { UsageError } from '../command.ts'
 export function checkName(name: string): void {
   if (isFunctionName(name)) return
   throw new UsageError(
-    `the name of a function has lower-case letters, digits and "-", not "${name}"`,
+    `the name of a function must consist of lower-case letters, digits and "-", not "${name}"`,
   )
 }

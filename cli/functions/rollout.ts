@@ -69,7 +69,7 @@ export function outcomeOf(
     return outcome(isAsOfOld ? shared : status.urls, problems.join('; '))
   }
   if (!status.failed || status.failed.version < record.version) return null
-  const stays = status.version === null ? '' : `version ${status.version} stays, for `
+  const stays = status.version === null ? '' : `version ${status.version} stays, because `
   return outcome([], `${stays}this one does not start: ${status.failed.reason}`)
 }
 

@@ -79,7 +79,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
   writeCommand({
     name: 'append',
     argument: '<value...>',
-    help: 'add to the end of a value; an absent key is made',
+    help: 'add to the end of a value; a missing key is created',
     operations: ['append'],
     run: async (...given) => (await import('./keys.ts')).append(...given),
   }),
@@ -167,7 +167,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     help: 'run a command of your own state machine (join --machine); each argument is JSON or text',
     shellHelp: 'run a command of your own state machine; each argument is JSON or text',
   }),
-  functionCommand('ask', { help: 'ask a query of your own state machine' }),
+  functionCommand('ask', { help: 'run a query of your own state machine' }),
   clientCommand<WatchArguments>({
     usage: 'watch [prefix]',
     help: 'print each change of the keys, in order and without a gap; --json prints a JSON value for each',
@@ -242,8 +242,8 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     help: 'leases: keys that are put with one are deleted when it ends',
     forms: {
       'lease grant <duration>': 'begin a lease, and print its number for `put --lease`',
-      'lease keepalive <lease>': 'its time begins anew',
-      'lease revoke <lease>': 'it ends now',
+      'lease keepalive <lease>': 'restart its time to live',
+      'lease revoke <lease>': 'end it now, and delete its keys',
       'lease list': 'all leases, with the time that is left',
     },
     flags: CLIENT,

@@ -49,7 +49,7 @@ export const append: Action<WriteArguments> = async (client, { key, value }, vie
 export const increment: Action<WriteArguments> = async (client, { key, value: by }, view) => {
   const step = by.length === 0 ? '1' : shown(encodeUtf8(by), 'layout').trim()
   if (!/^[-+]?\d+$/.test(step))
-    throw new UsageError(`a counter has whole numbers, not ${wordFor(encodeUtf8(step))}`)
+    throw new UsageError(`the increment must be a whole number, not ${wordFor(encodeUtf8(step))}`)
   const { revision, value } = await client.increment(key, Number(step), { signal: view.signal })
   return written(view, { key: encodeUtf8(key), value: encodeUtf8(String(value)), revision })
 }

@@ -24,7 +24,7 @@ function leaseCommand(words: readonly string[]): Work {
   const [name = '', value, ...more] = words
   const verb = name.toLowerCase()
   if (more.length > 0 || (verb === 'list' && value !== undefined)) {
-    throw new UsageError(`lease ${verb} takes fewer words`)
+    throw new UsageError(`lease ${verb} has too many arguments`)
   }
   switch (verb) {
     case 'grant': {
@@ -55,7 +55,7 @@ function leaseCommand(words: readonly string[]): Work {
 
 async function grant(client: ShellClient, ttlMs: number, view: View): Promise<number> {
   if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
-    throw new UsageError('a lease lives for 1s to 24h')
+    throw new UsageError(`the duration of a lease must be 1s to 24h, but is ${ttlMs} ms`)
   }
   const { lease } = await client.grantLease(ttlMs, { signal: view.signal })
   if (view.json || view.isShell) {

@@ -17,7 +17,7 @@ export const LOCK_COMMANDS: readonly CommandSpec[] = [
       'lock list [name]': 'who holds and who waits, for locks and elections',
       'lock break <name> [token]': 'take a lock or a leadership from its holder',
     },
-    notes: ['To hold a lock that is named list or break, write -- behind the name.'],
+    notes: ['To hold a lock that is named list or break, write -- after the name.'],
     flags: { ...HOLDING, ...CLIENT },
     operations: ['claim', 'queues'],
     load: async () => (await import('./lock.ts')).lock,

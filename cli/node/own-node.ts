@@ -25,7 +25,7 @@ const LAST_COPY =
 /** Stops the node and waits until it has ended. Its data stays as it is. */
 export const stop: Run = async (invocation) => {
   if (switchFlag(invocation, 'all') && invocation.args.length > 0) {
-    throw new UsageError('stop takes a name or --all')
+    throw new UsageError('stop takes a name or --all, but not both')
   }
   const nodes = switchFlag(invocation, 'all')
     ? (await localNodes(invocation)).filter((slot) => slot.live)
@@ -129,7 +129,7 @@ export const rejoin: Run = (invocation) =>
     const identity = identityOf(path)
     const isLastCopy = identity !== null && isOnlyMember(identity)
     await confirmOnTerminal(invocation, [
-      `${identity?.name ?? 'The node'}, the node of ${path}, gives up its place in its cluster. Its data is archived in the same directory.`,
+      `${identity?.name ?? 'The node'}, the node of ${path}, gives up its membership in its cluster. Its data is archived in the same directory.`,
       isLastCopy ? LAST_COPY : 'Its next start enters as a new member, without that data.',
     ])
     const clusterId = identity?.clusterId ?? null

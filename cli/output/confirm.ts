@@ -14,7 +14,9 @@ export async function confirm(
   if (given === null && io.stdin.isTTY === true && !json) return ask(io, word, what)
   throw new CommandError(
     'not-confirmed',
-    given === null ? 'this needs a confirmation' : `${given} is not what must be confirmed`,
+    given === null
+      ? 'this needs a confirmation'
+      : `${given} is not the expected value of --confirm`,
     [...what, `Confirm with: --confirm ${word}`].join('\n'),
   )
 }

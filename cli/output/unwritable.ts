@@ -11,7 +11,7 @@ export function unwritable(file: string, error: unknown): CommandError {
   const { code = '', message } = error as NodeJS.ErrnoException
   const why: Readonly<Record<string, string>> = {
     ENOENT: `there is no folder ${dirname(file)}`,
-    ENOTDIR: `${dirname(file)} is no folder`,
+    ENOTDIR: `${dirname(file)} is not a folder`,
     EISDIR: 'it is a folder',
     EFTYPE: 'it is not a regular file',
     ELINK: "it is another user's symbolic link",

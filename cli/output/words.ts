@@ -62,7 +62,7 @@ export class LineReader {
     const words: Word[] = []
     for (let word = this.word(); word !== null; word = this.word()) {
       if (words.push(word) > WORDS_MAX)
-        throw new UsageError(`a line has at most ${WORDS_MAX} words`)
+        throw new UsageError(`a line may have at most ${WORDS_MAX} words`)
     }
     return words
   }

@@ -14,9 +14,10 @@ export function redirectRules(text: string, file: string, warnings: string[]): R
     const [from = '', to = '', given = '302', extra] = line.replace(/\s+#.*/, '').split(/\s+/)
     const status = Number(given)
     if (from[0] !== '/' || !ADDRESS.test(to) || extra !== undefined) {
-      throw new Error('write it so: /path /other-path-or-URL [status]')
+      throw new Error('a rule must have the form /path /other-path-or-URL [status]')
     }
-    if (!STATUSES.includes(status)) throw new Error(`the status is one of ${STATUSES.join(', ')}`)
+    if (!STATUSES.includes(status))
+      throw new Error(`the status must be one of ${STATUSES.join(', ')}`)
     if (status === 200 && to[0] !== '/') throw new Error('status 200 needs a path, not a URL')
     if (/\/\*$/.test(from) && /^(\/.*)?\/index(\.html)?$/.test(to)) {
       throw new Error('it would redirect without end; see "not_found_handling"')
@@ -57,7 +58,7 @@ function patternOf(text: string): string {
   try {
     expressionOf(pattern)
   } catch {
-    throw new Error('a pattern has * and each :name only once')
+    throw new Error('a pattern may use * and each :name only once')
   }
   return pattern
 }

@@ -142,7 +142,9 @@ function checkBindings({ vars, kv, assets }: Config, file: string): void {
   const twice = names.find((name, at) => names.indexOf(name) !== at)
   if (twice) throw new UsageError(`${file}: two bindings have the name ${twice}`)
   if (encodeJson(vars).length > VARS_BYTES_MAX) {
-    throw new UsageError(`${file}: "vars" has at most ${VARS_BYTES_MAX} bytes`)
+    throw new UsageError(
+      `${file}: "vars" must have at most ${VARS_BYTES_MAX} bytes, but has ${encodeJson(vars).length}`,
+    )
   }
 }
 

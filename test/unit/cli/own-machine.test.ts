@@ -1,4 +1,4 @@
-/** A program of its own around a node, with a state machine of its own: over the public client, as README promises. */
+/** A program that embeds a node with a custom state machine, used through the public client as the README promises. */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

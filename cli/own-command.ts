@@ -2,8 +2,8 @@
 import { fileURLToPath } from 'node:url'
 
 export function ownCommand(...args: readonly string[]): [file: string, args: string[]] {
-  const place = import.meta.url.endsWith('.ts') ? './cli.ts' : '../node/cli.js'
-  const cli = fileURLToPath(new URL(place, import.meta.url))
+  const relativePath = import.meta.url.endsWith('.ts') ? './cli.ts' : '../node/cli.js'
+  const cli = fileURLToPath(new URL(relativePath, import.meta.url))
   // Deno needs its own flags. A run from the sources needs its loader again.
   const runtime = 'Deno' in globalThis ? ['run', '-A'] : process.execArgv
   return [process.execPath, [...runtime, cli, ...args]]

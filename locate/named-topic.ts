@@ -59,8 +59,11 @@ export class NamedTopic {
     const { meant, former } = this.written
     if (this.#settled !== null) return [this.#settled]
     if (former === null) return [meantTopic(this.written)]
-    const place = { data: namedCluster(this.#wanted).data, dataRoot: dataRoot(this.#wanted.io.env) }
-    if (await hasDataOf(former, place)) return [this.settle(former)]
+    const location = {
+      data: namedCluster(this.#wanted).data,
+      dataRoot: dataRoot(this.#wanted.io.env),
+    }
+    if (await hasDataOf(former, location)) return [this.settle(former)]
     return typeof meant === 'string' ? [former, meant] : [former]
   }
 

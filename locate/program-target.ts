@@ -47,15 +47,22 @@ export async function destinationOf(
     const options = { ...given, topic: await topicOf(target) }
     return { urls: target.urls, options, finder: target.finder }
   }
-  const place = { urls: urls ?? target.urls, options: { ...given, tls: given.tls ?? target.tls } }
-  if (topic !== undefined) return place
+  const destination = {
+    urls: urls ?? target.urls,
+    options: { ...given, tls: given.tls ?? target.tls },
+  }
+  if (topic !== undefined) return destination
   // Withhold the admin token unless the program asks for that role. A local program gets the write role by its OS user or the write token.
-  if (target.local !== undefined && role !== 'admin') return place
+  if (target.local !== undefined && role !== 'admin') return destination
   // With a custom WebSocket class, the token would also be sent to any program that takes over the node's port later.
-  if (target.local !== undefined && given.WebSocket !== undefined) return place
+  if (target.local !== undefined && given.WebSocket !== undefined) return destination
   const credentials =
     target.token === null ? { topic: await topicOf(target) } : { token: target.token }
-  return { ...place, options: { ...place.options, ...credentials }, local: target.local }
+  return {
+    ...destination,
+    options: { ...destination.options, ...credentials },
+    local: target.local,
+  }
 }
 
 /** Returns the write token of the node at `url`, if that node is this user's and runs in this container. Never rejects. */

@@ -44,10 +44,10 @@ const MEMBER_OPERATIONS: Readonly<Record<string, MemberOperation>> = {
     run: (client, { id, standBy }, options) => replaceMember(client, id, standBy, options),
   },
 }
-const VERB_NAMES = Object.keys(MEMBER_OPERATIONS).join(', ')
+const OPERATION_NAMES = Object.keys(MEMBER_OPERATIONS).join(', ')
 
 export interface MemberChange {
-  readonly verb: string
+  readonly operation: string
   readonly id: string
   /** For `replace`: the stand-by that becomes a voter. Null lets the leader choose one. */
   readonly standBy: string | null
@@ -58,27 +58,30 @@ export interface MemberChange {
 /** Reads `remove 4` or `replace 2 4`. Throws UsageError. */
 export function memberChangeOf(words: readonly string[]): MemberChange {
   const [name = '', id, standBy = null, ...more] = words
-  const verb = name.toLowerCase()
-  const known = Object.hasOwn(MEMBER_OPERATIONS, verb) ? MEMBER_OPERATIONS[verb] : undefined
+  const operation = name.toLowerCase()
+  const known = Object.hasOwn(MEMBER_OPERATIONS, operation)
+    ? MEMBER_OPERATIONS[operation]
+    : undefined
   if (known === undefined) {
-    throw new UsageError(`members ${name} is unknown; use one of ${VERB_NAMES}`)
+    throw new UsageError(`members ${name} is unknown; use one of ${OPERATION_NAMES}`)
   }
-  if (id === undefined) throw new UsageError(`members ${verb} takes a member, but none was given`)
+  if (id === undefined)
+    throw new UsageError(`members ${operation} takes a member, but none was given`)
   if (more.length > 0 || (standBy !== null && known.takesTwo !== true)) {
     throw new UsageError(
       known.takesTwo === true
-        ? `members ${verb} takes a voter and the stand-by that votes instead`
-        : `members ${verb} takes one member: each change is one step`,
+        ? `members ${operation} takes a voter and the stand-by that votes instead`
+        : `members ${operation} takes one member: each change is one step`,
     )
   }
-  return { verb, id, standBy }
+  return { operation, id, standBy }
 }
 
 type MembersArguments = { readonly change: MemberChange; readonly options: ChangeOptions }
 
 export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
   const { change, options } = given
-  const { isForGood, run } = MEMBER_OPERATIONS[change.verb] as MemberOperation
+  const { isForGood, run } = MEMBER_OPERATIONS[change.operation] as MemberOperation
   const make = (how: ChangeOptions): Promise<ChangeResult> =>
     withHint(run(client, change, { signal: view.signal, ...how }), 'members')
   if (!isForGood || options.dryRun === true || view.confirm === null) {

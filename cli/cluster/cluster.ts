@@ -43,10 +43,10 @@ export const members: Run = async (invocation) => {
   const named = changes.memberChangeOf(args)
   const standBy = textFlag(invocation, 'with')
   const revoke = switchFlag(invocation, 'revoke')
-  if (standBy !== null && (named.verb !== 'replace' || named.standBy !== null)) {
+  if (standBy !== null && (named.operation !== 'replace' || named.standBy !== null)) {
     throw new UsageError('--with is for members replace, which takes one stand-by')
   }
-  if (revoke && named.verb !== 'remove') throw new UsageError('--revoke is for members remove')
+  if (revoke && named.operation !== 'remove') throw new UsageError('--revoke is for members remove')
   const change = { ...named, standBy: named.standBy ?? standBy, revoke }
   const options = changeOptionsOf(invocation)
   return withClient(

@@ -165,8 +165,8 @@ async function newKey(invocation: Invocation): Promise<NodeKey> {
   }
   const discoveryKey =
     named === null ? '' : Buffer.from((await derive(named, env)).discoveryKey).toString('hex')
-  const place = data === null ? { dataRoot: dataRoot(env), discoveryKey } : { data }
-  const { path, lock } = await takeDirectory(nodeDisk, place)
+  const location = data === null ? { dataRoot: dataRoot(env), discoveryKey } : { data }
+  const { path, lock } = await takeDirectory(nodeDisk, location)
   try {
     if (named !== null) writeTopic(nodeDisk, path, parseTopic(named).text)
     const { record } = openIdentity(nodeDisk, path, { makeKeyPair: newKeyPair })

@@ -28,8 +28,8 @@ export const dump: Run = async (invocation) => {
       .filter(([, value]) => value !== null)
       .map(([name, value]) => `${name}=${escapeControls(String(value))}`)
     const indent = type === 'segment' ? '' : type === 'entry' ? '    ' : '  '
-    const place = type === 'segment' ? file : `@${offset}`
-    report(invocation, line, [`${indent}${type} ${place} ${shown.join(' ')}`])
+    const location = type === 'segment' ? file : `@${offset}`
+    report(invocation, line, [`${indent}${type} ${location} ${shown.join(' ')}`])
   }
   return isDamaged ? EXIT.error : EXIT.ok
 }

@@ -22,11 +22,11 @@ export const leaseLine: ReadLine = (line) => leaseCommand(line.words().map(({ te
 /** Parses the words after `lease`. Throws UsageError. */
 function leaseCommand(words: readonly string[]): Work {
   const [name = '', value, ...more] = words
-  const verb = name.toLowerCase()
-  if (more.length > 0 || (verb === 'list' && value !== undefined)) {
-    throw new UsageError(`lease ${verb} has too many arguments`)
+  const operation = name.toLowerCase()
+  if (more.length > 0 || (operation === 'list' && value !== undefined)) {
+    throw new UsageError(`lease ${operation} has too many arguments`)
   }
-  switch (verb) {
+  switch (operation) {
     case 'grant': {
       const ttlMs = parseDurationMs(value ?? '')
       if (ttlMs === null) throw new UsageError('lease grant takes a duration such as 30s')

@@ -44,8 +44,8 @@ export async function standForElection(
   { name, value, ...options }: { readonly name: string; readonly value: string } & LockOptions,
   view: View,
 ): Promise<number> {
-  const office = await client.elect(name, value, { ...options, signal: view.signal })
-  const { signal, token } = office
+  const leadership = await client.elect(name, value, { ...options, signal: view.signal })
+  const { signal, token } = leadership
   const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
   const [where, shown] = [escapeControls(name), escapeControls(value)]
   const untilCancelled = `"${shown}" leads "${where}" until Ctrl-C`
@@ -53,7 +53,7 @@ export async function standForElection(
   else if (view.isShell) await view.print(success(view, untilCancelled))
   else await view.print(`OK ${where} = ${shown}  (token ${token})\n`)
   if (!signal.aborted) await ended
-  await office.resign()
+  await leadership.resign()
   if (view.signal?.aborted !== true) throw signal.reason
   return EXIT.ok
 }

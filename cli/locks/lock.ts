@@ -56,15 +56,15 @@ export const elect: Run = async (invocation) => {
     if (command.length === 0) {
       return standForElection(client, { name, value, ...options }, { ...view, signal })
     }
-    const office = await client.elect(name, value, { ...options, outlivesProcess: true })
+    const leadership = await client.elect(name, value, { ...options, outlivesProcess: true })
     try {
       const code = await runHeldCommand(invocation, {
-        ...{ client, command, held: office, ttlMs, tokenVariable },
+        ...{ client, command, held: leadership, ttlMs, tokenVariable },
       })
-      office.signal.throwIfAborted()
+      leadership.signal.throwIfAborted()
       return code
     } finally {
-      await office.resign()
+      await leadership.resign()
     }
   })
 }

@@ -10,11 +10,11 @@ import type { ShellClient, View, Work } from '../output/types.ts'
 import { wholeNumber } from '../output/words.ts'
 
 /** Parses the words after `lock`. Throws UsageError. */
-export function queueCommand([verb = '', name, token, ...more]: readonly string[]): Work {
-  if (verb.toLowerCase() === 'list' && token === undefined) {
+export function queueCommand([operation = '', name, token, ...more]: readonly string[]): Work {
+  if (operation.toLowerCase() === 'list' && token === undefined) {
     return (client, view) => list(client, name, view)
   }
-  if (verb.toLowerCase() === 'break' && name !== undefined && more.length === 0) {
+  if (operation.toLowerCase() === 'break' && name !== undefined && more.length === 0) {
     const wanted = token === undefined ? null : wholeNumber(token, 'the token')
     return (client, view) => breakLock(client, { name, token: wanted }, view)
   }

@@ -43,7 +43,7 @@ import { tuneV8 } from './v8-flags.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
 const SHELL_CALL_MS = 10_000
-const ROOM_MS = 1000
+const DISK_RETRY_MS = 1000
 
 export const join: Run = async (invocation) => {
   const { io, json } = invocation
@@ -101,8 +101,8 @@ async function optionsOf(
     )
   }
   if (source.kind === 'default-file') ensureTopicFile(source.value)
-  const place = { data: given.get('data')?.text ?? null, dataRoot: dataRoot(io.env) }
-  const settled = await settleTopic(topicFrom(source), place)
+  const location = { data: given.get('data')?.text ?? null, dataRoot: dataRoot(io.env) }
+  const settled = await settleTopic(topicFrom(source), location)
   const { topic } = settled
   const parsed = parseTopic(topic)
   const isTty = io.stderr.isTTY === true
@@ -136,7 +136,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   await loadNativeCode()
   const { startNode } = await import('../../node/local-node.ts')
   const starting = ownMachine(options, log).then((machine) =>
-    whenRoom(log, () => startNode(options, { log, machine })),
+    whenDiskHasSpace(log, () => startNode(options, { log, machine })),
   )
   // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
   const node = await Promise.race([starting, ending.ended])
@@ -168,7 +168,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
 }
 
 /** Retries the start while the disk is full. If the node exited, its supervisor would soon give up, and it would stay down after space is freed. */
-async function whenRoom<T>(log: Log, start: () => Promise<T>): Promise<T> {
+async function whenDiskHasSpace<T>(log: Log, start: () => Promise<T>): Promise<T> {
   for (let attempt = 0; ; attempt++) {
     try {
       return await start()
@@ -178,7 +178,7 @@ async function whenRoom<T>(log: Log, start: () => Promise<T>): Promise<T> {
       const alarm = { kind: code, detail: `${message} The node starts when there is room.` }
       if (attempt === 0) log('error', 'alarm.raised', { ...alarm, since: new Date().toISOString() })
     }
-    await sleep(ROOM_MS)
+    await sleep(DISK_RETRY_MS)
   }
 }
 

@@ -19,16 +19,16 @@ export async function tellingOutages<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const done = new AbortController()
-  const watching = watchNode(client, view, done.signal)
+  const monitoring = monitorNode(client, view, done.signal)
   try {
     return await work()
   } finally {
     done.abort()
-    await watching
+    await monitoring
   }
 }
 
-async function watchNode(
+async function monitorNode(
   client: ShellClient,
   { remark }: Pick<View, 'remark'>,
   signal: AbortSignal,

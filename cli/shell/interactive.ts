@@ -10,7 +10,7 @@ import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'
 
 /** How often the prompt polls the client's cached leader. This sends no request. */
-const WATCH_MS = 200
+const PROMPT_POLL_MS = 200
 const STATUS_TIMEOUT_MS = 1000
 
 /** Resolves when the user leaves. */
@@ -33,7 +33,7 @@ class InteractiveShell {
   /** Receives the answer to the pending confirmation, or is null if there is none. */
   #answer: ((isYes: boolean) => void) | null = null
   #closed = false
-  #watch: ReturnType<typeof setInterval> | null = null
+  #promptTimer: ReturnType<typeof setInterval> | null = null
   /** Names of members, as the last status had them. */
   #names: ReadonlyMap<number, string> = new Map()
   #prompt = ''
@@ -68,7 +68,7 @@ class InteractiveShell {
     this.#refreshPrompt()
     // `true` keeps what the user typed before the first prompt.
     if (this.#running === null) this.#readline.prompt(true)
-    this.#watch = setInterval(() => this.#refreshPrompt(), WATCH_MS)
+    this.#promptTimer = setInterval(() => this.#refreshPrompt(), PROMPT_POLL_MS)
   }
 
   /** Asks for confirmation. The next line entered is the answer, even if it was pasted as a command. */
@@ -136,7 +136,7 @@ class InteractiveShell {
   #leave(): void {
     if (this.#closed) return
     this.#closed = true
-    if (this.#watch !== null) clearInterval(this.#watch)
+    if (this.#promptTimer !== null) clearInterval(this.#promptTimer)
     this.#running?.abort()
     this.#answered(false)
     this.#options.output.write('\n')
@@ -151,7 +151,7 @@ class InteractiveShell {
     this.#prompt = prompt
     this.#readline.setPrompt(prompt)
     // #begin draws the first prompt, and #work the one after a command.
-    if (this.#watch !== null && this.#running === null) this.#readline.prompt(true)
+    if (this.#promptTimer !== null && this.#running === null) this.#readline.prompt(true)
   }
 
   #promptText(): string {

@@ -30,7 +30,7 @@ async function adminLab(): Promise<ShellLab & { close(): void }> {
   return { ...lab, client, close: () => client.close() }
 }
 
-shell('each line asks for its verb', async () => {
+shell('each line asks for its operation', async () => {
   const lab = await adminLab()
   // A transfer ends when another member leads.
   lab.service.onAdmin = (name) => {

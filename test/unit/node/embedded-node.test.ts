@@ -54,12 +54,12 @@ embedded(
     const refusals = [
       [{ expect: 'one' }, '"expect" takes a whole number from 1 to 31, not "one"'],
       [{ expect: 0 }, '"expect" takes a whole number from 1 to 31, not "0"'],
-      [{ expct: 1 }, '"expct" is no option of a node'],
-      [{ maxvoters: 3 }, '"maxvoters" is no option of a node; did you mean "maxVoters"?'],
-      [{ 'max-voters': 3 }, '"max-voters" is no option of a node; did you mean "maxVoters"?'],
-      [{ repl: true }, '"repl" is no option of a node'],
+      [{ expct: 1 }, '"expct" is not an option of a node'],
+      [{ maxvoters: 3 }, '"maxvoters" is not an option of a node; did you mean "maxVoters"?'],
+      [{ 'max-voters': 3 }, '"max-voters" is not an option of a node; did you mean "maxVoters"?'],
+      [{ repl: true }, '"repl" is not an option of a node'],
       [{ lan: 'no' }, '"lan" takes true or false, not "no"'],
-      [{ peers: [{}] }, '"peers" must be a text, a number or a list'],
+      [{ peers: [{}] }, '"peers" must be a string, a number or a list'],
       [{ founders: ['me'] }, '"founders" takes a list of node keys of 64 hex digits, not "me"'],
     ] as const
     for (const [options, message] of refusals) assert.is(await refusalOf(options), message)

@@ -105,17 +105,17 @@ type Ends = Readonly<Record<'input' | 'output', number>>
 
 /** A container with a read-only root cannot write to /tmp. */
 function makePipeFolder(): string {
-  const places = [tmpdir(), '/dev/shm', dataRoot()]
-  for (const place of places) {
+  const parents = [tmpdir(), '/dev/shm', dataRoot()]
+  for (const parent of parents) {
     try {
-      return mkdtempSync(join(place, 'raft-p2p-'))
+      return mkdtempSync(join(parent, 'raft-p2p-'))
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException
       if (!['EROFS', 'EACCES', 'ENOENT'].includes(code)) throw error
     }
   }
   throw new Error(
-    `its pipes need a writable folder, but none of ${places.join(', ')} is: set TMPDIR`,
+    `its pipes need a writable folder, but none of ${parents.join(', ')} is: set TMPDIR`,
   )
 }
 

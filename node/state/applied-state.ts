@@ -397,12 +397,12 @@ export class AppliedState {
 
   /** In groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
   #applyBatch(payload: Uint8Array, decoded: readonly Command[] | undefined): Uint8Array[] {
-    const run = new CommandBatchReader(payload)
+    const batch = new CommandBatchReader(payload)
     const outcomes: Uint8Array[] = []
     this.#outcomeBytes = 0
     for (;;) {
       const from = outcomes.length
-      const commands = decoded?.slice(from, from + GROUP_SIZE) ?? run.commands(GROUP_SIZE)
+      const commands = decoded?.slice(from, from + GROUP_SIZE) ?? batch.commands(GROUP_SIZE)
       if (commands.length >= PREFETCHED_MIN) {
         this.#machine.prefetch?.(commands.map((command) => command?.operation ?? NOTHING))
       }

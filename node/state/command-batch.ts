@@ -57,8 +57,8 @@ export class CommandBatchReader {
 
 /** Views of the payload. */
 export function readCommandBatch(payload: Uint8Array): Uint8Array[] {
-  const run = new CommandBatchReader(payload)
+  const batch = new CommandBatchReader(payload)
   const commands: Uint8Array[] = []
-  for (let part = run.next(); part !== null; part = run.next()) commands.push(part.rest())
+  for (let part = batch.next(); part !== null; part = batch.next()) commands.push(part.rest())
   return commands
 }

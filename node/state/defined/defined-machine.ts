@@ -139,7 +139,7 @@ export class DefinedMachine<State> implements StateMachine {
     const { name, args = [] } = callIn(call) ?? {}
     const known = name !== undefined && Object.hasOwn(functions, name) ? functions[name] : undefined
     if (known === undefined) {
-      return encodeAsciiJson({ error: `there is no function "${name}": ${WHICH_VERB}` })
+      return encodeAsciiJson({ error: `there is no function "${name}": ${CALL_OR_ASK}` })
     }
     const state = this.#state
     const run = (value: unknown): unknown => atOnce(known(value as State, ...args))
@@ -154,7 +154,7 @@ export class DefinedMachine<State> implements StateMachine {
   }
 }
 
-const WHICH_VERB = '`call` runs commands, `ask` runs queries'
+const CALL_OR_ASK = '`call` runs commands, `ask` runs queries'
 
 /** A function that waits would go on when its state is another one. */
 function atOnce(value: unknown): unknown {

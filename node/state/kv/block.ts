@@ -68,7 +68,7 @@ export class Block {
     return ((this.bytes[entry] as number) << 8) | (this.bytes[entry + 1] as number)
   }
 
-  bytesOf(at: number): number {
+  sizeAt(at: number): number {
     return this.startOf(at + 1) - this.startOf(at)
   }
 
@@ -122,7 +122,7 @@ export class Block {
   }
 
   /** Of the first item whose key is not below this one. */
-  placeOf(key: Uint8Array): number {
+  lowerBound(key: Uint8Array): number {
     const at = this.search(key)
     return at < 0 ? ~at : at
   }

@@ -207,7 +207,7 @@ export class History {
     }
     for (let at = low; at <= this.#blocks.length; at++) {
       const bytes = this.#blocks[at]?.bytes ?? this.#open.since(0)
-      yield bytes.subarray(placeOf(bytes, revision))
+      yield bytes.subarray(offsetOf(bytes, revision))
     }
   }
 
@@ -300,7 +300,7 @@ export class History {
  * Where the first event of `revision` or a later one lies. Watches ask for the newest events in every turn, so the others are passed over
  * without a look at more than their length (u32) and, behind their type (u8), their revision (u64).
  */
-function placeOf(block: Uint8Array, revision: number): number {
+function offsetOf(block: Uint8Array, revision: number): number {
   const view = viewOf(block)
   let at = 0
   while (at < block.length) {

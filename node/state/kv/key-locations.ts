@@ -20,8 +20,8 @@ export class KeyLocations {
 
   /** 0: not seen. */
   get(hash: number): number {
-    const place = placeIn(this.#table, hash)
-    return place === 0 && this.#before !== NONE ? placeIn(this.#before, hash) : place
+    const location = locationIn(this.#table, hash)
+    return location === 0 && this.#before !== NONE ? locationIn(this.#before, hash) : location
   }
 
   /** Reads its bucket without a branch, and returns a number that depends on it. */
@@ -33,7 +33,7 @@ export class KeyLocations {
   }
 
   /** `keys`: how many there are in all. */
-  note(hash: number, place: number, keys: number): void {
+  note(hash: number, location: number, keys: number): void {
     const buckets = this.#table.length / BUCKET_WORDS
     if (this.#before !== NONE) this.#moveBucket()
     else if (keys > buckets * KEYS_PER_BUCKET && buckets < BUCKETS_MAX) {
@@ -41,15 +41,15 @@ export class KeyLocations {
       this.#movedWords = 0
       this.#table = new Int32Array(2 * this.#table.length)
     }
-    store(this.#table, hash, place)
+    store(this.#table, hash, location)
   }
 
   #moveBucket(): void {
     const before = this.#before
     for (let at = this.#movedWords; at < this.#movedWords + BUCKET_WORDS; at += 2) {
       const hash = before[at] as number
-      const place = before[at + 1] as number
-      if (place !== 0 && placeIn(this.#table, hash) === 0) store(this.#table, hash, place)
+      const location = before[at + 1] as number
+      if (location !== 0 && locationIn(this.#table, hash) === 0) store(this.#table, hash, location)
     }
     this.#movedWords += BUCKET_WORDS
     if (this.#movedWords === before.length) this.#before = NONE
@@ -69,13 +69,13 @@ function pairOf(table: Int32Array, hash: number): number {
   return start + 2 * (hash >>> 29)
 }
 
-function placeIn(table: Int32Array, hash: number): number {
+function locationIn(table: Int32Array, hash: number): number {
   const at = pairOf(table, hash)
   return table[at] === hash ? (table[at + 1] as number) : 0
 }
 
-function store(table: Int32Array, hash: number, place: number): void {
+function store(table: Int32Array, hash: number, location: number): void {
   const at = pairOf(table, hash)
   table[at] = hash
-  table[at + 1] = place
+  table[at + 1] = location
 }

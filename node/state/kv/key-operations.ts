@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import type { Keyspace } from './keyspace.ts'
 import { leasedKeyBytes } from './leases.ts'
-import type { Place } from './packed-items.ts'
+import type { ItemLocation } from './packed-items.ts'
 
 /** An append copies and hashes the whole value. */
 const COPIED_BYTES_PER_WRITE = 4096
@@ -67,7 +67,7 @@ export function valueAfter(
 export function writeKey(
   keyspace: Keyspace,
   operation: KvOperation,
-  { after, place, revision }: { after: Uint8Array | null; place: Place; revision: number },
+  { after, place, revision }: { after: Uint8Array | null; place: ItemLocation; revision: number },
 ): KvResult {
   const present = place.item
   const existed = present !== null

@@ -7,7 +7,7 @@ import { Claims } from './claims.ts'
 import { LeaseIds } from './etcd/lease-ids.ts'
 import { History } from './history.ts'
 import { Leases } from './leases.ts'
-import { PackedItems, type Place } from './packed-items.ts'
+import { type ItemLocation, PackedItems } from './packed-items.ts'
 
 const NOTHING = new Uint8Array(0)
 
@@ -41,24 +41,24 @@ export class Keyspace {
     return Math.max(this.compactedRevision, this.history.firstRevision - 1)
   }
 
-  put(place: Place, item: KvItem): void {
-    const before = place.item?.lease ?? 0
+  put(location: ItemLocation, item: KvItem): void {
+    const before = location.item?.lease ?? 0
     if (before !== item.lease) {
-      if (before > 0) this.#detach(place.item as KvItem)
+      if (before > 0) this.#detach(location.item as KvItem)
       if (item.lease > 0) this.leases.attach(item.lease, item.key)
       this.claims.add(item)
     }
     this.revision = item.revision
-    this.items.set(place, this.history.append('put', item, place.item))
+    this.items.set(location, this.history.append('put', item, location.item))
   }
 
-  delete(place: Place, revision: number): void {
-    if (place.item === null) return
-    if (place.item.lease > 0) this.#detach(place.item)
+  delete(location: ItemLocation, revision: number): void {
+    if (location.item === null) return
+    if (location.item.lease > 0) this.#detach(location.item)
     this.revision = revision
     const numbers = { revision, createRevision: 0, version: 0, lease: 0, mediaType: '' }
-    this.history.append('delete', { key: place.key, value: NOTHING, ...numbers }, place.item)
-    this.items.delete(place)
+    this.history.append('delete', { key: location.key, value: NOTHING, ...numbers }, location.item)
+    this.items.delete(location)
   }
 
   /** Only the end of its lease changes it. */

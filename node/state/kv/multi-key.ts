@@ -19,10 +19,14 @@ import type { Keyspace } from './keyspace.ts'
 import { LEASE_BYTES, toldMs } from './leases.ts'
 import { claim, growthOfClaim } from './queues.ts'
 
-type Wide = Exclude<MultiKeyOperation, Transaction>
+type NonTransaction = Exclude<MultiKeyOperation, Transaction>
 
 /** Returns the encoded result. All its changes have `revision`. */
-export function runMultiKey(keyspace: Keyspace, operation: Wide, revision: number): Uint8Array {
+export function runMultiKey(
+  keyspace: Keyspace,
+  operation: NonTransaction,
+  revision: number,
+): Uint8Array {
   switch (operation.type) {
     case 'deleteRange':
       return encodeRangeDeleteResult(deleteRange(keyspace, operation, revision))
@@ -36,7 +40,7 @@ export function runMultiKey(keyspace: Keyspace, operation: Wide, revision: numbe
 }
 
 /** The bytes that it would add to the state now. */
-export function growthOfMultiKey(_keyspace: Keyspace, operation: Wide): number {
+export function growthOfMultiKey(_keyspace: Keyspace, operation: NonTransaction): number {
   switch (operation.type) {
     case 'grantLease':
       return LEASE_BYTES
@@ -50,7 +54,10 @@ export function growthOfMultiKey(_keyspace: Keyspace, operation: Wide): number {
 }
 
 /** How long it would take now beyond its own bytes, counted in writes of one key. */
-export function extraWorkOfMultiKey({ items, leases, claims }: Keyspace, operation: Wide): number {
+export function extraWorkOfMultiKey(
+  { items, leases, claims }: Keyspace,
+  operation: NonTransaction,
+): number {
   switch (operation.type) {
     case 'deleteRange':
       return items.count(operation, DELETED_KEYS_MAX + claims.size)

@@ -33,12 +33,12 @@ const ROOM_TIMES_MAX = 2
 const LOWEST = ''
 const NOTHING = new Uint8Array(0)
 /** Of a place in `KeyLocations`: the place in the block. The other bits are the number of the block. */
-const PLACE_BITS = 10
-const PLACE_MASK = (1 << PLACE_BITS) - 1
+const INDEX_BITS = 10
+const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
 
 /** Where a key is, or where it belongs. Valid until the next change of the map. */
-export interface Place {
+export interface ItemLocation {
   readonly key: Uint8Array
   /** Null: the key is absent. */
   readonly item: PackedItem | null
@@ -57,7 +57,7 @@ export class PackedItems {
   /** Numbers that blocks have given back. */
   readonly #free: number[]
   /** Of this map alone: a clone finds its keys in order until it has seen them. */
-  readonly #places = new KeyLocations()
+  readonly #locations = new KeyLocations()
   readonly #hash: MultisetHash
   readonly #clones: Clones
   /** Of the changes since its last clone was made, and the owner of the blocks that no clone shares. */
@@ -138,7 +138,7 @@ export class PackedItems {
         const { key } = block.itemAt(at)
         const follows = last === null || compareBytes(last, key) < 0
         if (!follows || compareBytes(unpackBytes(low), key) > 0)
-          throw new Error('bug: items out of place')
+          throw new Error('bug: items out of order')
         last = key
       }
     }
@@ -148,13 +148,13 @@ export class PackedItems {
     }
   }
 
-  find(key: Uint8Array): Place {
+  find(key: Uint8Array): ItemLocation {
     const hash = hashBytes(key, 0, key.length).a
-    const seen = this.#places.get(hash)
+    const seen = this.#locations.get(hash)
     if (seen !== 0) {
-      const number = seen >>> PLACE_BITS
+      const number = seen >>> INDEX_BITS
       const known = this.#blockOf(number)
-      const hint = seen & PLACE_MASK
+      const hint = seen & INDEX_MASK
       if (known.hasKeyAt(hint, key))
         return { key, item: known.itemAt(hint), hash, number, at: hint }
       // Other items may have moved it within its block.
@@ -172,12 +172,12 @@ export class PackedItems {
    */
   prefetch(hashes: readonly number[]): void {
     let sum = 0
-    for (const hash of hashes) sum ^= this.#places.touch(hash)
-    const places = hashes.map((hash) => this.#places.get(hash))
-    const blocks = places.map((place) => this.#blocks[place >>> PLACE_BITS] as Block)
+    for (const hash of hashes) sum ^= this.#locations.touch(hash)
+    const locations = hashes.map((hash) => this.#locations.get(hash))
+    const blocks = locations.map((location) => this.#blocks[location >>> INDEX_BITS] as Block)
     for (const { count } of blocks) sum ^= count
     for (const { bytes } of blocks) sum ^= bytes.length
-    const starts = blocks.map((block, i) => block.startOf((places[i] as number) & PLACE_MASK))
+    const starts = blocks.map((block, i) => block.startOf((locations[i] as number) & INDEX_MASK))
     for (let i = 0; i < blocks.length; i++) sum ^= (blocks[i] as Block).touch(starts[i] as number)
     for (let i = 0; i < blocks.length; i++) {
       sum ^= (blocks[i] as Block).touchBehind(starts[i] as number)
@@ -188,31 +188,31 @@ export class PackedItems {
   }
 
   /** Stores a copy of an item with this key, at the place that `find` has just returned. */
-  set(place: Place, made: Encoded): void {
-    const { item, number, at } = place
+  set(location: ItemLocation, made: Encoded): void {
+    const { item, number, at } = location
     const mask = maskOf(made)
     const present = this.#blockOf(number)
-    const before = item === null ? 0 : present.bytesOf(at)
+    const before = item === null ? 0 : present.sizeAt(at)
     const after = packedBytesOf(made, mask)
     const growth = item === null ? after + DIRECTORY_ENTRY_BYTES : after - before
     const hasOthers = present.count > (item === null ? 0 : 1)
     if (hasOthers && present.neededBytes + growth > BLOCK_BYTES_MAX) {
-      this.#split(place)
+      this.#split(location)
       return this.set(this.find(keyOfEncoded(made.bytes, made.start)), made)
     }
-    if (item === null) this.#note(place.hash, number, at)
+    if (item === null) this.#note(location.hash, number, at)
     else this.#discount(item)
-    const block = this.#resize(place, before, after)
+    const block = this.#resize(location, before, after)
     pack(made, mask, block.bytes, block.startOf(at))
     this.countOnly(made)
   }
 
   /** At the place that `find` has just returned. */
-  delete(place: Place): void {
-    const { key, item, number, at } = place
+  delete(location: ItemLocation): void {
+    const { key, item, number, at } = location
     if (item === null) return
     this.#discount(item)
-    const block = this.#resize(place, this.#blockOf(number).bytesOf(at), 0)
+    const block = this.#resize(location, this.#blockOf(number).sizeAt(at), 0)
     if (block.used >= BLOCK_BYTES_MIN) return
     this.#numberOf(key)
     const [low] = this.#found
@@ -249,8 +249,8 @@ export class PackedItems {
     this.#numberOf(from)
     for (const [, number] of this.#order.entries(this.#found[0])) {
       const block = this.#blockOf(number)
-      const end = to === null ? block.count : block.placeOf(to)
-      count += Math.max(0, end - (count === 0 ? block.placeOf(from) : 0))
+      const end = to === null ? block.count : block.lowerBound(to)
+      count += Math.max(0, end - (count === 0 ? block.lowerBound(from) : 0))
       if (end < block.count || count > countMax) break
     }
     return count
@@ -258,7 +258,7 @@ export class PackedItems {
 
   /** In order, from the first key that is not below `from`. Nothing may change the map until the end. */
   *entries(from: Uint8Array = NOTHING): Generator<PackedItem> {
-    let at = this.#blockOf(this.#numberOf(from)).placeOf(from)
+    let at = this.#blockOf(this.#numberOf(from)).lowerBound(from)
     for (const [, number] of this.#order.entries(this.#found[0])) {
       const block = this.#blockOf(number)
       for (; at < block.count; at++) yield block.itemAt(at)
@@ -270,17 +270,17 @@ export class PackedItems {
    * The encoded items of each block, side by side and in order. A run is a copy, valid until the next one. `isLastUse`: this clone gives
    * up each block behind its run, so that the original need not keep its old items.
    */
-  *runs(isLastUse: boolean): Generator<Uint8Array> {
+  *encodedBlocks(isLastUse: boolean): Generator<Uint8Array> {
     const rebuilt = new Block(this.#undo)
-    let run = new ByteWriter()
+    let writer = new ByteWriter()
     for (const [, number] of this.#order.entries(LOWEST)) {
       const shared = this.#blocks[number] as Block
       shared.past?.rebuild(rebuilt)
       const block = shared.past === null ? shared : rebuilt
-      run = new ByteWriter(run.room)
-      block.writeTo(run)
+      writer = new ByteWriter(writer.room)
+      block.writeTo(writer)
       if (isLastUse) this.#giveUp(number)
-      yield run.since(0)
+      yield writer.since(0)
     }
   }
 
@@ -298,7 +298,7 @@ export class PackedItems {
     this.#hash.remove(item.lanes)
   }
 
-  #seen(key: Uint8Array, hash: number, number: number, at: number): Place {
+  #seen(key: Uint8Array, hash: number, number: number, at: number): ItemLocation {
     this.#note(hash, number, at)
     return { key, item: this.#blockOf(number).itemAt(at), hash, number, at }
   }
@@ -321,7 +321,7 @@ export class PackedItems {
   }
 
   /** As Block.resize, but no clone sees it, nor what is then written into the item. */
-  #resize({ number, at }: Place, before: number, after: number): Block {
+  #resize({ number, at }: ItemLocation, before: number, after: number): Block {
     let block = this.#blockOf(number)
     if (!this.#clones.isEmpty) {
       if (block.owner !== this.#undo) {
@@ -351,7 +351,7 @@ export class PackedItems {
   }
 
   /** Cuts the block that has no room at this place in the middle of its bytes. A large item may need further cuts. */
-  #split({ key, number, at }: Place): void {
+  #split({ key, number, at }: ItemLocation): void {
     const block = this.#blockOf(number)
     const { count, used } = block
     // So blocks end up full, not half full, when keys come in order.
@@ -366,7 +366,7 @@ export class PackedItems {
   }
 
   #note(keyHash: number, number: number, at: number): void {
-    this.#places.note(keyHash, (number << PLACE_BITS) | (at & PLACE_MASK), this.#size)
+    this.#locations.note(keyHash, (number << INDEX_BITS) | (at & INDEX_MASK), this.#size)
   }
 
   /** Tries both neighbours: keys are often deleted in order, and then only one of the two is small. */

@@ -23,15 +23,15 @@ export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResul
   const { queue, ttlMs, places, value } = operation
   const lease = keyspace.leases.grant(ttlMs)
   if (lease === null) return { refused: 'too-many', lease: 0, token: 0, isHeld: false }
-  const place = keyspace.items.find(claimKeyOf(queue, lease))
+  const location = keyspace.items.find(claimKeyOf(queue, lease))
   // A user's key has this very name. It is not overwritten, and the caller asks again.
-  if (place.item !== null) {
+  if (location.item !== null) {
     keyspace.endLease(lease)
     return { refused: 'no-lease', lease, token: 0, isHeld: false }
   }
   const token = keyspace.revision + 1
   const numbers = { revision: token, createRevision: token, version: 1 }
-  keyspace.put(place, { key: place.key, value, ...numbers, lease, mediaType: '' })
+  keyspace.put(location, { key: location.key, value, ...numbers, lease, mediaType: '' })
   return { lease, token, isHeld: keyspace.claims.countIn(queue) <= places }
 }
 

@@ -34,12 +34,12 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
     yield room.subarray(0, 1 + block.length)
   }
   let items = new ByteWriter(room).u8(ITEMS)
-  for (const run of keyspace.items.runs(isLastUse)) {
-    if (items.length > 1 && items.length + run.length > RECORD_BYTES) {
+  for (const encoded of keyspace.items.encodedBlocks(isLastUse)) {
+    if (items.length > 1 && items.length + encoded.length > RECORD_BYTES) {
       yield items.since(0)
       items = new ByteWriter(items.room).u8(ITEMS)
     }
-    items.raw(run)
+    items.raw(encoded)
   }
   if (items.length > 1) yield items.since(0)
   const { bytesMax, firstRevision } = keyspace.history

@@ -106,7 +106,7 @@ class BlockUndo implements Past {
       const { bytes, view } = this.#chunks[chunk] as Chunk
       const at = view.getUint16(offset + 6)
       const before = view.getUint16(offset + 8)
-      into.resize(at, view.getUint8(offset + 10) === 0 ? 0 : into.bytesOf(at), before)
+      into.resize(at, view.getUint8(offset + 10) === 0 ? 0 : into.sizeAt(at), before)
       const from = offset + HEADER_BYTES
       into.bytes.set(bytes.subarray(from, from + before), into.startOf(at))
       chunk = view.getInt32(offset)

@@ -245,8 +245,8 @@ export class Sessions {
    */
   #makeRoom(): void {
     const lastUsedFirst = this.#inOrderOfUse().reverse()
-    const byConnection = inTurns(lastUsedFirst, ([, { connection }]) => connection)
-    const byAddress = inTurns(byConnection, ([, { address }]) => address)
+    const byConnection = roundRobin(lastUsedFirst, ([, { connection }]) => connection)
+    const byAddress = roundRobin(byConnection, ([, { address }]) => address)
     for (const [id] of byAddress.slice(SESSIONS_MAX - SESSIONS_GIVEN_UP)) this.#close(id)
   }
 
@@ -493,7 +493,7 @@ function encode(status: Outcome['status']): Uint8Array {
 }
 
 /** The first item of each group, then the second of each, and so on. */
-function inTurns<T>(items: readonly T[], groupOf: (item: T) => number): T[] {
+function roundRobin<T>(items: readonly T[], groupOf: (item: T) => number): T[] {
   const counts = new Map<number, number>()
   const rounds: T[][] = []
   for (const item of items) {

@@ -34,17 +34,17 @@ const PUT_RESULT_BYTES = 1 + 1 + 8 + 1
 export function runKv(keyspace: Keyspace, request: KvRequest, isLogged: boolean): Uint8Array {
   if (request.type === 'put') checkLease(keyspace, request)
   if (request.type === 'put' && isLogged && !request.prevKv) return putAlone(keyspace, request)
-  return new Run(keyspace, isLogged).finish(request)
+  return new Execution(keyspace, isLogged).finish(request)
 }
 
 /** Most writes, without the cost of a View. */
 function putAlone(keyspace: Keyspace, request: PutRequest): Uint8Array {
-  const place = keyspace.items.find(request.key)
-  keyspace.put(place, itemAfter(keyspace, request, place.item))
+  const location = keyspace.items.find(request.key)
+  keyspace.put(location, itemAfter(keyspace, request, location.item))
   return writeHead(beginEtcdResult(PUT_RESULT_BYTES), 'put', keyspace.revision).u8(0).finish()
 }
 
-class Run {
+class Execution {
   readonly #keyspace: Keyspace
   readonly #isLogged: boolean
   readonly #answer: Answer

@@ -154,11 +154,11 @@ test('a node that lags behind says waiting, and wakes the caller when it has the
   const [leader, follower] = [machineAt(2), machineAt(2)]
   const request = claim(leader)
   const waits = new ClaimWaiters()
-  const turns = [follower.claimStatusOf(request)]
-  waits.wait(request, () => turns.push(follower.claimStatusOf(request)))
+  const statuses = [follower.claimStatusOf(request)]
+  waits.wait(request, () => statuses.push(follower.claimStatusOf(request)))
   claim(follower)
   waits.applied(follower)
-  assert.equal(turns, ['waiting', 'held'])
+  assert.equal(statuses, ['waiting', 'held'])
 })
 
 test.run()

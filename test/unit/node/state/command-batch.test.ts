@@ -53,9 +53,9 @@ function commandsIn(node: ReplicaNode): number[] {
   return entries.map(({ payload }) => readCommandBatch(payload).length)
 }
 
-const runs = suite('runs of commands')
+const batches = suite('runs of commands')
 
-runs('all writes of a turn are one entry, with an answer and a revision for each', () => {
+batches('all writes of a turn are one entry, with an answer and a revision for each', () => {
   const { cluster, leader, follower, session } = start()
   for (let i = 1; i <= 5; i++) {
     leader.replica.request(
@@ -79,7 +79,7 @@ runs('all writes of a turn are one entry, with an answer and a revision for each
   assert.is(valueIn(cluster.answerOf(follower, 21)), '5')
 })
 
-runs('sessions that are opened in one turn have ids of their own', () => {
+batches('sessions that are opened in one turn have ids of their own', () => {
   const { cluster, leader, session } = start()
   for (const id of [2, 3, 4]) leader.replica.request(id, openSession())
   const ids = [2, 3, 4].map((id) => sessionIn(cluster.answerOf(leader, id)))
@@ -87,7 +87,7 @@ runs('sessions that are opened in one turn have ids of their own', () => {
   assert.equal(commandsIn(leader), [1, 3])
 })
 
-runs('a malformed command changes nothing, and those beside it run', () => {
+batches('a malformed command changes nothing, and those beside it run', () => {
   const state = new AppliedState({ machine: new KvMachine(), hashEveryEntries: 8, hashesKept: 4 })
   const command = (kind: 'openSession' | 'operation', sequence: number, operation: Uint8Array) => {
     const numbers = { session: kind === 'openSession' ? 0 : 1, sequence, firstOutstanding: 0 }
@@ -115,7 +115,7 @@ runs('a malformed command changes nothing, and those beside it run', () => {
   assert.is(state.size.bytes > 0 && state.index, 1)
 })
 
-runs(
+batches(
   'an entry that a conflict cuts loses all of its writes, and each runs once under the next leader',
   () => {
     const { cluster, leader, session } = start()
@@ -142,7 +142,7 @@ runs(
   },
 )
 
-runs('a turn with many bytes makes several entries, and a large write has its own', () => {
+batches('a turn with many bytes makes several entries, and a large write has its own', () => {
   const { cluster, leader, session } = start({ pendingRequestBytesMax: 1 << 24 })
   let sequence = 0
   const write = (...sizes: readonly number[]): void => {
@@ -158,7 +158,7 @@ runs('a turn with many bytes makes several entries, and a large write has its ow
   assert.equal(commandsIn(leader), [1, 2, 2, 1, 1, 1])
 })
 
-runs('a short entry with long answers takes little memory, and each answer comes', () => {
+batches('a short entry with long answers takes little memory, and each answer comes', () => {
   const { cluster, leader, follower, session } = start()
   const long = put({ session, sequence: 1, firstOutstanding: 1 }, 'long', 'x'.repeat(60_000))
   leader.replica.request(10, long)
@@ -190,29 +190,32 @@ runs('a short entry with long answers takes little memory, and each answer comes
   assert.ok(bytes < 17 * 1024 * 1024, `${payload.length} bytes of log, ${bytes} of answers`)
 })
 
-runs('a follower forwards all writes of a turn in one frame, and gets their answers in one', () => {
-  const { cluster, leader, follower, session } = start()
-  cluster.hold = ({ frame }) => frame.type === 'forward' || frame.type === 'forwardReply'
-  for (const sequence of [1, 2, 3]) {
-    const write = put({ session, sequence, firstOutstanding: 1 }, `k${sequence}`, 'v')
-    follower.replica.request(10 + sequence, write)
-  }
-  cluster.settle()
-  const [forward, ...more] = cluster.held.splice(0)
-  assert.is(more.length, 0)
-  leader.replica.receive(follower.peer, (forward as FrameFlight).frame)
-  cluster.settle()
-  const [reply, ...others] = cluster.held.splice(0)
-  assert.is(others.length, 0)
-  follower.replica.receive(leader.peer, (reply as FrameFlight).frame)
-  cluster.drain(follower)
-  assert.equal(
-    [11, 12, 13].map((id) => revisionIn(follower.answer(id))),
-    [1, 2, 3],
-  )
-})
+batches(
+  'a follower forwards all writes of a turn in one frame, and gets their answers in one',
+  () => {
+    const { cluster, leader, follower, session } = start()
+    cluster.hold = ({ frame }) => frame.type === 'forward' || frame.type === 'forwardReply'
+    for (const sequence of [1, 2, 3]) {
+      const write = put({ session, sequence, firstOutstanding: 1 }, `k${sequence}`, 'v')
+      follower.replica.request(10 + sequence, write)
+    }
+    cluster.settle()
+    const [forward, ...more] = cluster.held.splice(0)
+    assert.is(more.length, 0)
+    leader.replica.receive(follower.peer, (forward as FrameFlight).frame)
+    cluster.settle()
+    const [reply, ...others] = cluster.held.splice(0)
+    assert.is(others.length, 0)
+    follower.replica.receive(leader.peer, (reply as FrameFlight).frame)
+    cluster.drain(follower)
+    assert.equal(
+      [11, 12, 13].map((id) => revisionIn(follower.answer(id))),
+      [1, 2, 3],
+    )
+  },
+)
 
-runs('one forwarded write is refused, and those beside it run', () => {
+batches('one forwarded write is refused, and those beside it run', () => {
   const { cluster, leader, follower, session } = start()
   const write = (sequence: number) => {
     const request = put({ session, sequence, firstOutstanding: 1 }, 'k', 'v')
@@ -240,7 +243,7 @@ runs('one forwarded write is refused, and those beside it run', () => {
   )
 })
 
-runs(
+batches(
   'a long entry applies as its commands would one by one, wherever it ends or is malformed',
   () => {
     const bytesOf = (request: ServiceRequest) =>
@@ -270,4 +273,4 @@ runs(
   },
 )
 
-runs.run()
+batches.run()

@@ -9,18 +9,18 @@ function hashOf(number: number): number {
   return hashBytes(key, 0, key.length).a
 }
 
-test('nearly all keys keep their newest place while the table grows', () => {
-  const places = new KeyLocations()
+test('nearly all keys keep their newest location while the table grows', () => {
+  const locations = new KeyLocations()
   const newest = new Map<number, number>()
   for (let count = 1; count <= 9000; count++) {
     for (const hash of [hashOf(count), hashOf(Math.ceil(count / 2))]) {
-      places.note(hash, count, count)
+      locations.note(hash, count, count)
       newest.set(hash, count)
     }
   }
-  const known = [...newest].filter(([hash, place]) => places.get(hash) === place)
+  const known = [...newest].filter(([hash, location]) => locations.get(hash) === location)
   assert.ok(known.length > 0.98 * newest.size, `${known.length} of ${newest.size}`)
-  assert.is(places.get(hashOf(0)), 0)
+  assert.is(locations.get(hashOf(0)), 0)
 })
 
 test('bytes have the same hash through a view', () => {

@@ -11,7 +11,7 @@ import { writeItem } from '../../../../protocol/protocol.ts'
 
 interface Step {
   readonly key: number
-  /** Null deletes. */
+  /** A null value deletes the key. */
   readonly size: number | null
   readonly on: number
   readonly clone: boolean
@@ -55,7 +55,7 @@ function plain(items: PackedItems, from?: Uint8Array): string[] {
   })
 }
 
-/** What a map of the same items says that has no history. */
+/** Builds a fresh map of the same items, to compare with one that went through changes. */
 function rebuilt(items: PackedItems): PackedItems {
   const fresh = new PackedItems()
   for (const { key, value, revision } of items.entries())
@@ -213,7 +213,7 @@ packed('a clone costs the items that change, and none that it has given for the 
   overwrite(items)
   const { keptBytes } = items
   assert.ok(keptBytes > 0 && keptBytes < items.roomBytes / 10, `${keptBytes} bytes`)
-  for (const _ of clone.runs(true));
+  for (const _ of clone.encodedBlocks(true));
   overwrite(items)
   assert.is(items.keptBytes, keptBytes)
 })

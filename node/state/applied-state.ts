@@ -1,6 +1,6 @@
 /**
- * Everything that applying the log has made: the machine's state, the sessions, the idempotency keys, log time, and the hashes noted
- * on the way. Index and state change in one step. Pure.
+ * The state that applying the log produces: the state machine, the sessions, the idempotency keys, log time, and the state hashes sampled along
+ * the way. The applied index and the state change together. Pure.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -28,21 +28,24 @@ import { MAX_STATE_BYTES, maxStateOf, stateLimits } from './state-limits.ts'
 
 export interface AppliedStateOptions {
   readonly machine: StateMachine
-  /** The hash is noted behind every entry whose index is a multiple of this, inside the apply loop (rule 51). */
+  /** The state hash is sampled after every entry whose index is a multiple of this, inside the apply loop (rule 51). */
   readonly hashEveryEntries: number
   readonly hashesKept: number
-  /** Other lives for tests. They decide what an entry does, so all members need the same ones. */
+  /** Tests override the TTLs. They decide what an entry does, so all members need the same values. */
   readonly sessionTtlMs?: number | undefined
   readonly keyTtlMs?: number | undefined
 }
 
 /**
- * The state at one index, for a snapshot. A piece (at most 64 KiB) begins with a byte that says what follows: 0 the meta, or a piece
- * (pieces.ts) of 1 the sessions, 2 the machine, 3 the idempotency keys. The pieces come in this order.
+ * The state at one index, for a snapshot. Each piece (at most 64 KiB) begins with a type byte: 0 for the metadata, then 1 for the sessions, 2 for
+ * the machine and 3 for the idempotency keys, each followed by a piece in the format of pieces.ts. The pieces come in this order.
  */
 export interface CapturedState {
   readonly index: Index
-  /** Call once. Lazy, so that other work runs between two pieces. A piece is valid until the next one. A caller that stops early ends the iterator with `return`. */
+  /**
+   * Yields the pieces lazily, so that other work can run between them. Call it only once. A piece is valid until the next one. A caller
+   * that stops early must end the iterator with `return`.
+   */
   pieces(): Iterable<Uint8Array>
 }
 
@@ -59,7 +62,7 @@ export interface StateRestorer {
 const isHash = hex(16)
 const isNoted = objectOf({ index: integer(0), hash: isHash })
 
-/** The first piece. Later versions may add fields; older ones read past them. */
+/** The metadata, which is the first piece. Later versions may add fields, which older versions ignore. */
 const isMeta = objectOf({
   index: integer(0),
   logTimeMs: integer(0),
@@ -68,13 +71,13 @@ const isMeta = objectOf({
   /** The limit on the state as of `index`. */
   maxStateBytes: integer(0),
   hashVersion: integer(0),
-  /** Of the state that follows. */
+  /** The hash of the state in this snapshot. */
   hash: isHash,
-  /** Noted up to `index`, the newest last. */
+  /** The state hashes sampled up to `index`, the newest last. */
   hashes: listOf(isNoted, Number.POSITIVE_INFINITY),
   sessions: integer(0),
   keys: integer(0),
-  /** In force at `index`. Absent for 1, as in the configuration. */
+  /** The feature level in force at `index`. It is omitted for level 1, as in the configuration. */
   featureLevel: optional(integer(1)),
 })
 type Meta = Checked<typeof isMeta>
@@ -83,16 +86,16 @@ const META = 0
 const MACHINE = 2
 
 const NOTHING = new Uint8Array(0)
-/** Of the answers to one entry. Behind so many bytes the large ones are left out. */
+/** Once the outcomes of one entry total this many bytes, `apply` omits those that are larger than SMALL_OUTCOME_BYTES. */
 const OUTCOMES_BYTES_MAX = 16 * 1024 * 1024
 const SMALL_OUTCOME_BYTES = 1024
-/** Fewer commands or queries have too few cache misses to overlap. */
+/** Smaller groups of commands or queries are not prefetched: they have too few cache misses to overlap. */
 const PREFETCHED_MIN = 4
-/** The data of more commands would push each other out of the CPU's cache. */
+/** Commands are prefetched and applied in groups of this size. A larger group would evict its own data from the CPU cache. */
 const GROUP_SIZE = 32
 const LOG_TIME = Uint8Array.of(0x74)
 
-/** What is hashed. */
+/** The parts of the state that the state hash covers. */
 interface Parts {
   readonly machine: StateMachine
   readonly sessions: Sessions
@@ -115,17 +118,20 @@ export class AppliedState {
   readonly #machine: StateMachine
   readonly #sessions: Sessions
   readonly #keys: IdempotencyKeys
+  /** Invariant: it never decreases, and only time entries change it. */
   #logTimeMs: number
   #moves: number
-  /** The log time of the last move. */
+  /** The log time of the last move (see `moves`). Invariant: it is at most `#logTimeMs`. */
   #movedMs: number
+  /** Invariant: it holds at most `hashesKept` samples, in ascending order of index. */
   #hashes: readonly StateHash[]
   #index: Index
   #maxStateBytes: number
-  /** The size of a machine without `bytes`: its last snapshot and the operations since. */
+  /** The estimated size of a machine that does not report `bytes`: its last snapshot plus the operations applied since. */
   #machineBytes: number
-  /** Of the entry that is being applied. */
+  /** The total size of the outcomes so far of the entry that is being applied. */
   #outcomeBytes = 0
+  /** Invariant: it never decreases, and the machine has been told it through `useLevel`. */
   #featureLevel = 1
 
   constructor(options: AppliedStateOptions, from?: Parts & Before) {
@@ -147,8 +153,8 @@ export class AppliedState {
   }
 
   /**
-   * What the state machine and the sessions take, and the room that the limit on the state leaves for them (state-limits.ts). The
-   * leader checks it before it appends; `apply` does not.
+   * The size of the state machine and the sessions, and their share of `max-state` (state-limits.ts). The leader enforces this limit before it
+   * appends a write; `apply` does not check it.
    */
   get size(): { readonly bytes: number; readonly bytesMax: number } {
     const machineBytes = this.#machine.bytes ?? this.#machineBytes
@@ -167,7 +173,7 @@ export class AppliedState {
     }
   }
 
-  /** By how many bytes at most a command would grow the state machine now; 0 for a repeat. */
+  /** Returns the most bytes that the command would add to the state machine if it ran now, or 0 for a retry that would not run. */
   growthOf(command: Command): number {
     const operation = operationOf(command)
     if (operation === null) return 0
@@ -179,13 +185,13 @@ export class AppliedState {
     return this.#machine.growth?.(operation) ?? operation.length
   }
 
-  /** Of the command's operation (StateMachine.extraWork). */
+  /** Returns `StateMachine.extraWork` for the command's operation. */
   extraWorkOf(command: Command): number {
     const operation = operationOf(command)
     return operation === null ? 0 : (this.#machine.extraWork?.(operation) ?? 0)
   }
 
-  /** Whether the present log time must stand in front of the command. */
+  /** Whether the leader must append a time entry before the command. */
   needsLogTime(command: Command): boolean {
     const operation = operationOf(command)
     return operation !== null && this.#machine.needsLogTime?.(operation) === true
@@ -198,20 +204,20 @@ export class AppliedState {
     return Math.max(levelOfCommand(command), level)
   }
 
-  /** Only time entries move it, never back. */
+  /** The current log time (log-clock.ts). */
   get logTimeMs(): number {
     return this.#logTimeMs
   }
 
   /**
-   * How often log time has moved by half of the shorter life or more. Sessions and idempotency keys are marked and expire at these moves
-   * only, however often the time is put into the log for leases.
+   * The number of *moves* so far. A move is a time entry that is at least half of the shorter TTL (of sessions and of idempotency keys) later than
+   * the previous move. Sessions and idempotency keys are timestamped and expired only at moves, however many time entries leases cause.
    */
   get moves(): number {
     return this.#moves
   }
 
-  /** The log time at which the next time entry is wanted; null: none is. */
+  /** The log time at which the next time entry is due, or null if none is needed. */
   get dueMs(): number | null {
     const now = this.#movedMs
     const sessions = this.#sessions.dueMs(now, this.#sessionTtlMs) ?? Number.POSITIVE_INFINITY
@@ -221,7 +227,7 @@ export class AppliedState {
     return first === Number.POSITIVE_INFINITY ? null : first
   }
 
-  /** When the first lease or key ends; null: there is none. */
+  /** The log time at which the next lease or key with a TTL expires, or null if there is none. */
   get leaseDueMs(): number | null {
     return this.#machine.dueMs ?? null
   }
@@ -230,19 +236,20 @@ export class AppliedState {
     return this.#movedMs + Math.ceil(Math.min(this.#sessionTtlMs, this.#keyTtlMs) / 2)
   }
 
-  /** Of the last entry applied; 0 before the first. */
+  /** The index of the last applied entry, or 0 before the first. */
   get index(): Index {
     return this.#index
   }
 
-  /** The newest last. */
+  /** The sampled state hashes, the newest last. */
   get hashes(): readonly StateHash[] {
     return this.#hashes
   }
 
   /**
-   * Returns the encoded Outcome of each command, by position. A malformed command gets no bytes. If the answers together need too much
-   * memory, the last ones get none either, and a repeat of such a command may get its answer. `decoded`: the commands of this entry, if the caller knows them.
+   * Applies the entry and returns the encoded Outcome of each of its commands, in order. The outcome of a malformed command is empty. So are large
+   * outcomes beyond OUTCOMES_BYTES_MAX; a retry of such a command may still get its reply. A caller that has already decoded the entry's commands
+   * passes them as `decoded`.
    */
   apply(entry: Entry, decoded?: readonly Command[]): readonly Uint8Array[] {
     const outcomes = entry.kind === 'command' ? this.#applyBatch(entry.payload, decoded) : []
@@ -263,13 +270,13 @@ export class AppliedState {
   }
 
   /**
-   * Revisions, lease ids and session ids continue above `floor`, or `gap` higher if they have passed it: another copy of this state may
-   * have given out those between. Returns whether they were below the floor.
+   * Makes revisions, lease ids and session ids jump to `floor`, or ahead by `gap` if they have reached it already: another copy of this state may
+   * have issued the numbers in between. Returns whether they were below the floor.
    */
   skip(gap: number, floor = 0): boolean {
     const { lastId } = this.#sessions
     const isBelow = Math.max(lastId, this.#machine.changes?.revision ?? 0) < floor
-    // A machine that only adds the count also ends near the floor, since every earlier count went to the session ids too.
+    // A machine that ignores the floor and only adds `count` also lands near the floor, because the session ids got every earlier count too.
     const count = isBelow ? floor - lastId : gap
     this.#machine.skip?.(count, isBelow ? floor : 0)
     this.#sessions.skip(count)
@@ -280,22 +287,22 @@ export class AppliedState {
     return this.#machine.counts
   }
 
-  /** The history of the machine; null: it has none. */
+  /** The machine's change history, or null if it keeps none. */
   get changes(): ChangeHistory | null {
     return this.#machine.changes ?? null
   }
 
-  /** `logTimeMs`: the node's estimate of the present, for what remains of a time. Throws MalformedError. */
+  /** `logTimeMs` is the node's estimate of log time, from which remaining TTLs are computed. Throws MalformedError. */
   query(query: Uint8Array, logTimeMs = this.#logTimeMs): Uint8Array {
     return this.#machine.query(query, logTimeMs)
   }
 
-  /** These queries may be asked next. */
+  /** Loads the data for queries that are about to run into the CPU cache. */
   prefetchQueries(queries: readonly Uint8Array[]): void {
     if (queries.length >= PREFETCHED_MIN) this.#machine.prefetchQueries?.(queries)
   }
 
-  /** 16 hex digits over all parts. */
+  /** Returns the state hash as 16 hex digits. */
   hash(): string {
     return hashOf(this.#parts)
   }
@@ -311,12 +318,12 @@ export class AppliedState {
     }
   }
 
-  /** Reads a snapshot back to prove that it can be read. */
+  /** Returns a restorer that only verifies that a snapshot can be read. */
   checker(): StateRestorer {
     return AppliedState.restorer(this.#options, 'check')
   }
 
-  /** Copy-on-write: it costs a few milliseconds however large the state is, and applying goes on at once. */
+  /** Captures the state copy-on-write. This takes a few milliseconds however large the state is, and applying continues at once. */
   capture(): CapturedState {
     const machine = this.#machine.clone()
     const sessions = new Sessions(this.#sessions)
@@ -361,7 +368,7 @@ export class AppliedState {
     const machine: Restorer = checker ?? options.machine.restorer()
     const keys = IdempotencyKeys.restorer()
     let machineBytes = 0
-    // In the order of their numbers, after the meta.
+    // The index in this array is the piece's type byte minus 1.
     const joiners = [sessions, machine, keys].map(
       (restorer) => new PieceJoiner((record) => restorer.write(record)),
     )
@@ -369,7 +376,9 @@ export class AppliedState {
       write: (piece) => {
         const part = piece[0] ?? META
         if (part < at || (part === META) !== (meta === null)) {
-          throw new MalformedError('a piece is out of order')
+          throw new MalformedError(
+            `the metadata must come first and once, then the parts in order, but a piece of part ${part} is out of order`,
+          )
         }
         at = part
         const rest = part === MACHINE && machine.borrows ? piece.subarray(1) : piece.slice(1)
@@ -377,7 +386,10 @@ export class AppliedState {
         if (part === MACHINE) machineBytes += rest.length
         if (part === META) meta = decodeMeta(rest)
         else if (joiner !== undefined) joiner.write(rest)
-        else throw new MalformedError(`the state has no part ${part}`)
+        else
+          throw new MalformedError(
+            `the part of a piece must be 0 to ${joiners.length}, but is ${part}`,
+          )
       },
       finish: () => {
         if (meta === null) throw new MalformedError('the snapshot is empty')
@@ -395,7 +407,7 @@ export class AppliedState {
     }
   }
 
-  /** In groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
+  /** Applies the commands in groups, so that what is decoded and prefetched is still in the CPU's cache when it is applied. */
   #applyBatch(payload: Uint8Array, decoded: readonly Command[] | undefined): Uint8Array[] {
     const batch = new CommandBatchReader(payload)
     const outcomes: Uint8Array[] = []
@@ -418,15 +430,16 @@ export class AppliedState {
     return isTooMuch && outcome.length > SMALL_OUTCOME_BYTES ? NOTHING : outcome
   }
 
-  /** A malformed command changes nothing on any member: one in the log must not stop them all, nor the commands beside it. */
+  /** A malformed command is a no-op on every member. It must not crash the cluster, or affect the other commands of its entry. */
   #outcomeOf(command: Command | null): Uint8Array {
     if (command === null) {
       mark('machine: a command is malformed')
       return NOTHING
     }
     if (command.kind === 'keyed') {
-      // After two moves of log time the key may be forgotten: the first notes its last use, a later one expires it.
-      // No node has seen more moves than there were: with a number from the future a copy would run again once the key is forgotten.
+      // The `sequence` of a keyed command is the number of moves that its node had seen when it accepted the request. Two moves later the key may
+      // be gone: the first move timestamps it, and a later one expires it. No correct node sends a number from the future. It is refused too,
+      // because a duplicate would then run again once the key has expired.
       const isLate = this.#moves >= command.sequence + 2 || command.sequence > this.#moves
       return this.#keys.apply(command.operation, isLate, this.#run)
     }
@@ -443,7 +456,7 @@ export class AppliedState {
     this.#machine.useLevel?.(level)
   }
 
-  /** Part of the replicated state: every member forgets the same replies at the same index. */
+  /** These limits are replicated state, so every member drops the same replies at the same index. */
   #limit(maxStateBytes: number): void {
     this.#maxStateBytes = maxStateBytes
     const { repliesBytesMax, keysBytesMax } = stateLimits(maxStateBytes)
@@ -465,7 +478,7 @@ export class AppliedState {
   }
 }
 
-/** Null when the bytes are no command. */
+/** Returns null if the bytes are not a well-formed command. */
 export function readCommand(payload: Uint8Array): Command | null {
   return orNull(() => decodeCommand(payload))
 }
@@ -496,22 +509,32 @@ function joined(
   machineBytes: number,
 ): AppliedState {
   const { sessions, keys, machine } = parts
-  if (sessions.count !== meta.sessions) throw new MalformedError('sessions are missing')
-  if (keys.count !== meta.keys) throw new MalformedError('keys are missing')
+  if (sessions.count !== meta.sessions) {
+    throw new MalformedError(
+      `the snapshot must hold ${meta.sessions} sessions, but holds ${sessions.count}`,
+    )
+  }
+  if (keys.count !== meta.keys) {
+    throw new MalformedError(
+      `the snapshot must hold ${meta.keys} idempotency keys, but holds ${keys.count}`,
+    )
+  }
   const { index, maxStateBytes, featureLevel = 1 } = meta
   // The hash of a machine may depend on the level.
   machine.useLevel?.(featureLevel)
-  // Another version hashes differently: then only the file's checksums count.
+  // A snapshot of another HASH_VERSION cannot be verified here, so only the file's checksums protect it.
   if (meta.hashVersion === HASH_VERSION && hashOf(parts) !== meta.hash) {
-    throw new MalformedError(`the state has another hash than ${meta.hash}`)
+    throw new MalformedError(
+      `the restored state has another hash than the snapshot records (${meta.hash})`,
+    )
   }
-  // The hashes that it noted cannot be compared with those of this version.
+  // Hashes sampled under another HASH_VERSION cannot be compared with ours.
   const hashes = meta.hashVersion === HASH_VERSION ? meta.hashes : []
   const before = { index, maxStateBytes, machineBytes, hashes, featureLevel }
   return new AppliedState({ ...options, machine }, { ...before, ...parts })
 }
 
-/** Empty parts do not change the hash, so clusters without keys or log time keep their old hash. */
+/** Empty parts do not change the hash, so a state without idempotency keys or log time hashes as if these parts did not exist. */
 function hashOf({ machine, sessions, keys, logTimeMs, moves, movedMs }: Parts): string {
   const sum = new MultisetHash(keys.lanes)
   for (const hex of [machine.hash(), sessions.hash()]) {
@@ -530,6 +553,6 @@ function hashOf({ machine, sessions, keys, logTimeMs, moves, movedMs }: Parts): 
 
 function decodeMeta(bytes: Uint8Array): Meta {
   const meta = decodeAsciiJson(bytes)
-  if (!isMeta(meta)) throw new MalformedError('the first piece is malformed')
+  if (!isMeta(meta)) throw new MalformedError('the metadata in the first piece is malformed')
   return meta
 }

@@ -1,7 +1,4 @@
-/**
- * The payload of a `command` entry: all commands that the leader took in one turn of its event loop, in their order, each `u32 length,
- * command`. Pure.
- */
+/** The payload of a `command` entry: the commands that the leader accepted in one event-loop turn, in order, each as `u32 length, command`. Pure. */
 
 import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
@@ -9,11 +6,11 @@ import { type Command, commandFrom } from '../../protocol/protocol.ts'
 import { PAYLOAD_BYTES_MAX } from '../raft/entry-codec.ts'
 
 const LENGTH_BYTES = 4
-/** A turn with more writes makes several entries. So an Append stays small, and a larger command has an entry of its own. */
+/** A larger batch is split into several entries, which keeps each Append small. A single larger command gets an entry of its own. */
 export const BATCH_BYTES_MAX = 512 * 1024
 export const COMMAND_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES
 
-/** What a command takes in an entry. */
+/** Returns the size of a command in an entry, including its length prefix. */
 export function bytesInBatch(command: Uint8Array): number {
   return LENGTH_BYTES + command.length
 }
@@ -24,7 +21,7 @@ export function encodeCommandBatch(commands: readonly Uint8Array[]): Uint8Array 
   return writer.finish()
 }
 
-/** Bytes behind the last whole command are none: every member leaves out the same. */
+/** Reads a batch. Trailing bytes after the last complete command are ignored, identically on every member. */
 export class CommandBatchReader {
   readonly #reader: ByteReader
 
@@ -32,7 +29,7 @@ export class CommandBatchReader {
     this.#reader = new ByteReader(payload)
   }
 
-  /** The bytes of the next command. Null at the end. */
+  /** Returns a reader over the next command, or null at the end. */
   next(): ByteReader | null {
     const reader = this.#reader
     if (reader.remaining === 0) return null
@@ -43,7 +40,7 @@ export class CommandBatchReader {
     return null
   }
 
-  /** The next ones, fewer only at the end. Null stands for a malformed one. */
+  /** Decodes the next `countMax` commands, or fewer at the end of the batch. A malformed command becomes null. */
   commands(countMax: number): (Command | null)[] {
     const commands: (Command | null)[] = []
     while (commands.length < countMax) {
@@ -55,7 +52,7 @@ export class CommandBatchReader {
   }
 }
 
-/** Views of the payload. */
+/** Returns the encoded commands as views of the payload, without copying. */
 export function readCommandBatch(payload: Uint8Array): Uint8Array[] {
   const batch = new CommandBatchReader(payload)
   const commands: Uint8Array[] = []

@@ -1,10 +1,10 @@
 /**
- * An incremental hash of a set of items: the sum of the items' hashes, so that it depends on the set alone and not on the order
- * of the writes that led to it, and adding or removing one item costs one item. Pure.
+ * An incremental hash of a set of items: the sum of the items' hashes, so that it depends on the set alone and not on the order of the writes that
+ * led to it, and adding or removing one item costs one item. Pure.
  *
- * It finds replicas that diverged by accident. It is no cryptographic hash: a client can construct two states with one hash, so it
- * must never prove anything to an adversary. Any change of the mixing needs a new HASH_VERSION: otherwise members of mixed versions
- * seem to diverge (rule 52).
+ * It finds replicas that diverged by accident. It is not a cryptographic hash: a client can construct two states with one hash, so it must never
+ * prove anything to an adversary. Any change of the mixing needs a new HASH_VERSION: otherwise members of mixed versions seem to diverge (rule
+ * 52).
  */
 export const HASH_VERSION = 1
 
@@ -57,7 +57,7 @@ export function hashItem(key: Uint8Array, value: Uint8Array, revision: number): 
   return mixer.finish()
 }
 
-/** The hash of a small record: what it is, whose, a number, and a text whose characters are bytes (kept-reply.ts). */
+/** Hashes a small record: its kind, its owner's id, a number, and an optional string, such as a packed reply (kept-reply.ts). */
 export function hashRecord(kind: number, id: number, number: number, text = ''): Lanes {
   const mixer = new Mixer()
   mixer.pair(kind, text.length)
@@ -67,7 +67,7 @@ export function hashRecord(kind: number, id: number, number: number, text = ''):
   return mixer.finish()
 }
 
-/** Of the bytes from `from` to `to`, which say themselves where each part of them ends. */
+/** Hashes the bytes from `from` to `to`. Their length is not mixed in, so they should be self-delimiting. */
 export function hashBytes(bytes: Uint8Array, from: number, to: number): Lanes {
   const mixer = new Mixer()
   mixer.bytes(bytes, from, to)
@@ -94,8 +94,8 @@ export function viewOf(bytes: Uint8Array): DataView {
 }
 
 /**
- * Two lanes of 32 bits. Each step takes one word into each lane and then swaps them, so that every word reaches both. A step can be
- * undone, so two inputs that differ in one step alone never have the same hash. The constants are those of MurmurHash3.
+ * Two lanes of 32 bits. Each step takes one word into each lane and then swaps them, so that every word reaches both. Each step is invertible, so
+ * two inputs that differ in one step alone never have the same hash. The constants are those of MurmurHash3.
  */
 class Mixer {
   #a = 0x2f0b4c47
@@ -152,7 +152,7 @@ function avalanche(value: number): number {
   return mixed ^ (mixed >>> 16)
 }
 
-/** Byte by byte: `toString(16)` is slow above 2^31, and some callers hash after every entry. */
+/** Formats byte by byte: `toString(16)` is slow above 2^31, and some callers hash after every entry. */
 function hex32(value: number): string {
   return BYTE_HEX[value >>> 24] + hex8(value >>> 16) + hex8(value >>> 8) + hex8(value)
 }
@@ -161,7 +161,7 @@ function hex8(value: number): string {
   return BYTE_HEX[value & 0xff] as string
 }
 
-/** Reads what `hex` printed; null for other text. */
+/** Parses the output of `MultisetHash.hex`. Returns null for any other string. */
 export function lanesOfHex(text: string): Lanes | null {
   if (text.length !== 16) return null
   const a = wordOfHex(text, 0)

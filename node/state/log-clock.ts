@@ -1,8 +1,19 @@
 /**
- * Log time: milliseconds that only `time` entries move, so that every member expires the same sessions, keys and leases at the same index,
- * whatever its own clock says (rule 11). The leader appends a time entry when one is due, when a command needs the present time, and as a
- * checkpoint. Each node measures on its monotonic clock from the last time entry on, so log time never runs ahead of that clock (rule 49).
- * After a long stall or a restart log time is behind, and sessions and leases live longer. Pure.
+ * Log time is a replicated clock: a number of milliseconds that only `time` entries advance. So every member expires the same sessions, keys and
+ * leases at the same index, whatever its own clock says (rule 11). The leader appends a time entry when something is due, when a command needs the
+ * current time, and as a checkpoint. Each node estimates log time by counting on its monotonic clock from the last time entry, so log time never
+ * runs ahead of that clock (rule 49). After a long stall or a restart log time lags, and sessions and leases live longer. Pure.
+ *
+ * Example, with n1 as the leader. Each row shows the values after the event:
+ *
+ *   event                                       log time   n1's estimate   n2's estimate
+ *   both apply `time 5000`                      5000       5000            5000
+ *   2 s pass, and nothing is appended           5000       7000            7000
+ *   n1 restarts, and is elected again           5000       5000            7000            n1 has lost its count
+ *   n1 appends `time 5000` and a lease of 1 s   5000       5000            5000            n2 resets its count; the lease ends at 6100
+ *   1.1 s pass, and n1 appends `time 6100`      6100       6100            6100            the lease expires, at the same index on both
+ *
+ * Without its reset n2 would still estimate 7000, and would expire the new lease as soon as it became the leader.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -10,20 +21,20 @@ import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, EntryId } from '../raft/types.ts'
 
-/** A longer gap between two ticks counts as this: no client could keep its lease alive meanwhile. */
+/** A stall between two ticks counts for at most this long, because no client could keep its lease alive during it. */
 const GAP_MS_MAX = 1000
 /** Checkpoints come 1, 2, 4... seconds after an election, so that time passes in short terms too, and then once a minute. */
 const CHECKPOINT_MS_MIN = 1000
 const CHECKPOINT_MS_MAX = 60_000
 
-/** A time entry stands for the present so long, and every lease gets this much on top. Another value needs a feature level. */
+/** Commands may share one time entry for this long, so every lease is extended by as much. Changing it needs a feature level. */
 export const STAMP_AGE_MS_MAX = 100
 
 export function encodeLogTime(ms: number): Uint8Array {
   return new ByteWriter(8).u64(ms).finish()
 }
 
-/** Null when the payload is no time. */
+/** Returns null if the payload is malformed. */
 export function decodeLogTime(payload: Uint8Array): number | null {
   return orNull(() => {
     const reader = new ByteReader(payload)
@@ -38,21 +49,21 @@ interface LogClockOptions {
   /** The monotonic clock. */
   readonly nowMs: () => number
   readonly logTimeMs: () => number
-  /** The log time of the next time entry; null: none is due. */
+  /** Returns the log time at which the next time entry is due, or null if none is needed. */
   readonly dueMs: () => number | null
-  /** Whether something waits for its end that a restart must not put off for long. */
+  /** Whether a deadline is pending, such as that of a lease, which a restart must not delay for long. */
   readonly wantsCheckpoints: () => boolean
 }
 
 export class LogClock {
   readonly #options: LogClockOptions
-  /** The log time of another leader's time entry, or of a loaded state, and what this node has counted from then until `#readMs`. */
+  /** The estimate as of `#readMs`: the log time at the last `restart`, plus what this node has counted since. */
   #countedMs: number
-  /** On the monotonic clock. */
+  /** The monotonic clock's reading when `#countedMs` was last updated. */
   #readMs: number
   /** The last term that this node led, and the log time at which it began. */
   #elected = { term: 0, atMs: 0 }
-  /** This node's own time entry that is not applied yet: one is enough for what is due. */
+  /** The time entry that this node proposed and has not applied yet. While there is one, `tick` proposes no other. */
   #proposed: EntryId | null = null
 
   constructor(options: LogClockOptions) {
@@ -71,9 +82,8 @@ export class LogClock {
   }
 
   /**
-   * Every node counts anew from a leader's time entry, even from one that moves nothing. Example: n1 restarted an hour after the last one,
-   * and leads now. It puts that old time in front of a new lease. If n2 still counted the hour, the lease would end as soon as n2 leads.
-   * The leader itself goes on, because its entries hold its own count.
+   * Resets the estimate at each time entry, even at one that does not advance log time: see the example at the top of this file. The leader that
+   * proposed the entry keeps counting, because the entry holds its own estimate.
    */
   applied(entry: Entry): void {
     const { raft } = this.#options
@@ -82,7 +92,7 @@ export class LogClock {
     if (this.#proposed !== null && entry.index >= this.#proposed.index) this.#proposed = null
   }
 
-  /** Another state was loaded. */
+  /** Resets the estimate to the applied log time. Call it after a snapshot is loaded. */
   restart(): void {
     this.#countedMs = this.#options.logTimeMs()
     this.#readMs = this.#options.nowMs()
@@ -95,17 +105,17 @@ export class LogClock {
     this.#readMs = nowMs
     if (raft.role !== 'leader') return
     if (this.#proposed !== null && this.#proposed.term === raft.term) return
-    // Before that, the newest time entry may not be applied yet.
+    // Until the leader has committed an entry of its term and applied all committed ones, it may have missed the newest time entry.
     if (!raft.termCommitted || raft.log.appliedIndex < raft.log.commitIndex) return
     const { estimateMs } = this
     if (this.#elected.term !== raft.term) this.#elected = { term: raft.term, atMs: estimateMs }
     if (estimateMs < Math.min(dueMs() ?? Number.POSITIVE_INFINITY, this.#checkpointMs)) return
     mark('log clock: a time entry is due')
-    // Refused while leadership is handed over, or the disks are slow: the next tick asks again.
+    // The proposal is refused during a leadership transfer or while the disks are slow. The next tick tries again.
     this.stamp()
   }
 
-  /** What is counted and not in the log is lost when this node restarts. Any time entry serves as a checkpoint. */
+  /** The log time of the next checkpoint, which bounds the counted time that a restart loses. Any time entry serves as a checkpoint. */
   get #checkpointMs(): number {
     const { logTimeMs, wantsCheckpoints } = this.#options
     if (!wantsCheckpoints()) return Number.POSITIVE_INFINITY
@@ -114,8 +124,8 @@ export class LogClock {
   }
 
   /**
-   * Puts the present log time into the log, in front of commands that need it. False: not now. A new leader cannot tell the time before it
-   * has applied all earlier terms: they may hold leases that are younger than what it counts from.
+   * Proposes a time entry with the current estimate, ahead of commands that need the time. Returns false if that is not possible yet. A new leader
+   * does not know the time until it has applied the entries of all earlier terms: they may hold leases granted after the time that it counts from.
    */
   stamp(): boolean {
     const { raft } = this.#options

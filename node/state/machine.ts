@@ -5,19 +5,19 @@
 import type { ClaimRequest, ClaimStatus } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history.ts'
 
-/** What watches read, and the callers that wait in a queue. Nothing may be applied while they do. */
+/** What watches and waiting lock claims read. No entry may be applied during such a read. */
 export interface ChangeHistory {
-  /** Of the last change; each change of the state has a higher one. */
+  /** The revision of the last change. Revisions only increase. */
   readonly revision: number
-  /** All changes from this revision on are there. */
+  /** The oldest revision from which the history is complete. */
   readonly firstRevision: number
-  /** The changes from this revision on, the oldest first; null: some of them are forgotten. */
+  /** Returns the changes from this revision on, oldest first, or null if the history has dropped some of them. */
   changesFrom(revision: number): Iterable<Change> | null
   /** @internal Only the key-value machine has claims. */
   claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */
   etcdLeaseId?(lease: number): bigint
-  /** @internal Their leases, in order. */
+  /** @internal Returns the leases of the oldest claims in a queue, oldest first. */
   oldestClaims?(queue: Uint8Array, countMax: number): number[]
 }
 
@@ -26,54 +26,51 @@ export interface StateMachine {
   readonly name?: string
   /** Runs one operation and returns its result. Malformed operations return a result too: they never throw. */
   apply(operation: Uint8Array): Uint8Array
-  /** @internal These operations may be applied next. It changes nothing: the machine may load their data into the CPU's cache. */
+  /** @internal Announces operations that may be applied next, so that the machine can load their data into the CPU cache. It changes nothing. */
   prefetch?(operations: readonly Uint8Array[]): void
-  /** @internal The same for queries. */
+  /** @internal Like `prefetch`, for queries. */
   prefetchQueries?(queries: readonly Uint8Array[]): void
   /**
-   * Leaves out the next `count` numbers that the machine would give out, such as revisions. Another copy of this state may have given
-   * them out already (reseed.ts). A counter that is below `floor` may continue from there instead: the floor rises with the wall clock.
+   * Skips the next `count` numbers that the machine would issue, such as revisions, because another copy of this state may have issued them
+   * already (reseed.ts). A counter below `floor` may jump to `floor` instead: the floor rises with the wall clock.
    */
   skip?(count: number, floor?: number): void
   /**
-   * How many bytes the state takes, keys and overhead included: what the limit on the state counts. Without it the size of the last
-   * snapshot counts, and the operations since.
+   * The size of the state in bytes, including keys and overhead, as `max-state` counts it. The default is the size of the last snapshot plus the
+   * operations applied since.
    */
   readonly bytes?: number
   /**
-   * By how many bytes the operation would grow the state at most, as it is now; 0 when it would not. When the state is full, only
-   * operations that do not grow it may run. Without it every operation counts as growing by its own length.
+   * Returns the most bytes that the operation would add to the current state, or 0 if it adds none. When the state is full, only operations that
+   * do not grow it may run. By default an operation counts as adding its own length.
    */
   growth?(operation: Uint8Array): number
   /**
-   * How many keys the operation would touch now, besides those that it names, or as much work of another kind. The leader lets only so much
-   * of it into the log at once: a range delete has a few bytes, and may take as long as 10,000 puts. Without it there is no such work.
+   * Returns how many keys the operation would touch besides those that it names, or the equivalent in other work. The leader limits how much of
+   * this work enters the log at once: a range delete is a few bytes long, but may take as long as 10,000 puts. The default is 0.
    */
   extraWork?(operation: Uint8Array): number
   /**
    * The feature level (docs/operating/upgrades.md) from which every member knows the operation. Nodes refuse it while the cluster uses a lower
-   * one. Without it every operation belongs to the first level.
+   * one. The default is level 1.
    */
   levelOf?(operation: Uint8Array): number
-  /**
-   * The log time (log-clock.ts) at which the machine wants to know that it has come; null: none. Commands that `needsLogTime` find the
-   * present time in the last call of `advance`.
-   */
+  /** The log time (log-clock.ts) at which the machine next needs a call of `advance`, or null if it needs none. */
   readonly dueMs?: number | null
-  /** The cluster's settings, at the index where they come into force. The machine keeps what it needs of them. */
+  /** Receives the cluster's settings at the index where they take effect. The machine keeps those that it needs. */
   configure?(settings: Readonly<Record<string, unknown>>): void
   /**
    * The feature level in force. Called before the first operation, after a restore and before its hash is compared, and at the index
    * where the level rises. A machine that wraps another one passes it on.
    */
   useLevel?(level: number): void
-  /** Log time is `timeMs` now, later than before. */
+  /** Tells the machine that log time has advanced to `timeMs`. For an operation that `needsLogTime`, the last call gives the current time. */
   advance?(timeMs: number): void
   /** True when the operation reads the log time: the leader then advances that time first. */
   needsLogTime?(operation: Uint8Array): boolean
-  /** Only shown, in the metrics. */
+  /** Counts that are only reported, in the metrics. */
   readonly counts?: { readonly keys: number; readonly leases: number }
-  /** Without it the machine cannot be watched. */
+  /** The history of changes. A machine without one cannot be watched. */
   readonly changes?: ChangeHistory
   /**
    * Answers a read-only question about the present state. `logTimeMs` is the node's best estimate. Throws MalformedError on a malformed
@@ -93,9 +90,9 @@ export interface StateMachine {
    * change. Other work runs between two pieces, so each should be quick to make (64 KiB, say). The next piece may use the same memory.
    */
   pieces(): Iterable<Uint8Array>
-  /** @internal As `pieces`, of a clone that is only released afterwards: the original may stop copying what it has given. */
+  /** @internal Like `pieces`, for a clone that is released right afterwards. The original may stop preserving data that was already yielded. */
   lastPieces?(): Iterable<Uint8Array>
-  /** Makes another machine of this kind from pieces; the present state does not matter and stays. */
+  /** Returns a restorer that builds a new machine of this kind from pieces. This machine is neither read nor changed. */
   restorer(): Restorer
   /**
    * As `restorer`, but only to prove that a snapshot can be read. The machine that it makes is only asked for its hash, so it may
@@ -106,7 +103,7 @@ export interface StateMachine {
 
 /** Takes the pieces in order, each as it was given. Both methods throw MalformedError on damaged or hostile pieces; drop the restorer then. */
 export interface Restorer {
-  /** @internal It is known to keep no piece. Any other restorer gets copies, in case it does. */
+  /** @internal True if the restorer is known to retain no piece. Any other restorer gets copies, in case it does. */
   readonly borrows?: boolean
   /** The piece is not kept: its buffer may be used again. */
   write(piece: Uint8Array): void
@@ -114,7 +111,7 @@ export interface Restorer {
   finish(): StateMachine
 }
 
-/** The application gave no result. The node stops: skipping would make its state another one. */
+/** The application returned no result. The node stops, because skipping the command would make its state diverge. */
 export class MachineError extends Error {
   override readonly name = 'MachineError'
 

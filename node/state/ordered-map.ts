@@ -1,6 +1,6 @@
 /**
- * The one place that knows how sorted-btree is imported. It is a CommonJS module marked `__esModule`: Node, tsx and
- * Deno hand over its exports object, Bun its default export. Pure.
+ * The only file that knows how sorted-btree is imported. It is a CommonJS module marked `__esModule`: Node, tsx and Deno hand over its exports
+ * object, Bun its default export. Pure.
  */
 import sortedBtree from 'sorted-btree'
 import { compareBytes } from '../../protocol/bytes.ts'
@@ -18,7 +18,7 @@ export function createOrderedMap<V>(): OrderedMap<V> {
   return new BTree<Uint8Array, V>(undefined, compareBytes)
 }
 
-/** The same with numbers or texts as keys, in the order of `<`. */
+/** Like OrderedMap, with numbers or strings as keys, in the order of `<`. */
 export type SortedMap<K extends number | string, V> = InstanceType<typeof BTree<K, V>>
 
 export function createSortedMap<K extends number | string, V>(): SortedMap<K, V> {

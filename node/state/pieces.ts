@@ -1,6 +1,6 @@
 /**
- * A machine gives its state in records of any size. A snapshot holds pieces of a bounded size: many small records in one piece, a
- * large record over several. Joining the pieces gives the same records again. Pure.
+ * A machine serializes its state as records of any size. A snapshot holds pieces of a bounded size: many small records in one piece, a large
+ * record over several. Joining the pieces gives the same records again. Pure.
  *
  *   u8 0, then whole records: u32 length, bytes, until the end of the piece
  *   u8 1, u32 length of one large record, its first bytes
@@ -9,11 +9,11 @@
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 
 /**
- * Small enough to be written between two requests without a delay, large enough to cost little each. With the byte that names the
- * part of the state a piece has 64 KiB.
+ * A piece is small enough to be written between two requests without delaying them, and large enough to keep the overhead low. With the leading
+ * byte that names the part of the state, it has 64 KiB.
  */
 export const PIECE_BYTES_MAX = 64 * 1024 - 1
-/** Far above any entry or reply in a frame: a record that claims more is damaged. */
+/** This is far above the size of any entry or reply, so a record that claims more is corrupt. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
 const NOTHING = new Uint8Array(0)
@@ -23,8 +23,8 @@ const MORE = 2
 const FIRST_HEADER_BYTES = 1 + 4
 
 /**
- * Each piece has the byte `part` in front, which is not for the joiner. Lazily: a record is asked for only when the pieces before it
- * are taken. A piece is valid until the next one: new arrays would be as much garbage as the state has bytes.
+ * Cuts records into pieces, each prefixed with the byte `part`, which the caller strips before it joins them. Records are pulled lazily. All
+ * pieces share one buffer, so each is valid only until the next: fresh arrays would create as much garbage as the state has bytes.
  */
 export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Generator<Uint8Array> {
   let piece = new ByteWriter(NOTHING)
@@ -57,15 +57,15 @@ export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Gen
 }
 
 /**
- * Joins pieces to records again. It takes memory as bytes arrive, never for a claimed length. Pieces that `cutIntoPieces` would not
- * write are malformed.
+ * Joins pieces to records again. It allocates memory as bytes arrive, never for a claimed length. Pieces that `cutIntoPieces` would not write are
+ * malformed.
  */
 export class PieceJoiner {
   readonly #record: (record: Uint8Array) => void
-  /** The large record under way: its parts so far, copied. */
+  /** The large record that is being reassembled, with copies of its parts so far. */
   #large: { readonly bytes: number; readonly parts: Uint8Array[]; missing: number } | null = null
 
-  /** The record is a view of the piece: copy what is kept. */
+  /** The callback gets each record as a view of the piece, and must copy what it keeps. */
   constructor(record: (record: Uint8Array) => void) {
     this.#record = record
   }
@@ -73,16 +73,23 @@ export class PieceJoiner {
   /** Throws MalformedError. */
   write(piece: Uint8Array): void {
     if (piece.length > PIECE_BYTES_MAX) {
-      throw new MalformedError(`a piece has ${piece.length} bytes`)
+      throw new MalformedError(
+        `a piece must have at most ${PIECE_BYTES_MAX} bytes, but has ${piece.length}`,
+      )
     }
     const reader = new ByteReader(piece)
     const type = reader.u8()
     if ((type === MORE) !== (this.#large !== null)) {
-      throw new MalformedError('a piece does not follow the one before')
+      throw new MalformedError(
+        type === MORE
+          ? 'a piece continues a large record, but none has begun'
+          : 'a piece must continue the unfinished large record, but begins another one',
+      )
     }
     switch (type) {
       case WHOLE:
-        if (reader.remaining === 0) throw new MalformedError('a piece is empty')
+        if (reader.remaining === 0)
+          throw new MalformedError('a piece must hold a record, but is empty')
         while (reader.remaining > 0) this.#record(reader.bytes())
         return
       case FIRST:
@@ -90,18 +97,20 @@ export class PieceJoiner {
       case MORE:
         return this.#append(reader.rest())
       default:
-        throw new MalformedError(`unknown kind of piece ${type}`)
+        throw new MalformedError(`the kind of a piece must be ${WHOLE} to ${MORE}, but is ${type}`)
     }
   }
 
-  /** Nothing more comes. Throws MalformedError when a record is not complete. */
+  /** Ends the input. Throws MalformedError if the last record is incomplete. */
   finish(): void {
     if (this.#large !== null) throw new MalformedError('the last record is cut off')
   }
 
   #begin(bytes: number, first: Uint8Array): void {
     if (bytes + FIRST_HEADER_BYTES <= PIECE_BYTES_MAX || bytes > RECORD_BYTES_MAX) {
-      throw new MalformedError(`a large record claims ${bytes} bytes`)
+      throw new MalformedError(
+        `a large record must exceed one piece and have at most ${RECORD_BYTES_MAX} bytes, but claims ${bytes}`,
+      )
     }
     this.#large = { bytes, parts: [], missing: bytes }
     this.#append(first)
@@ -110,7 +119,9 @@ export class PieceJoiner {
   #append(bytes: Uint8Array): void {
     const large = this.#large
     if (large === null || bytes.length > large.missing || bytes.length === 0) {
-      throw new MalformedError(`${bytes.length} bytes do not fit the record`)
+      throw new MalformedError(
+        `a piece must add 1 to ${large?.missing ?? 0} bytes to the large record, but adds ${bytes.length}`,
+      )
     }
     large.parts.push(bytes.slice())
     large.missing -= bytes.length

@@ -7,15 +7,15 @@
 /** Used when the cluster's settings name no limit. */
 export const MAX_STATE_BYTES = 1024 ** 3
 
-/** Replies of all sessions together. The clients of a node have 20,000 requests under way at most; a reply takes about 100 bytes. */
+/** The limit on the replies of all sessions together. A node's clients have at most 20,000 requests in flight; a reply takes about 100 bytes. */
 const REPLIES_BYTES_MAX = 32 * 1024 * 1024
-/** Idempotency keys with their replies. */
+/** The limit on idempotency keys, including their replies. */
 const KEYS_BYTES_MAX = 64 * 1024 * 1024
-/** Neither takes more than the limit divided by this. */
+/** Replies and idempotency keys each get at most `max-state` divided by this. */
 const SHARE = 8
 
 export interface StateLimits {
-  /** For the state machine and the sessions. */
+  /** What remains for the state machine and the sessions. */
   readonly roomBytes: number
   readonly repliesBytesMax: number
   readonly keysBytesMax: number
@@ -32,7 +32,7 @@ export function stateLimits(maxStateBytes: number): StateLimits {
   }
 }
 
-/** The limit in the settings of a configuration. */
+/** Returns `max-state` from a configuration's settings, or the default if it is missing or invalid. */
 export function maxStateOf(settings: Readonly<Record<string, unknown>> | undefined): number {
   const { maxStateBytes } = settings ?? {}
   const isLimit = Number.isSafeInteger(maxStateBytes) && (maxStateBytes as number) > 0

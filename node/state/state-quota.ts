@@ -1,6 +1,6 @@
 /**
- * Keeps the replicated state within `max-state`: the leader asks here before a write enters the log. Writes under way count too, so
- * that a thousand in one turn cannot exceed the limit (rule 55). Pure.
+ * Keeps the replicated state within `max-state`: the leader asks here before a write enters the log. In-flight writes count too, so that a
+ * thousand in one event-loop turn cannot exceed the limit (rule 55). Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -15,11 +15,11 @@ import {
 import type { Raft } from '../raft/raft.ts'
 import type { AppliedState } from './applied-state.ts'
 
-/** A command that is admitted now stands in one of the next so many entries. */
+/** A command that is admitted now lands within this many entries of the current end of the log. */
 const ENTRIES_AHEAD = 8
-/** About the growth by the largest write that a gateway admits. */
+/** Roughly how much the largest write that a gateway admits grows the state. */
 const LARGEST_GROWTH_BYTES = KEY_BYTES_MAX + VALUE_BYTES_MAX + 64
-/** A small state has an alarm when only 1/8 is free. */
+/** With a small `max-state`, the alarm is raised only when less than 1/8 of the room is free. */
 const SMALL_STATE_SHARE = 8
 const MIB = 1024 * 1024
 
@@ -31,22 +31,22 @@ interface StateQuotaParts {
 export class StateQuota {
   readonly #parts: StateQuotaParts
   #isFull = false
-  /** Up to here the log may hold dense operations. */
+  /** Entries up to this index may hold operations whose growth is `dense` (see GROWTH_PER_BYTE). */
   #denseIndex = 0
 
   constructor(parts: StateQuotaParts) {
     this.#parts = parts
   }
 
-  /** What the state takes, and the most that it may. */
+  /** The size of the state, and its limit. */
   get size(): AppliedState['size'] {
     return this.#parts.applied().size
   }
 
   /**
-   * Null: the well-formed command may enter the log. `quota`: the state has no room for it. `overloaded`: it may have room after the
-   * writes under way. `not-leader`: this leader has not applied all earlier terms yet. `gatheredBytes`: of writes that are about to
-   * enter the log too.
+   * Returns null if the well-formed command may enter the log, or else the reason: `quota` if the state has no room for it, `overloaded` if it may
+   * fit once the in-flight writes are applied, `not-leader` if this leader has not applied all earlier terms yet. `gatheredBytes` is the size of
+   * the writes that are admitted but not appended yet.
    */
   refusal(
     command: Command,
@@ -64,7 +64,7 @@ export class StateQuota {
     const mayBeDense = isEarlier || log.appliedIndex < this.#denseIndex
     const growthPerByte = GROWTH_PER_BYTE[mayBeDense ? 'dense' : 'plain']
     const underWay = growthPerByte * (log.unappliedBytes + gatheredBytes)
-    // Enough for most writes.
+    // Fast path: most writes fit even at the worst growth for their size, so the machine is not asked.
     if (bytes + underWay + growthPerByte * commandBytes <= bytesMax) return null
     const growth = applied().growthOf(command)
     if (growth === 0 || bytes + underWay + growth <= bytesMax) return null
@@ -79,8 +79,8 @@ export class StateQuota {
   }
 
   /**
-   * The alarm: while it stands, a write of an admitted size may be refused. Every member raises it. It ends only when there is twice that room, so
-   * that it does not come and go with each delete.
+   * Returns the text of the alarm while a write of an allowed size may be refused, or else null. Every member raises the alarm. It clears only
+   * when twice that much room is free, so that it does not flap with each delete.
    */
   takeAlarm(): string | null {
     const { bytes, bytesMax } = this.size
@@ -89,7 +89,7 @@ export class StateQuota {
     return this.#isFull ? this.explain() : null
   }
 
-  /** Read by clients and operators. */
+  /** Returns the message that clients and operators see when the state is full. */
   explain(): string {
     const { bytesMax } = this.size
     const room = bytesMax >= MIB ? `${Math.floor(bytesMax / MIB)} MiB` : `${bytesMax} bytes`

@@ -1,9 +1,9 @@
 /**
- * A state machine from plain functions over a JSON state. A command changes the state in place, as if it were an ordinary object; what it
- * changed counts only when it returns, so a command that throws changes nothing. Pure.
+ * A state machine from plain functions over a JSON state. A command changes the state in place, as if it were an ordinary object; what it changed
+ * counts only when it returns, so a command that throws changes nothing. Pure.
  *
- * All members run the same commands on the same state, and must get the same result. So a command is given everything that differs between
- * machines, such as the time, as an argument. What JSON cannot hold is refused: it would be another value after a restart.
+ * All members run the same commands on the same state, and must get the same result. So a command is given everything that differs between hosts,
+ * such as the time, as an argument. What JSON cannot hold is refused: it would be another value after a restart.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -17,11 +17,11 @@ import { TreeState } from './tree-state.ts'
 type Functions<State> = Readonly<Record<string, (state: State, ...args: any[]) => unknown>>
 
 export interface MachineDefinition<State> {
-  /** Of StateMachine. */
+  /** The name of the machine. Members whose machines have different names do not form a cluster. */
   readonly name?: string
   /** Raise it when old and new code would differ in any result. */
   readonly version?: number | string
-  /** Before the first command. All that a state, an argument and a result hold is JSON. */
+  /** The state before the first command. States, arguments and results must be JSON values. */
   readonly initial: State
   /** Each changes `state` and returns a result. */
   readonly commands: Functions<State>
@@ -35,7 +35,7 @@ export function versionedName(of: { readonly name?: string; readonly version?: u
   return version === null ? name : `${name}@${version}`
 }
 
-/** Null when the bytes are no call of a function (protocol/calls.ts). */
+/** Decodes a function call (protocol/calls.ts). Returns null if it is malformed. */
 export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | null {
   const parts = isShallow(bytes) ? decodeAsciiJson(bytes) : undefined
   const [name, ...args] = Array.isArray(parts) ? parts : []
@@ -55,9 +55,9 @@ export class DefinedMachine<State> implements StateMachine {
   readonly name: string
   readonly #definition: MachineDefinition<State>
   readonly #isolate: Isolate
-  /** A machine outside a cluster is told no level. */
+  /** The default applies outside a cluster, where `useLevel` is never called. */
   #isTree = true
-  /** Encoded until its first use: a clone needs no more. */
+  /** The state. It stays encoded until its first use, because a clone only needs the bytes. */
   #kept: JsonState | Uint8Array
 
   constructor(
@@ -75,7 +75,7 @@ export class DefinedMachine<State> implements StateMachine {
     const isTree = level >= TREE_LEVEL
     if (isTree === this.#isTree) return
     this.#isTree = isTree
-    // Now, and not in the next command: that one is timed (`--machine-timeout`).
+    // The state is converted here and not lazily, because the next command runs under `--machine-timeout`.
     this.#kept = this.#stateOf(decodeAsciiJson(this.#bytes))
   }
 
@@ -109,7 +109,10 @@ export class DefinedMachine<State> implements StateMachine {
       finish: () => {
         const bytes = joined(pieces)
         const state = isShallow(bytes) ? decodeAsciiJson(bytes) : undefined
-        if (state === undefined) throw new MalformedError('the state is not JSON')
+        if (state === undefined)
+          throw new MalformedError(
+            `the state is not JSON, or is nested deeper than ${DEPTH_MAX} levels`,
+          )
         return this.#withState(this.#stateOf(state))
       },
     }
@@ -156,7 +159,7 @@ export class DefinedMachine<State> implements StateMachine {
 
 const CALL_OR_ASK = '`call` runs commands, `ask` runs queries'
 
-/** A function that waits would go on when its state is another one. */
+/** Refuses a promise as a result: an async function would resume after the state has changed. Returns any other value. */
 function atOnce(value: unknown): unknown {
   const later = value as { readonly then?: (done: undefined, failed: () => void) => void } | null
   if (typeof later?.then !== 'function') return value
@@ -164,11 +167,11 @@ function atOnce(value: unknown): unknown {
   throw new Error('a function of a state machine cannot wait')
 }
 
-/** Of JSON, as bytes. */
+/** The byte values of JSON's punctuation. */
 const [QUOTE, BACKSLASH] = [0x22, 0x5c]
 const [LIST, LIST_END, OBJECT, OBJECT_END] = [0x5b, 0x5d, 0x7b, 0x7d]
 
-/** Whether at most DEPTH_MAX + 1 lists and objects of this JSON lie in each other. The one more is the state itself, or the list of a call. */
+/** Whether the nesting depth of this JSON is at most DEPTH_MAX + 1. The extra level is the state itself, or the array that holds a call. */
 function isShallow(json: Uint8Array): boolean {
   let depth = 0
   let isText = false
@@ -182,10 +185,10 @@ function isShallow(json: Uint8Array): boolean {
   return depth <= DEPTH_MAX + 1
 }
 
-/** The texts of these differ between runtimes and their versions. */
+/** The messages of these errors differ between runtimes and their versions. */
 const ERRORS_OF_RUNTIMES = [TypeError, RangeError, ReferenceError, SyntaxError, EvalError, URIError]
 
-/** A result is part of the replicated state, so it must be the same on every member. */
+/** Returns an error's message, unless the runtime or immer wrote it. A result is replicated state, so it must be the same on every member. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return `${error}`
   const isOwn = !ERRORS_OF_RUNTIMES.some((kind) => error instanceof kind)
@@ -193,7 +196,7 @@ function reasonOf(error: unknown): string {
   return `the function failed with a ${error.name}`
 }
 
-/** Also without the texts that a runtime makes for `atob`, `assert` and the like, and whatever was thrown. */
+/** Like `reasonOf`, but also hides the messages that a runtime generates for `atob`, `assert` and the like, and accepts any thrown value. */
 function portableReasonOf(error: unknown): string {
   try {
     const { name, generatedMessage, [Symbol.toStringTag]: tag } = Object(error)

@@ -8,7 +8,7 @@ import { ABSENT, ArrayOverlay, ObjectOverlay, type Overlay } from './overlays.ts
 
 /** One call of a command or query, shared by its drafts. */
 export interface Call {
-  /** `answering`: the function has returned, and its result and its changes are being read. */
+  /** In the phase `answering` the function has returned, and its result and its changes are being read. */
   phase: 'command' | 'query' | 'answering' | 'ended'
   hasWritten: boolean
 }
@@ -20,7 +20,7 @@ export const SYMBOL_KEY = 'an object with a symbol as a key'
 const SCAN_CHILDREN = 64
 
 const DRAFT = Symbol('draft')
-/** `console.log` looks at the target of a proxy, past its traps. */
+/** Makes `console.log` print a draft's content. It would otherwise bypass the traps and print the proxy's empty target. */
 const SHOWN = {
   [Symbol.for('nodejs.util.inspect.custom')](this: object): object {
     return Array.isArray(this) ? [...this] : { ...this }
@@ -32,7 +32,7 @@ const ARRAY_TARGET: object = Object.assign([], SHOWN)
 export function draftOf(value: unknown): Draft | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   const draft = (value as { readonly [DRAFT]?: Draft })[DRAFT]
-  // An object that inherits from a draft finds it too.
+  // An object whose prototype is a draft also finds it, but is not a draft itself.
   return draft?.proxy === value ? draft : undefined
 }
 
@@ -40,7 +40,7 @@ export class Draft implements ProxyHandler<object> {
   readonly proxy: object
   readonly branch: Branch
   readonly overlay: Overlay
-  /** Where the branch is stored; 0 for the root. */
+  /** The nesting depth at which the branch is stored, or 0 for the root. */
   readonly depth: number
   readonly #call: Call
   readonly #parent: Draft | null

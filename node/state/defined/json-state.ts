@@ -10,10 +10,10 @@ export interface JsonState {
   hash(): string
 }
 
-/** A deeper value could exhaust the stack of one member and not of another. */
+/** The limit on the nesting depth. A deeper value could overflow the stack on one member and not on another. */
 export const DEPTH_MAX = 64
 
-/** A copy, as it comes back from a snapshot. */
+/** Returns a copy made through JSON, which is the value that a snapshot would restore. */
 export function asJson(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value ?? null))
 }

@@ -1,6 +1,6 @@
 /**
- * A JSON value as a Merkle tree that changes in place. Each object and array keeps the sum of the hashes of its entries, so a change
- * costs one update on each level above it. No branch is at two places. Pure.
+ * A JSON value as a Merkle tree that changes in place. Each object and array keeps the sum of the hashes of its entries, so a change costs one
+ * update on each level above it. Invariant: no branch occurs twice in the tree. Pure.
  *
  * The hash leaves out the order of an object's keys. Any change of it needs a new feature level.
  */
@@ -20,6 +20,7 @@ export class Branch {
   readonly items: Tree[] | Fields
   /** The slot of an array's first element. The slots before it are empty, so that `shift` moves nothing. */
   start = 0
+  /** Invariant: between commits, `#a` and `#b` are the sum of `hashOfEntry` over all entries. */
   #a = 0
   #b = 0
   #frozen: object | null = null
@@ -28,7 +29,7 @@ export class Branch {
     this.items = kind === 'array' ? [] : Object.create(NO_FIELDS)
   }
 
-  /** A value that was under this key must be out of the hash already. */
+  /** Sets an entry and adds it to the hash. The caller must have subtracted the old value under this key. */
   put(key: string | number, value: Tree): void {
     ;(this.items as Fields)[key] = value
     const { a, b } = hashOfEntry(key, value)
@@ -36,14 +37,14 @@ export class Branch {
     this.#b = (this.#b + b) | 0
   }
 
-  /** Takes a sum of `hashOfEntry` out of the hash. Each change begins with it, and then removes or replaces these entries. */
+  /** Subtracts a sum of `hashOfEntry` from the hash. Every change calls this first, and then removes or replaces those entries. */
   subtract({ a, b }: Lanes): void {
     this.#frozen = null
     this.#a = (this.#a - a) | 0
     this.#b = (this.#b - b) | 0
   }
 
-  /** Empties the slots of an array up to `start`, which must be out of the hash. They are given back when they are the greater part. */
+  /** Empties an array's slots before `start`, whose hashes must be subtracted already. Compacts the array once more than half of it is empty. */
   startAt(start: number): void {
     const slots = this.items as Tree[]
     slots.fill(null, this.start, start)
@@ -76,17 +77,17 @@ export class Branch {
     return this.start === 0 ? this.items : (this.items as Tree[]).slice(this.start)
   }
 
-  /** As if the first element were in slot 0. */
+  /** The sum of the entries' hashes, normalized as if the first element were in slot 0. */
   get #sum(): Lanes {
     const inverse = weightAt(-this.start >>> 0)
     return { a: Math.imul(this.#a, inverse), b: Math.imul(this.#b, inverse) }
   }
 }
 
-/** Of what JSON.parse returned. -0 becomes 0 at once, not only after a restart. */
+/** Builds a tree from the result of JSON.parse. -0 becomes 0 at once, not only after a restart. */
 export function treeOf(json: unknown): Tree {
   if (isJsonPrimitive(json)) return json === 0 ? 0 : json
-  // A number such as 1e999.
+  // A number such as 1e999 parses as Infinity, which JSON writes as null.
   if (typeof json !== 'object') return null
   const isArray = Array.isArray(json)
   const branch = new Branch(isArray ? 'array' : 'object')
@@ -100,7 +101,7 @@ export function hexOfTree(tree: Tree): string {
   return new MultisetHash(hashOfTree(tree)).hex()
 }
 
-/** An element counts WEIGHT^slot times, so that one multiplication moves all of them. */
+/** Hashes one entry. An array element is weighted by WEIGHT^slot, so that one multiplication shifts all elements in the hash. */
 export function hashOfEntry(key: string | number, value: Tree): Lanes {
   const { a, b } = hashOfTree(value)
   if (typeof key === 'string') return hashRecord(FIELD, a, b, key)

@@ -5,19 +5,19 @@
 import { MultisetHash } from '../hash.ts'
 import { Branch, type Fields, hashOfEntry, type Tree } from './json-tree.ts'
 
-/** In place of a value: there is no such property. */
+/** The marker for a property that does not exist. */
 export const ABSENT = Symbol('absent')
 
 export interface Overlay {
   get(key: string): unknown
-  /** ABSENT deletes. False: JSON has no place for this key. */
+  /** Sets a property, or deletes it if `value` is ABSENT. Returns false if JSON cannot hold the key, such as a named property of an array. */
   set(key: string, value: unknown): boolean
   keys(): string[]
-  /** Gives each touched value to `settle`, which may throw. Changes nothing, and returns the step that does. */
+  /** Passes each touched value to `settle`, which may throw. Changes nothing, and returns the function that commits the changes. */
   prepare(settle: (key: string | number, value: unknown) => Tree): Commit
 }
 
-/** It cannot fail. It reads the hashes of the children, so their commits run first. */
+/** Writes an overlay's changes into its branch, and cannot fail. It reads the hashes of the children, so their commits must run first. */
 export type Commit = () => void
 
 /** Makes the draft of a child. The overlay keeps it, so that each read gives the same one. */
@@ -101,7 +101,7 @@ export class ArrayOverlay implements Overlay {
   readonly #branch: Branch
   readonly #elements: Tree[]
   readonly #open: Open
-  /** By slot, from `#start` to `#end`. */
+  /** The touched values by slot. Invariant: each slot is at least `#start` and below `#end`. */
   readonly #touched = new Map<number, unknown>()
   #start: number
   #end: number

@@ -25,7 +25,7 @@ const NO_BYTES = new Uint8Array()
 
 export class PatchedState implements JsonState {
   #state: unknown
-  /** Of the state; null when it has changed since. */
+  /** The cached encoding of the state, or null after a change. */
   #encoded: Uint8Array | null = null
 
   constructor(json: unknown) {
@@ -54,7 +54,7 @@ export class PatchedState implements JsonState {
     return new MultisetHash(hashItem(NO_BYTES, this.encode(), 0)).hex()
   }
 
-  /** What was changed goes through JSON: -0 is 0 from now on, not only after a restart. */
+  /** Copies each changed value through JSON, so that -0 becomes 0 at once, not only after a restart. */
   #patch(patches: readonly Patch[]): void {
     if (patches.length === 0) return
     const plain = patches.map((patch) => {

@@ -57,7 +57,7 @@ export class TreeState implements JsonState {
 
 /** Turns what a command left, a graph of drafts and new values, into a tree again. */
 class Settlement {
-  /** Drafts whose branch has its place. At a further place the value is copied. */
+  /** The drafts whose branch is already in the new tree. A second occurrence of such a draft is copied. */
   readonly #placed = new Set<Draft>()
   /** Children before their parents. */
   readonly #commits: Commit[] = []
@@ -75,7 +75,7 @@ class Settlement {
     if (!isPlain(value)) throw notJson(this.#where, describe(value))
     const draft = draftOf(value)
     if (draft === undefined) return this.#build(value, drafts)
-    // A branch that moves down is copied too: the copy checks the depth of all that it holds.
+    // A branch that moves deeper is copied too, because copying checks the nesting depth of everything in it.
     if (drafts === 'copy' || this.#placed.has(draft) || this.#path.length > draft.depth) {
       return this.#build(value, 'copy')
     }
@@ -91,7 +91,7 @@ class Settlement {
     return tree
   }
 
-  /** The holes of a new array, as of `new Array(3)`, become null. */
+  /** Builds a new branch from a value. The holes of a new array, such as `new Array(3)`, become null. */
   #build(value: object, drafts: 'move' | 'copy'): Branch {
     const isArray = Array.isArray(value)
     const keys = Object.keys(value)
@@ -120,7 +120,7 @@ class Settlement {
   }
 }
 
-/** Without the source of a function, which a runtime may have rewritten. */
+/** Describes a value for an error message. It omits a function's source, which a runtime may have rewritten. */
 function describe(value: unknown): string {
   if (value === ABSENT) return 'a hole in an array'
   return ['function', 'symbol', 'bigint'].includes(typeof value)

@@ -1,34 +1,34 @@
 /**
- * A run of packed items (packed-item.ts) in the order of their keys, in one array. The items lie at its start without gaps. A directory
- * grows from its end towards them, with a u16 for where each item begins. Pure.
+ * A sorted sequence of packed items (packed-item.ts) in one byte array, like a slotted page. The items are contiguous at its start. A directory of
+ * u16 offsets, one per item, grows from its end towards them. Pure.
  *
- *   | item 0 | item 1 | .. | room | .. | start of item 1 | start of item 0 |
+ *   | item 0 | item 1 | .. | free | .. | start of item 1 | start of item 0 |
  */
 import type { ByteWriter } from '../../../protocol/bytes.ts'
 import { hashBytes } from '../hash.ts'
 import { keyAt, keyBytesOf, PackedItem } from './packed-item.ts'
 
 /**
- * Of a block with more than one item, its directory included. An insert moves half as many bytes, and each block costs about 600 bytes
- * besides its items.
+ * The size limit of a block with more than one item, including its directory. It is a trade-off: an insert moves half a block on average, and each
+ * block has about 600 bytes of overhead.
  */
 export const BLOCK_BYTES_MAX = 16 * 1024
 export const DIRECTORY_ENTRY_BYTES = 2
-/** Room comes in steps: growing by each item's size would copy the block at each write. */
+/** Capacity grows in steps: growing by each item's size would copy the block at each write. */
 const STEP_BYTES = 512
 const CACHE_LINE_BYTES = 64
-/** Behind these the CPU reads ahead by itself. */
+/** How much of an item is prefetched. The CPU's own prefetcher takes over from there. */
 const TOUCHED_BYTES = 6 * CACHE_LINE_BYTES
 const NOTHING = new Uint8Array(0)
-/** By size: arrays that blocks have outgrown, for other blocks. A new one costs more than the insert that needs it. */
+/** A pool, by size, of the arrays that blocks have outgrown. Allocating an array costs more than the insert that needs it. */
 const SPARES = Array.from({ length: BLOCK_BYTES_MAX / STEP_BYTES }, (): Uint8Array[] => [])
 const SPARES_MAX = 8
 
-/** What a block knows of its content once it has handed its memory to a newer one (undo-log.ts). */
+/** Recovers the old content of a block that has handed its memory to a newer block (undo-log.ts). */
 export interface Past {
-  /** Gives another block this content. */
+  /** Writes the old content into another block. */
   rebuild(into: Block): void
-  /** Nobody will ask for it any more. */
+  /** Stops recording changes, because no clone will need the old content. */
   forget(): void
 }
 
@@ -36,12 +36,12 @@ export type Content = Pick<Block, 'bytes' | 'used' | 'count'>
 
 export class Block {
   bytes: Uint8Array
-  /** Where the last item ends. */
+  /** The offset at which the last item ends. Invariant: `neededBytes` is at most `bytes.length`, so items and directory never overlap. */
   used = 0
   count = 0
   /** Only the map with the same token changes the block in place. */
   owner: object
-  /** With a past, the block itself is empty. */
+  /** Invariant: a block with a past is empty, because it has handed its memory over. */
   past: Past | null = null
 
   constructor(owner: object, roomBytes = 0) {
@@ -49,19 +49,19 @@ export class Block {
     this.owner = owner
   }
 
-  /** The items [from, to) of another block. */
+  /** Returns a new block with a copy of the items [from, to) of `source`. */
   static of(owner: object, source: Block, from = 0, to = source.count): Block {
     const block = new Block(owner)
     block.append(source, from, to)
     return block
   }
 
-  /** Of the items and the directory. */
+  /** The size of the items and the directory. */
   get neededBytes(): number {
     return this.used + DIRECTORY_ENTRY_BYTES * this.count
   }
 
-  /** Behind the last item: where that one ends. */
+  /** Returns the offset of the item at index `at`. For an index past the last item, it returns the end of that item. */
   startOf(at: number): number {
     if (at >= this.count) return this.used
     const entry = this.bytes.length - DIRECTORY_ENTRY_BYTES * (at + 1)
@@ -76,7 +76,7 @@ export class Block {
     return new PackedItem(this.bytes, this.startOf(at), this.startOf(at + 1))
   }
 
-  /** All items, as clients get them. */
+  /** Writes all items in their wire encoding. */
   writeTo(writer: ByteWriter): void {
     for (let at = 0; at < this.count; at++) this.itemAt(at).writeTo(writer)
   }
@@ -86,7 +86,7 @@ export class Block {
     return start < this.bytes.length ? (this.bytes[start] as number) : 0
   }
 
-  /** The same for the cache lines that follow. */
+  /** Like `touch`, for the cache lines after the first. */
   touchBehind(start: number): number {
     const { bytes } = this
     const end = Math.min(start + TOUCHED_BYTES, bytes.length)
@@ -107,7 +107,7 @@ export class Block {
     return at < this.count && this.#compareAt(at, key) === 0
   }
 
-  /** The place of the key, or the complement of the place where it belongs. */
+  /** Returns the index of the key, or the bitwise complement of its insertion index. */
   search(key: Uint8Array): number {
     let low = 0
     let high = this.count - 1
@@ -121,13 +121,13 @@ export class Block {
     return ~low
   }
 
-  /** Of the first item whose key is not below this one. */
+  /** Returns the index of the first item whose key is not below `key`. */
   lowerBound(key: Uint8Array): number {
     const at = this.search(key)
     return at < 0 ? ~at : at
   }
 
-  /** Gives the item at `at` room for `after` bytes where it had `before`. 0: there is no such item. */
+  /** Resizes the item at index `at` from `before` to `after` bytes. If `before` is 0 it inserts an item, and if `after` is 0 it removes one. */
   resize(at: number, before: number, after: number): void {
     if (before === after) return
     const { count, used } = this
@@ -148,7 +148,7 @@ export class Block {
     this.used = used + after - before
   }
 
-  /** Copies the items [from, to) of another block behind its own. */
+  /** Appends a copy of the items [from, to) of another block. */
   append(source: Block, from = 0, to = source.count): void {
     const start = source.startOf(from)
     const end = source.startOf(to)
@@ -161,13 +161,13 @@ export class Block {
     this.used += end - start
   }
 
-  /** Gives memory back if it has more than so many times the room that it needs. */
+  /** Shrinks the array if it is more than `times` times as large as needed. */
   trim(times: number): void {
     const room = roomFor(this.neededBytes)
     if (this.bytes.length > times * room) this.#moveTo(room)
   }
 
-  /** A new block takes its memory and its items. */
+  /** Moves the memory and the items to a new block, and leaves this one empty. */
   handOver(owner: object): Block {
     const heir = new Block(owner)
     heir.bytes = this.bytes
@@ -179,7 +179,7 @@ export class Block {
     return heir
   }
 
-  /** Replaces its items by a copy of these, in its own memory if that is enough. */
+  /** Replaces the items by a copy of the given content, reusing the array if it is large enough. */
   load({ bytes, used, count }: Content, roomBytes = bytes.length): void {
     const directoryBytes = DIRECTORY_ENTRY_BYTES * count
     if (this.bytes.length < roomBytes) this.bytes = new Uint8Array(roomBytes)
@@ -203,7 +203,7 @@ export class Block {
     this.bytes[entry + 1] = start
   }
 
-  /** As compareBytes, of the key of an item, without making a view of it. */
+  /** Compares an item's key with `key`, like compareBytes but without allocating a view. */
   #compareAt(at: number, key: Uint8Array): number {
     const { bytes } = this
     const start = this.startOf(at)
@@ -218,13 +218,13 @@ export class Block {
   }
 }
 
-/** No block uses this array any more. */
+/** Returns an array that no block uses any more to the pool. */
 export function spare(bytes: Uint8Array): void {
   const spares = sparesOf(bytes.length)
   if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)
 }
 
-/** Undefined for the room of a large item, and for none. */
+/** Returns the pool for arrays of this size, or undefined if the size is 0 or above BLOCK_BYTES_MAX. */
 function sparesOf(roomBytes: number): Uint8Array[] | undefined {
   return roomBytes > 0 && roomBytes <= BLOCK_BYTES_MAX
     ? SPARES[roomBytes / STEP_BYTES - 1]

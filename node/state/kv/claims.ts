@@ -1,26 +1,27 @@
 /**
- * The claims (protocol/kv/claims.ts) by queue and age. An index: it follows from the items, so it is in no snapshot and no hash. A clone costs
- * nothing. Pure.
+ * An index of the claims (protocol/kv/claims.ts) by queue and age. It is derived from the items, so it is neither stored in snapshots nor hashed.
+ * Cloning is O(1). Pure.
  */
 import { isClaim, type KvItem, queueLengthOf } from '../../../protocol/protocol.ts'
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 
-/** Of a safe integer in base 36. */
+/** The most digits that a safe integer has in base 36. */
 const DIGITS = 11
 
 export class Claims {
-  /** The lease of each claim. One transaction may put two claims: then the lower lease comes first. */
+  /** The lease of each claim, sorted by `orderOf`. If one transaction puts two claims, the one with the lower lease id comes first. */
   readonly #leases: SortedMap<string, number>
-  /** How many claims each queue has. */
+  /** Invariant: it holds the number of claims in `#leases` of each queue that has any, and no other queue. */
   readonly #counts: SortedMap<string, number>
 
-  /** An empty one, or the copy-on-write clone of another. */
+  /** Creates an empty index, or a copy-on-write clone of `from`. */
   constructor(from?: Claims) {
     this.#leases = from === undefined ? createSortedMap() : from.#leases.clone()
     this.#counts = from === undefined ? createSortedMap() : from.#counts.clone()
   }
 
+  /** The number of claims in all queues. */
   get size(): number {
     return this.#leases.size
   }
@@ -29,7 +30,7 @@ export class Claims {
     return this.#counts.get(packBytes(queue)) ?? 0
   }
 
-  /** Does nothing for an item that is no claim. */
+  /** Ignores an item that is not a claim. */
   add(item: KvItem): void {
     if (!isClaim(item)) return
     const queue = queueOf(item)
@@ -37,7 +38,7 @@ export class Claims {
     this.#counts.set(queue, (this.#counts.get(queue) ?? 0) + 1)
   }
 
-  /** Does nothing for an item that is no claim. */
+  /** Ignores an item that is not a claim. */
   remove(item: KvItem): void {
     if (!isClaim(item)) return
     const queue = queueOf(item)
@@ -47,7 +48,7 @@ export class Claims {
     else this.#counts.delete(queue)
   }
 
-  /** The leases of the oldest claims, in order. */
+  /** Returns the leases of the queue's oldest claims, oldest first. */
   oldest(queue: Uint8Array, countMax: number): number[] {
     const count = Math.min(countMax, this.countIn(queue))
     const leases: number[] = []
@@ -58,12 +59,12 @@ export class Claims {
     return leases
   }
 
-  /** Whether the claim of this lease, which is there, is among the oldest. */
+  /** Whether the lease's claim, which must exist, is among the `places` oldest of its queue and so holds a permit. */
   holds(queue: Uint8Array, { lease, places }: { lease: number; places: number }): boolean {
     return this.countIn(queue) <= places || this.oldest(queue, places).includes(lease)
   }
 
-  /** Each queue from this name on. Nothing may change until the end. */
+  /** Yields the name of each queue from `from` on. The index must not change during the iteration. */
   *queues(from: Uint8Array): Generator<Uint8Array> {
     for (const queue of this.#counts.keys(packBytes(from))) yield unpackBytes(queue)
   }
@@ -73,7 +74,7 @@ function queueOf({ key }: KvItem): string {
   return packBytes(key.subarray(0, queueLengthOf(key)))
 }
 
-/** No queue begins with another one, so the claims of each lie together. */
+/** Returns a claim's sort key. No queue name is a prefix of another, so the claims of a queue are contiguous. */
 function orderOf(queue: string, { createRevision, lease }: KvItem): string {
   const numbers = [createRevision, lease].map((one) => one.toString(36).padStart(DIGITS, '0'))
   return queue + numbers.join('')

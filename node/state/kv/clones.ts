@@ -1,19 +1,19 @@
 /**
- * Knows the clones of one map or history, and holds the old bytes of what the original has changed since. Pure.
+ * Tracks the clones of one map or history, and holds the old bytes of what the original has changed since. Pure.
  *
- * Under load much changes while a snapshot is written, and the C library would keep the memory of the copies until the process ends.
- * So the original stays where it is, and the copies go into a resizable buffer, whose pages return to the system when it shrinks.
+ * Under load much changes while a snapshot is written, and malloc would keep the memory of the copies until the process ends. So the original
+ * stays where it is, and the copies go into a resizable buffer, whose pages return to the system when it shrinks.
  */
 /// <reference lib="es2024.arraybuffer" />
 
 /** The first copies are plain arrays: a small state needs no address space of its own. */
 const PLAIN_BYTES = 256 * 1024
-/** So are the copies beyond this size. Shrinking the buffer clears it, which takes about 10 ms. */
+/** Copies that do not fit into a buffer of this size are plain arrays too. Shrinking the buffer zeroes it, which takes about 10 ms. */
 const BUFFER_BYTES_MAX = 64 * 1024 * 1024
 const STEP_BYTES = 1024 * 1024
 
 export class Clones {
-  /** Weak: a clone that is never released only makes the original go on copying. */
+  /** The set is weak, so a clone that is never released is still collected. The original then merely goes on copying. */
   readonly #members = new WeakSet<object>()
   #count = 0
   #plainBytes = 0
@@ -28,7 +28,7 @@ export class Clones {
     return this.#count
   }
 
-  /** Of all copies. */
+  /** The total size of the copies. */
   get bytes(): number {
     return this.#plainBytes + this.#usedBytes
   }
@@ -42,7 +42,7 @@ export class Clones {
     this.#count++
   }
 
-  /** All copies end with the last clone. */
+  /** Unregisters a clone. Removing the last one frees all copies. */
   remove(clone: object): void {
     if (!this.#members.delete(clone)) throw new Error('bug: only a clone is released, and once')
     if (--this.#count > 0) return
@@ -52,14 +52,14 @@ export class Clones {
     this.#usedBytes = 0
   }
 
-  /** Only clones may keep the copy. */
+  /** Returns a copy that is valid until the last clone is removed. */
   copyOf(bytes: Uint8Array): Uint8Array {
     const copy = this.roomFor(bytes.length)
     copy.set(bytes)
     return copy
   }
 
-  /** Only clones may keep it. */
+  /** Allocates memory that is valid until the last clone is removed. */
   roomFor(length: number): Uint8Array {
     const start = this.#usedBytes
     const end = start + length

@@ -1,4 +1,4 @@
-/** What an operation would cost if it ran now: bytes for the quota, and work for the length of a turn. Pure. */
+/** Estimates what an operation would cost if it ran now: bytes for the quota, and work that lengthens an event-loop turn. Pure. */
 import {
   ITEM_HEADER_BYTES,
   OPERATIONS,
@@ -13,7 +13,7 @@ import { extraWorkOfKey, growthOfKey } from './key-operations.ts'
 import type { Keyspace } from './keyspace.ts'
 import { extraWorkOfMultiKey, growthOfMultiKey } from './multi-key.ts'
 
-/** Items that a list in a transaction may answer, and how many of them take as long as one write. */
+/** The most items that a list in a transaction can return, and how many listed items take as long as one write. */
 const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES
 const LISTED_PER_WRITE = 8
 

@@ -1,28 +1,28 @@
 /**
- * The keys of all shared leases (protocol/kv/expiry.ts), in the order in which they expire. An index: it follows from the items, so it is
- * in no snapshot and no hash. Every step is logarithmic, and a clone costs nothing. Pure.
+ * An index of the keys of all shared leases (protocol/kv/expiry.ts), sorted by deadline. It is derived from the items, so it is neither stored in
+ * snapshots nor hashed. Updates are O(log n), and cloning is O(1). Pure.
  */
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 
 /** Deadlines are multiples of this, so that expiring keys cost two time entries a second at most. */
 export const DEADLINE_STEP_MS = 500
-/** Of the deadline in front of each key. */
+/** The size of the big-endian deadline that prefixes each key in the index. */
 const DEADLINE_BYTES = 6
 
 export class Deadlines {
-  /** Deadline and key in one text, which takes a third of the memory of a Uint8Array. */
+  /** Each entry is a deadline and a key packed into one string, which takes a third of the memory of a Uint8Array. */
   readonly #keys: SortedMap<string, undefined>
-  /** How many keys each deadline has. */
+  /** Invariant: it holds the number of entries in `#keys` of each deadline that has any, and no other deadline. */
   readonly #counts: SortedMap<number, number>
 
-  /** An empty one, or the copy-on-write clone of another. */
+  /** Creates an empty index, or a copy-on-write clone of `from`. */
   constructor(from?: Deadlines) {
     this.#keys = from === undefined ? createSortedMap() : from.#keys.clone()
     this.#counts = from === undefined ? createSortedMap() : from.#counts.clone()
   }
 
-  /** Infinity: there is none. */
+  /** The earliest deadline, or Infinity if there is none. */
   get firstMs(): number {
     return this.#counts.minKey() ?? Number.POSITIVE_INFINITY
   }
@@ -31,18 +31,18 @@ export class Deadlines {
     return this.#counts.get(deadlineMs) ?? 0
   }
 
-  /** Each deadline from this one on, with the number of its keys. Nothing may change until the end. */
+  /** Yields each deadline from `deadlineMs` on, with the number of its keys. The index must not change during the iteration. */
   from(deadlineMs: number): Iterable<[deadlineMs: number, count: number]> {
     return this.#counts.entries(deadlineMs)
   }
 
-  /** The key has no deadline yet. */
+  /** Adds a key, which must not be in the index. */
   add(deadlineMs: number, key: Uint8Array): void {
     this.#keys.set(deadlineKey(deadlineMs, key), undefined)
     this.#counts.set(deadlineMs, this.countAt(deadlineMs) + 1)
   }
 
-  /** The key has this deadline. */
+  /** Removes a key, which must have this deadline. */
   remove(deadlineMs: number, key: Uint8Array): void {
     this.#keys.delete(deadlineKey(deadlineMs, key))
     const left = this.countAt(deadlineMs) - 1
@@ -50,7 +50,7 @@ export class Deadlines {
     else this.#counts.delete(deadlineMs)
   }
 
-  /** The first keys with this deadline, in ascending order. */
+  /** Returns the first keys with this deadline, in ascending order. */
   keysAt(deadlineMs: number, countMax: number): Uint8Array[] {
     const count = Math.min(countMax, this.countAt(deadlineMs))
     const keys: Uint8Array[] = []
@@ -62,7 +62,7 @@ export class Deadlines {
   }
 }
 
-/** Made in one piece: a concatenation would keep both its halves. */
+/** Builds the string in one step: the engine would keep a concatenation as two strings in memory. */
 function deadlineKey(deadlineMs: number, key: Uint8Array): string {
   const bytes = new Uint8Array(DEADLINE_BYTES + key.length)
   for (let at = DEADLINE_BYTES - 1, rest = deadlineMs; at >= 0; at--) {

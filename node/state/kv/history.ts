@@ -1,9 +1,17 @@
 /**
- * The last changes of the key-value machine, in order, for watches: one event for each key that a revision changed. Part of the
- * replicated state, so that a watch can go on at any node where another one stopped. Pure.
+ * The recent changes of the key-value machine, in order, for watches: one event for each key that a revision changed. It is replicated state, so a
+ * watch can resume at any node. Pure.
  *
- * Events lie in blocks of bytes, each as `u32 length, event` (protocol/kv/events.ts). When all blocks together pass the limit, the
- * oldest one goes. Where a block ends depends on the events alone, so that all members forget the same ones.
+ * Events are stored in blocks of bytes, each as `u32 length, event` (protocol/kv/events.ts). When the blocks exceed the limit, the oldest is
+ * dropped. Block boundaries depend on the events alone, so all members drop the same ones. Example, if a block held two events and the limit were
+ * three (`b@2` is a change of the key b at revision 2):
+ *
+ *   operation                  sealed blocks   open block   firstRevision
+ *   put a                                      a@1          1
+ *   transaction: put b and c   [a@1 b@2]       c@2          1
+ *   put a                                      c@2 a@3      3
+ *
+ * The last put drops the block with b@2. So revision 2 is incomplete and cannot be watched, although c@2 is still stored.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
@@ -27,7 +35,7 @@ import type { Encoded, PackedItem } from './packed-item.ts'
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 /** A block fits into one piece of a snapshot (pieces.ts). A larger event has a block of its own. */
 const BLOCK_BYTES = 60 * 1024
-/** A much larger spare would take memory that the limit does not count. */
+/** A spare array is reused only if it is at most this many times the needed size, because the limit does not count the excess. */
 const SPARE_TIMES_MAX = 1.25
 const NOTHING = new Uint8Array(0)
 
@@ -37,45 +45,47 @@ interface Block {
   /** The sum of the hashes of its items. */
   readonly lanes: Lanes
   readonly lastRevision: number
-  /** No clone shares a block that has the present token of its history. */
+  /** The copy-on-write token. No clone shares a block whose token is the current one of its history. */
   owner: object
 }
 
 /** The item that a change replaces. */
 type Previous = Pick<PackedItem, 'bytes' | 'lanesIn' | 'writeTo'>
 
-/** One event as it lies in the history: views, valid until the next change. */
+/** One event of the history. Its byte arrays are views, valid until the next change. */
 export interface Change {
-  /** All changes of one transaction have the same. */
+  /** The revision of the change. All changes of one transaction share it. */
   readonly revision: number
   /** The key that was put or deleted. */
   readonly key: Uint8Array
-  /** An encoded KvEvent with what was there before. */
+  /** The encoded KvEvent, including the previous item. */
   readonly event: Uint8Array
-  /** The same without it. */
+  /** The encoded KvEvent without the previous item. */
   readonly alone: Uint8Array
 }
 
 export class History {
   #blocks: Block[]
   #owner: object = {}
-  /** Of a clone: the token that its original got then. */
+  /** In a clone, the token that the original got when the clone was made. Null in an original. */
   readonly #ownerOfOriginal: object | null = null
   readonly #clones: Clones
-  /** A forgotten block, to write the next one into: new memory would cost more than all the rest. */
+  /** The array of a dropped block, reused for the next one: allocating would cost more than all the rest of the work. */
   #spare: Uint8Array | null = null
   /** The newest block, which takes the next event. */
   #open: ByteWriter
   #viewed: { readonly room: Uint8Array; readonly view: DataView } | null = null
   #openHash: MultisetHash
-  /** Over all items in all blocks. */
+  /** Invariant: it is the sum of the hashes of all items in `#blocks` and `#open`. */
   readonly #hash: MultisetHash
+  /** Invariant: it is the size of `#blocks` and `#open` together. An append leaves it above `#bytesMax` only if `#blocks` is empty. */
   #bytes: number
   #bytesMax: number
+  /** Invariant: every event from this revision on is stored, in the order of the revisions. */
   #firstRevision: number
   #lastRevision: number
 
-  /** An empty history, or the clone of another, which copies one block. */
+  /** Creates an empty history, or a clone of `from`, which copies only the open block. */
   constructor(from?: History) {
     this.#blocks = from === undefined ? [] : from.#blocks.slice()
     this.#open = new ByteWriter()
@@ -93,13 +103,13 @@ export class History {
     this.#clones.add(this)
   }
 
-  /** This clone is not used any more. */
+  /** Releases this clone, which must not be used afterwards. */
   release(): void {
     this.#clones.remove(this)
     this.#blocks = []
   }
 
-  /** All changes from this revision on are here. */
+  /** The oldest revision from which the history is complete. */
   get firstRevision(): number {
     return this.#firstRevision
   }
@@ -108,7 +118,7 @@ export class History {
     return this.#bytesMax
   }
 
-  /** Of all events. */
+  /** The total size of the events. */
   get bytes(): number {
     return this.#bytes
   }
@@ -117,13 +127,13 @@ export class History {
     return this.#hash.lanes
   }
 
-  /** Equal on all members at the same index. The newest block stays in any case. */
+  /** Sets the size limit, which is equal on all members at the same index. The newest block is never dropped. */
   limit(bytesMax: number): void {
     this.#bytesMax = bytesMax
     this.#forget()
   }
 
-  /** Forgets all changes. The next one has a higher revision than `revision`. */
+  /** Drops all changes. The next one must have a higher revision than `revision`. */
   restart(revision: number): void {
     this.#blocks = []
     this.#open = new ByteWriter()
@@ -159,7 +169,10 @@ export class History {
     this.#hash.add(lanes)
   }
 
-  /** All changes from this revision on, the oldest first; null: some of them are forgotten. The history must not change while they are read. */
+  /**
+   * Returns the changes from this revision on, oldest first, or null if some of them were dropped. The history must not change while they are
+   * read.
+   */
   from(revision: number): Iterable<Change> | null {
     return revision < this.#firstRevision ? null : this.#from(revision)
   }
@@ -174,8 +187,8 @@ export class History {
   }
 
   /**
-   * Shows `found` each change in the range from this revision on, the oldest first, with a function for the item before it. None of them is
-   * forgotten. Returns how many events it has looked at.
+   * Calls `found` for each change in the range from this revision on, oldest first, with a function that decodes the previous item. The history
+   * must reach back to `revision`. Returns the number of events scanned.
    */
   scan(
     revision: number,
@@ -196,7 +209,7 @@ export class History {
     return count
   }
 
-  /** The events from this revision on, block by block. */
+  /** Yields the events from this revision on, block by block. */
   *#blocksFrom(revision: number): Generator<Uint8Array> {
     let low = 0
     let high = this.#blocks.length
@@ -211,7 +224,7 @@ export class History {
     }
   }
 
-  /** Begins a block that has room for at least `nextBytes`. */
+  /** Seals the open block, and begins one that has room for at least `nextBytes`. */
   #seal(nextBytes: number): void {
     if (this.#open.length === 0) return
     const bytes = this.#open.since(0)
@@ -239,7 +252,7 @@ export class History {
     this.#blocks.splice(0, count)
   }
 
-  /** The memory of a forgotten block, for the next one. Clones that share the block get a copy (clones.ts). */
+  /** Returns the memory of a dropped block for reuse, or null in a clone. Clones that share the block get a copy (clones.ts). */
   #roomOf(block: Block): Uint8Array | null {
     const { bytes, owner } = block
     if (this.#clones.has(this)) return null
@@ -250,8 +263,8 @@ export class History {
   // --- snapshots ------------------------------------------------------------------------------------------------
 
   /**
-   * The blocks, for `read`. Called on a clone that does not change. Each is valid until the original changes. `isLastUse`: the original
-   * need not copy the blocks that were given.
+   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the original changes. With `isLastUse` the original need
+   * not copy the blocks that were already yielded.
    */
   *pieces(isLastUse = false): Generator<Uint8Array> {
     for (const block of this.#blocks) {
@@ -261,7 +274,7 @@ export class History {
     if (this.#open.length > 0) yield this.#open.since(0)
   }
 
-  /** Takes the next block, and copies it, unless it is only checked. Throws MalformedError. */
+  /** Reads the next block of a snapshot. Without `isKept` it is only validated and hashed. Throws MalformedError. */
   read(block: Uint8Array, isKept = true): void {
     this.#seal(block.length)
     const view = viewOf(block)
@@ -273,13 +286,20 @@ export class History {
       const itemStart = reader.at
       const { revision, version } = skipItem(reader)
       if (revision < this.#lastRevision || (type === 'delete') !== (version === 0)) {
-        throw new MalformedError('an event contradicts itself or the one before it')
+        throw new MalformedError(
+          'revisions must not fall in the history, and deletes alone have version 0, but ' +
+            `a ${type} with version ${version} at revision ${revision} follows revision ${this.#lastRevision}`,
+        )
       }
       this.#lastRevision = revision
       const itemEnd = reader.at
       const hasPrevious = itemEnd < end
       if (hasPrevious) skipItem(reader)
-      if (reader.at !== end) throw new MalformedError(`an event does not have ${eventBytes} bytes`)
+      if (reader.at !== end) {
+        throw new MalformedError(
+          `the content of an event does not match its length of ${eventBytes} bytes`,
+        )
+      }
       this.#count(hashViewed(view, itemStart, itemEnd))
       if (hasPrevious) this.#count(hashViewed(view, itemEnd, end))
     }
@@ -287,18 +307,22 @@ export class History {
     this.#bytes += block.length
   }
 
-  /** All blocks were read. Throws MalformedError. */
+  /** Finishes a restore after the last block. Throws MalformedError. */
   readEnd({ bytesMax, firstRevision }: Pick<History, 'bytesMax' | 'firstRevision'>): void {
     const isBehind = this.#bytes > 0 && firstRevision > this.#lastRevision + 1
-    if (firstRevision < 1 || isBehind) throw new MalformedError('the history begins behind its end')
+    if (firstRevision < 1 || isBehind) {
+      throw new MalformedError(
+        `the first revision of the history must be 1 to ${this.#lastRevision + 1}, but is ${firstRevision}`,
+      )
+    }
     this.#firstRevision = firstRevision
     this.#bytesMax = bytesMax
   }
 }
 
 /**
- * Where the first event of `revision` or a later one lies. Watches ask for the newest events in every turn, so the others are passed over
- * without a look at more than their length (u32) and, behind their type (u8), their revision (u64).
+ * Returns the offset of the first event at `revision` or later. Watches ask for the newest events in every event-loop turn, so older ones are
+ * skipped by reading only their length (u32) and, after their type (u8), their revision (u64).
  */
 function offsetOf(block: Uint8Array, revision: number): number {
   const view = viewOf(block)

@@ -1,38 +1,38 @@
 /**
- * Where each key was last seen: a table of small numbers by the hash of the key. It answers in one step where an ordered search takes
- * twenty, and it is only a hint. A full bucket gives up a key, and a place may be out of date, so the caller looks there first. A client
- * that makes up keys with equal hashes gets the ordered search, not a slow table. Pure.
+ * A hash table from the hash of a key to the location (block and index) where the key was last seen. It answers in one step where the ordered
+ * search takes twenty, but it is only a hint: a full bucket evicts a key, and a location may be stale, so the caller must verify it. Keys with
+ * colliding hashes fall back to the ordered search, so a client cannot make the table slow. Pure.
  */
 
-/** Eight pairs of a hash and a place, the empty ones last: 64 bytes, which a processor fetches in one go. */
+/** A bucket is eight pairs of a hash and a location, the empty ones last: 64 bytes, the size of a cache line. */
 const BUCKET_WORDS = 16
 const BUCKETS_MAX = 2 ** 20
-/** So that more than 98 of 100 keys have room in their bucket. */
+/** The table doubles at this average load, so that more than 98% of the keys fit into their bucket. */
 const KEYS_PER_BUCKET = 4
 const NONE = new Int32Array(0)
 
 export class KeyLocations {
   /** The number of its buckets is a power of two. */
   #table = new Int32Array(BUCKET_WORDS)
-  /** The table before this one. Each `note` moves one of its buckets: all at once would take too long for one turn of the event loop. */
+  /** The old table during a resize. Each `note` migrates one of its buckets, because migrating all at once would block the event loop. */
   #before = NONE
   #movedWords = 0
 
-  /** 0: not seen. */
+  /** Returns the last known location of the key with this hash, or 0 if there is none. */
   get(hash: number): number {
     const location = locationIn(this.#table, hash)
     return location === 0 && this.#before !== NONE ? locationIn(this.#before, hash) : location
   }
 
-  /** Reads its bucket without a branch, and returns a number that depends on it. */
+  /** Loads the hash's bucket into the CPU cache without a branch, and returns a number that depends on it. */
   touch(hash: number): number {
     const table = this.#table
     const start = bucketOf(table, hash)
-    // The bucket may lie in two lines of the CPU's cache.
+    // The bucket may span two cache lines.
     return (table[start] as number) ^ (table[start + BUCKET_WORDS - 1] as number)
   }
 
-  /** `keys`: how many there are in all. */
+  /** Records a key's location. `keys` is the total number of keys, which decides when the table grows. */
   note(hash: number, location: number, keys: number): void {
     const buckets = this.#table.length / BUCKET_WORDS
     if (this.#before !== NONE) this.#moveBucket()
@@ -60,7 +60,7 @@ function bucketOf(table: Int32Array, hash: number): number {
   return Math.imul(hash, BUCKET_WORDS) & (table.length - 1)
 }
 
-/** The pair with this hash, or else an empty one, or else the one to give up. */
+/** Returns the index of the pair with this hash, or else of an empty pair, or else of the pair to evict. */
 function pairOf(table: Int32Array, hash: number): number {
   const start = bucketOf(table, hash)
   for (let at = start; at < start + BUCKET_WORDS; at += 2) {

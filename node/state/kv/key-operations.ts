@@ -17,7 +17,7 @@ import type { Keyspace } from './keyspace.ts'
 import { leasedKeyBytes } from './leases.ts'
 import type { ItemLocation } from './packed-items.ts'
 
-/** An append copies and hashes the whole value. */
+/** An append copies and hashes the whole value. This many bytes of that take as long as one write. */
 const COPIED_BYTES_PER_WRITE = 4096
 /** Counted for each item besides its key and value, so that a billion empty keys have a size too. */
 export const ITEM_OVERHEAD_BYTES = 64
@@ -35,7 +35,10 @@ export function runOnKey(keyspace: Keyspace, operation: KvOperation): KvResult {
   return writeKey(keyspace, operation, { after, place, revision: keyspace.revision + 1 })
 }
 
-/** `attached`: how many keys each lease gets from the steps before this one, to which this one is added. */
+/**
+ * Computes the operation's effect without changing the keyspace. In a transaction, `attached` counts the keys that the earlier steps add to each
+ * lease, and this step adds its own.
+ */
 export function valueAfter(
   keyspace: Keyspace,
   operation: KvOperation,
@@ -63,7 +66,7 @@ export function valueAfter(
   }
 }
 
-/** Leaves the value `after` at the place that was just found. */
+/** Stores the value `after`, or deletes the key if it is null, at a location that `find` has just returned. */
 export function writeKey(
   keyspace: Keyspace,
   operation: KvOperation,
@@ -142,7 +145,7 @@ function holds(condition: Condition, present: KvItem | null): boolean {
   }
 }
 
-/** A put says what they are; other operations leave them as they were. */
+/** Returns the item's new lease and media type. A put sets them; other operations keep them. */
 function attributesOf(
   { leases }: Keyspace,
   operation: KvOperation,

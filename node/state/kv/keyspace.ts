@@ -1,6 +1,6 @@
 /**
  * The data of the key-value machine: items, leases, claims, history and revision. Operations change items only through `put` and `delete`, which
- * keep them in step. Pure.
+ * keep all of these consistent. Pure.
  */
 import { isClaim, type KvItem, OPERATIONS } from '../../../protocol/protocol.ts'
 import { Claims } from './claims.ts'
@@ -13,18 +13,20 @@ const NOTHING = new Uint8Array(0)
 
 export class Keyspace {
   readonly items: PackedItems
-  /** Of the last operation that changed something. */
+  /** The revision of the last change. Invariant: it never decreases, and no item has a higher one. */
   revision: number
   readonly history: History
+  /** Invariant: a key is attached to a lease exactly when its item names that lease. */
   leases: Leases
+  /** Invariant: it indexes exactly the items that are claims. */
   readonly claims: Claims
   readonly leaseIds: LeaseIds
-  /** By etcd's Compact; 0: never. */
+  /** The revision of the last etcd Compact, or 0 if there was none. Invariant: it is at most `revision`. */
   compactedRevision: number
   /** The feature level in force. It is stored with the applied state, not here. */
   level: number
 
-  /** An empty one, or the copy-on-write clone of another. */
+  /** Creates an empty keyspace, or a copy-on-write clone of `from`. */
   constructor(from?: Keyspace) {
     this.items = new PackedItems(from?.items)
     this.revision = from?.revision ?? 0
@@ -61,7 +63,7 @@ export class Keyspace {
     this.items.delete(location)
   }
 
-  /** Only the end of its lease changes it. */
+  /** Whether the item is a claim that clients cannot overwrite or delete. Only the end of its lease removes it. */
   isProtected(item: Pick<KvItem, 'key' | 'lease'> | null): boolean {
     return this.level >= OPERATIONS.claim.level && isClaim(item)
   }

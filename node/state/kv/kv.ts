@@ -49,14 +49,14 @@ import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact } from './transactions.ts'
 
 const NOTHING = new Uint8Array(0)
-/** Fewer keys stay in the CPU's cache. */
+/** With fewer keys the state fits into the CPU cache, and prefetching gains nothing. */
 const PREFETCH_KEYS_MIN = 20_000
 const COMPACTED = Uint8Array.of(0x63)
 
 export class KvMachine implements StateMachine, ChangeHistory {
   readonly #keyspace: Keyspace
 
-  /** An empty machine, or the copy-on-write clone of another. */
+  /** Creates an empty machine, or a copy-on-write clone of `from`. */
   constructor(from?: KvMachine) {
     this.#keyspace = new Keyspace(from === undefined ? undefined : from.#keyspace)
   }
@@ -66,7 +66,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.items.size
   }
 
-  /** Keys, values, leases and the overhead of each: what the limit on the state counts. Equal states have equal sizes. */
+  /** The size that `max-state` counts: keys, values, leases and the overhead of each. Equal states have equal sizes. */
   get bytes(): number {
     const { contentBytes, size } = this.#keyspace.items
     return contentBytes + size * ITEM_OVERHEAD_BYTES + this.#keyspace.leases.bytes
@@ -88,7 +88,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return this.#keyspace.history.firstRevision
   }
 
-  /** The changes from this revision on; null: some of them are forgotten. The machine must not change while they are read. */
+  /** Returns the changes from this revision on, or null if some of them were dropped. The machine must not change while they are read. */
   changesFrom(revision: number): Iterable<Change> | null {
     return this.#keyspace.history.from(revision)
   }
@@ -106,7 +106,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   configure({ historyBytes }: Readonly<Record<string, unknown>>): void {
-    // The core takes any number as a setting. Another one here could not be hashed, on any member and after any restart.
+    // The Raft core accepts any number as a setting. A negative or fractional limit would make `hash` throw on every member, after every restart.
     const isLimit = Number.isSafeInteger(historyBytes) && (historyBytes as number) >= 0
     if (isLimit) this.#keyspace.history.limit(historyBytes as number)
   }
@@ -124,8 +124,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   /**
-   * Each lease that is over deletes its keys, at a revision of its own. Once so many are deleted, the other leases wait for the next time
-   * entry, which is due at once: a million keys in one turn would hold up every member for seconds.
+   * Each expired lease deletes its keys at a revision of its own. After about DELETED_KEYS_MAX deletions the other leases wait for the next time
+   * entry, which is due at once: deleting a million keys in one event-loop turn would stall every member for seconds.
    */
   advance(timeMs: number): void {
     let left = DELETED_KEYS_MAX
@@ -164,7 +164,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.items.prefetch(queries.map(hashOfGetKey))
   }
 
-  /** Null for every other operation, and for a malformed one. */
+  /** Decodes an etcd request. Returns null for any other operation, for a malformed request, and below ETCD_LEVEL. */
   #etcdRequestIn(operation: Uint8Array): EtcdRequest | null {
     if (operation[0] !== ETCD_CODE || this.#keyspace.level < ETCD_LEVEL) return null
     return orNull(() => decodeEtcdRequest(operation))
@@ -222,7 +222,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       const { firstRevision, bytesMax, hash } = history
       const numbers = new ByteWriter(40).u64(revision).u64(firstRevision).u64(bytesMax)
       numbers.u32(hash.a >>> 0).u32(hash.b >>> 0)
-      // No item has revision 0, so this one is none of them.
+      // No item has revision 0, so this record cannot be mistaken for an item.
       sum.add(hashItem(NOTHING, numbers.finish(), 0))
     }
     return sum.hex()
@@ -272,8 +272,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
 }
 
 /**
- * Of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts), or of a transaction's first comparison. Of
- * any other, a number without a meaning.
+ * Returns a prefetch hint: the hash of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts), or of a
+ * transaction's first comparison. For any other operation the result is meaningless.
  */
 function hashOfPlainKey(operation: Uint8Array): number {
   const keyAt = operation[0] === OPERATIONS.transaction.code ? 1 + 2 + 2 + 4 : 1 + 1 + 4
@@ -281,7 +281,7 @@ function hashOfPlainKey(operation: Uint8Array): number {
   return operation[1] === 0 && end <= operation.length ? hashBytes(operation, keyAt, end).a : 0
 }
 
-/** Of any other query than a get, a number without a meaning. */
+/** Returns a prefetch hint: the hash of the key of a get, or 0 for any other query. */
 function hashOfGetKey(query: Uint8Array): number {
   return query[0] === QUERIES.get.code ? hashBytes(query, 1, query.length).a : 0
 }

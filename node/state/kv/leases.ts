@@ -1,12 +1,12 @@
 /**
- * Leases: a key that belongs to one is deleted when it ends. Part of the replicated state; they end by log time, at the same index on
- * every member. Pure.
+ * Leases: a key that belongs to one is deleted when it ends. Part of the replicated state; they end by log time, at the same index on every
+ * member. Pure.
  *
- * A lease never ends before its time to live is over, by true time. Log time never runs ahead of true time (log-clock.ts), and the leader
- * puts the present log time in front of each command that grants a lease or keeps it alive.
+ * A lease never expires before its TTL has passed in real time. Log time never runs ahead of real time (log-clock.ts), and the leader appends the
+ * current log time before each command that grants a lease or keeps it alive.
  *
- * A client is granted a lease. A put with `ttlMs` joins the shared lease of its deadline instead (deadlines.ts), which exists while it has
- * keys, takes any number of them, and counts against no limit.
+ * There are two kinds. A client asks for a *granted* lease. A put with `ttlMs` joins the *shared* lease of its deadline (deadlines.ts), which
+ * exists while it has keys, takes any number of them, and counts against no limit.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -25,16 +25,16 @@ import { STAMP_AGE_MS_MAX } from '../log-clock.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 
-/** What a lease takes besides its keys, and each of its keys besides its bytes. */
+/** The overhead that `max-state` counts for each lease, and for each key that is attached to one. */
 export const LEASE_BYTES = 256
 const LEASED_KEY_BYTES = 64
-/** Copying the table for a snapshot takes a few milliseconds with so many. */
+/** The most granted leases. At this size, copying the table for a snapshot takes a few milliseconds. */
 export const LEASES_MAX = 131_072
 /** The times in a list of leases have 32 bits: 49 days. */
 const LISTED_MS_MAX = 0xffff_ffff
-/** In a snapshot, in place of a time to live that needs more than 32 bits. */
+/** In a snapshot, this value marks a TTL that does not fit into 32 bits and follows as a u64. */
 const LONG_TTL = 0xffff_ffff
-/** id, ttl, end. */
+/** The size of a lease in a snapshot: its id, TTL and expiry time. */
 const RECORD_BYTES = 8 + 4 + 8
 
 interface Lease {
@@ -46,23 +46,24 @@ interface Lease {
 }
 
 export class Leases {
+  /** The granted leases by id. Invariant: none has the id of a shared lease. */
   #leases: Map<number, Lease>
-  /** No id in `#leases` is higher. Null: they are not in the order of their ids, because etcd clients have leases too. */
+  /** An upper bound on the ids while `#leases` is sorted by id. It is null after an id was inserted out of order, as etcd clients can cause. */
   #orderedUpTo: number | null
   readonly #deadlines: Deadlines
   readonly #hash: MultisetHash
   #owner: object = {}
   #lastId: number
-  /** Of all keys that belong to leases. */
+  /** Invariant: it is the sum of `leasedKeyBytes` over all keys that are attached to a lease. */
   #keyBytes: number
-  /** Log time. */
+  /** The current log time. */
   #nowMs: number
-  /** When the first lease ends; null: it must be looked for. */
+  /** The cached expiry time of the next granted lease, or null if it must be recomputed. */
   #nextEndMs: number | null = null
-  /** No lease ends before this. It spares the time entry in front of each keep-alive a walk over all leases. */
+  /** Invariant: no granted lease expires before this. With it, the time entry before each keep-alive needs no scan of all leases. */
   #noEndBeforeMs = 0
 
-  /** No leases, or the copy-on-write clone of others. */
+  /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: Leases) {
     this.#leases = new Map(from === undefined ? [] : from.#leases)
     this.#orderedUpTo = from === undefined ? 0 : from.#orderedUpTo
@@ -71,26 +72,26 @@ export class Leases {
     this.#lastId = from === undefined ? 0 : from.#lastId
     this.#keyBytes = from === undefined ? 0 : from.#keyBytes
     this.#nowMs = from === undefined ? 0 : from.#nowMs
-    // Both sides now copy shared keys before a change.
+    // With a new token the original, too, copies a shared set of keys before it changes it.
     if (from !== undefined) from.#owner = {}
   }
 
-  /** Of the granted ones. */
+  /** The number of granted leases. */
   get count(): number {
     return this.#leases.size
   }
 
-  /** The last id that `grant` has counted. */
+  /** The last id that `grant` has issued or `skip` has skipped. */
   get lastId(): number {
     return this.#lastId
   }
 
-  /** What the limit on the state counts. */
+  /** The size that `max-state` counts for the leases. */
   get bytes(): number {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes
   }
 
-  /** Over every lease, the last id and log time; zero at first. Their keys stand in the items. */
+  /** The hash of every granted lease, the last id and log time; zero in a new table. The items' hashes cover which keys are attached. */
   get lanes(): Lanes {
     const sum = new MultisetHash(this.#hash.lanes)
     if (this.#lastId + this.#nowMs > 0)
@@ -98,7 +99,7 @@ export class Leases {
     return sum.lanes
   }
 
-  /** The log time at which the first lease ends; null: there are none. */
+  /** The log time at which the next lease expires, or null if there are none. */
   get dueMs(): number | null {
     const dueMs = Math.min(this.#grantedDueMs, this.#deadlines.firstMs)
     return Number.isFinite(dueMs) ? dueMs : null
@@ -115,12 +116,12 @@ export class Leases {
     return this.#nextEndMs
   }
 
-  /** Continues above `floor`. If the ids have passed it, gives out none of the next `count`. */
+  /** Makes the ids continue above `floor`. If they have reached it already, skips the next `count`. */
   skip(count: number, floor = 0): void {
     this.#lastId = this.#lastId < floor ? floor : this.#lastId + count
   }
 
-  /** Returns the id. Null: there are too many. */
+  /** Grants a lease and returns its id, or null if there are LEASES_MAX already. */
   grant(ttlMs: number): number | null {
     if (this.#leases.size >= LEASES_MAX) return null
     do this.#lastId++
@@ -129,28 +130,28 @@ export class Leases {
     return this.#lastId
   }
 
-  /** No lease has this id, and there is room for one more. */
+  /** Grants a lease with the given id. The caller has checked that the id is free, and that there are fewer than LEASES_MAX. */
   grantAs(id: number, ttlMs: number): void {
     this.#set(id, { ttlMs, endsMs: this.#endOf(ttlMs), keys: new Set(), owner: this.#owner })
   }
 
-  /** Of the granted ones, in ascending order. */
+  /** Returns the ids of the granted leases in ascending order. */
   ids(): number[] {
     return [...this.#inOrder().keys()]
   }
 
-  /** As it was granted; null for a shared lease. */
+  /** Returns the TTL that the lease was granted with, or null for a shared or unknown lease. */
   ttlOf(id: number): number | null {
     return this.#leases.get(id)?.ttlMs ?? null
   }
 
-  /** In ascending order. A restored lease has got its keys in another one. */
+  /** Returns the lease's keys, sorted: their insertion order differs on a member that has restored a snapshot. */
   keysIn(id: number): Uint8Array[] {
     if (isSharedLease(id)) return this.#deadlines.keysAt(deadlineOf(id), Number.POSITIVE_INFINITY)
     return [...(this.#leases.get(id)?.keys ?? [])].sort().map(unpackBytes)
   }
 
-  /** The lease begins its whole life anew. Returns this life; null: there is no such lease. */
+  /** Renews the lease for its full TTL. Returns the TTL, or null if there is no such granted lease. */
   keep(id: number): number | null {
     const lease = this.#leases.get(id)
     if (lease === undefined) return null
@@ -158,7 +159,7 @@ export class Leases {
     return lease.ttlMs
   }
 
-  /** The shared lease for a key that is put now. */
+  /** Returns the id of the shared lease for a key that is put now. */
   sharedFor(ttlMs: number): number {
     const deadlineMs = Math.ceil(this.#endOf(ttlMs) / DEADLINE_STEP_MS) * DEADLINE_STEP_MS
     return sharedLeaseOf(Math.min(deadlineMs, DEADLINE_MS_MAX))
@@ -174,14 +175,14 @@ export class Leases {
     return this.#leases.get(id)?.keys.size ?? 0
   }
 
-  /** The lease is there, and the key does not belong to it yet. */
+  /** Attaches a key that is not attached yet. A granted lease must exist. */
   attach(id: number, key: Uint8Array): void {
     if (isSharedLease(id)) this.#deadlines.add(deadlineOf(id), key)
     else this.#own(id)?.keys.add(packBytes(key))
     this.#keyBytes += leasedKeyBytes(key)
   }
 
-  /** The key belongs to the lease, unless that has just ended. */
+  /** Detaches a key from its lease. Does nothing for a granted lease that `end` has just removed. */
   detach(id: number, key: Uint8Array): void {
     if (isSharedLease(id)) this.#deadlines.remove(deadlineOf(id), key)
     else if (this.#own(id)?.keys.delete(packBytes(key)) !== true) return
@@ -189,8 +190,8 @@ export class Leases {
   }
 
   /**
-   * Takes the lease out, and returns its keys in ascending order, which the caller deletes. A shared lease gives none before its deadline,
-   * and then as many as one revision may delete: it is due until it has no keys left.
+   * Removes the lease and returns its keys in ascending order, for the caller to delete. A shared lease returns no keys before its deadline, and
+   * afterwards as many as one revision may delete: it stays due until it has none left.
    */
   end(id: number): Uint8Array[] {
     if (isSharedLease(id)) {
@@ -207,7 +208,10 @@ export class Leases {
     return keys
   }
 
-  /** Log time is `timeMs` now. Returns the leases that are over, which the caller ends: the granted ones first, because callers wait for locks. */
+  /**
+   * Advances log time, and returns the expired leases for the caller to end. Granted leases come first, because clients may be waiting for their
+   * locks.
+   */
   advance(timeMs: number): number[] {
     this.#nowMs = timeMs
     const over = this.#grantedOver(timeMs)
@@ -237,8 +241,8 @@ export class Leases {
   }
 
   /**
-   * `nowMs`: the best estimate of log time, at least that of the last time entry. Shared leases may be millions, and nobody can act on
-   * them, so a page has them only when it begins among them: a client of 0.1.0 looks one up in this way.
+   * Returns a page of the leases with ids above `after`. `nowMs` is the best estimate of log time. There may be millions of shared leases and no
+   * client can act on them, so a page lists them only if it starts in their id range. That is how a 0.1.0 client looks one up.
    */
   list(after: number, limit: number, nowMs: number): LeaseList {
     if (isSharedLease(after + 1)) return this.#listShared(after + 1, limit, nowMs)
@@ -252,7 +256,7 @@ export class Leases {
     return { leases, more: false }
   }
 
-  /** Without what the machine has added to the time that was asked for. Infinity: there is no such lease. */
+  /** Returns the remaining TTL without the margins that the machine adds to the requested one, or Infinity if there is no such lease. */
   remainingMs(id: number, nowMs: number): number {
     const leftOf = (endsMs: number) =>
       Math.max(0, endsMs - STAMP_AGE_MS_MAX - Math.max(nowMs, this.#nowMs))
@@ -319,7 +323,11 @@ export class Leases {
     let last = 0
     while (reader.remaining > 0) {
       const id = reader.u64()
-      if (id <= last || isSharedLease(id)) throw new MalformedError('leases are out of order')
+      if (id <= last || isSharedLease(id)) {
+        throw new MalformedError(
+          `lease ids must ascend and stay below those of shared leases, but ${id} follows ${last}`,
+        )
+      }
       last = id
       const shortMs = reader.u32()
       const ttlMs = shortMs === LONG_TTL ? reader.u64() : shortMs
@@ -331,12 +339,12 @@ export class Leases {
 
 const NOTHING = new Uint8Array(0)
 
-/** As the native protocol can carry it. A lease of an etcd client may live longer. */
+/** Caps a duration at the 32 bits of the native protocol. A lease of an etcd client may be longer. */
 export function toldMs(timeMs: number): number {
   return Math.min(timeMs, LISTED_MS_MAX)
 }
 
-/** What a key takes for its lease, besides what its item takes. */
+/** Returns the size that `max-state` counts for attaching a key to a lease, on top of the item's size. */
 export function leasedKeyBytes(key: Uint8Array): number {
   return LEASED_KEY_BYTES + key.length
 }

@@ -1,5 +1,5 @@
 /**
- * What the operations on several keys or none do, how much they add to the state, and how long they take. Transactions are in
+ * What the multi-key operations (range deletes, leases and claims) do, how much they add to the state, and how long they take. Transactions are in
  * transactions.ts. Pure.
  */
 import { compareBytes } from '../../../protocol/bytes.ts'
@@ -39,7 +39,7 @@ export function runMultiKey(
   }
 }
 
-/** The bytes that it would add to the state now. */
+/** Returns the bytes that the operation would add to the current state. */
 export function growthOfMultiKey(_keyspace: Keyspace, operation: NonTransaction): number {
   switch (operation.type) {
     case 'grantLease':
@@ -53,7 +53,7 @@ export function growthOfMultiKey(_keyspace: Keyspace, operation: NonTransaction)
   }
 }
 
-/** How long it would take now beyond its own bytes, counted in writes of one key. */
+/** Returns the operation's work beyond handling its own bytes, in units of single-key writes. */
 export function extraWorkOfMultiKey(
   { items, leases, claims }: Keyspace,
   operation: NonTransaction,
@@ -98,13 +98,13 @@ export function deleteRange(
   return { revision: keys.length === 0 ? 0 : revision, deleted: keys.length, more }
 }
 
-/** How many keys a range delete would take; one more than `countMax` at most. */
+/** Returns how many keys a range delete would remove. Counting stops once it has passed `countMax`. */
 export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: number): number {
   const count = keyspace.items.count(range, countMax)
   return keyspace.claims.size === 0 ? count : keysIn(keyspace, range, countMax + 1).length
 }
 
-/** Copies of the first keys, without the claims. */
+/** Returns copies of the first `countMax` keys in the range, skipping protected claims. */
 function keysIn(keyspace: Keyspace, { from, to }: KeyRange, countMax: number): Uint8Array[] {
   const keys: Uint8Array[] = []
   for (const item of keyspace.items.entries(from)) {

@@ -1,16 +1,16 @@
 /**
- * An item in memory. It is the encoding that clients get (writeItem in protocol/kv/items.ts) with a shorter header: most of the eight 32-bit
- * words of its four numbers are zero, and are left out. Its block knows where it ends. Only a large item keeps its hash. Pure.
+ * An item in memory. It is the wire encoding (writeItem in protocol/kv/items.ts) with a shorter header: most of the eight 32-bit words of its four
+ * numbers are zero, and are left out. Its block knows where it ends. Only a large item keeps its hash. Pure.
  *
  *   u8 with a bit for each word that is not zero, u8 length of the media type, u8 length of the key or LARGE,
- *   behind LARGE: u32 length of the key, i32 lane a, i32 lane b
+ *   after LARGE: u32 length of the key, i32 lane a, i32 lane b
  *   the words that are not zero, key, media type, value
  */
 import { ByteWriter, setU32 } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KvItem } from '../../../protocol/protocol.ts'
 import { hashViewed, type Lanes, viewOf } from '../hash.ts'
 
-/** An item as clients get it, where it lies among other bytes, and its hash. A view of each item would cost as much as hashing it. */
+/** An item in its wire encoding, as a range of a larger array, with its hash. Allocating a view per item would cost as much as hashing it. */
 export interface Encoded {
   readonly bytes: Uint8Array
   readonly start: number
@@ -27,18 +27,18 @@ const LARGE = 255
 /** Up to this size, hashing an item again when it is replaced costs little, and its hash would be a noticeable part of its memory. */
 const SMALL_BYTES_MAX = 512
 const WORDS = 8
-/** Where the lengths stand in an encoded item. */
+/** The offsets of the lengths in the wire encoding. */
 const ENCODED_MEDIA_LENGTH_AT = 4 * WORDS
 const ENCODED_KEY_LENGTH_AT = ENCODED_MEDIA_LENGTH_AT + 1
 const ENCODED_VALUE_LENGTH_AT = ENCODED_KEY_LENGTH_AT + 4
 const EMPTY_HEADER = new Uint8Array(ITEM_HEADER_BYTES)
 const TWO_32 = 0x1_0000_0000
-/** By mask: the bytes of its words. */
+/** For each mask, the total size of the words that it marks as present. */
 const WORD_BYTES = Uint8Array.from({ length: 1 << WORDS }, (_, mask) => {
   return 4 * mask.toString(2).replaceAll('0', '').length
 })
 
-/** An item where it lies. It is a view, and so are its key and value: valid until the next change of the map or of its original. */
+/** A view of an item inside its block. The view, its key and its value are valid until the map changes, or for a clone until its original does. */
 export class PackedItem implements KvItem {
   readonly #bytes: Uint8Array
   readonly #start: number
@@ -88,7 +88,7 @@ export class PackedItem implements KvItem {
     return this.lanesIn(viewOf(writer.room), 0)
   }
 
-  /** The same in less time, for a caller that has had it written to `start`. */
+  /** A faster `lanes`, for a caller that has just written the item into `view` at `start`. */
   lanesIn(view: DataView, start: number): Lanes {
     const at = this.#start + LANES_AT
     this.#lanes = isLargeAt(this.#bytes, this.#start)
@@ -97,12 +97,12 @@ export class PackedItem implements KvItem {
     return this.#lanes
   }
 
-  /** Of its encoding. */
+  /** The size of the item's wire encoding. */
   get bytes(): number {
     return ITEM_HEADER_BYTES + this.#end - keyAt(this.#bytes, this.#start)
   }
 
-  /** As writeItem, in less time. */
+  /** Writes the same bytes as writeItem, but faster. */
   writeTo(writer: ByteWriter): void {
     const bytes = this.#bytes
     const mask = bytes[this.#start] as number
@@ -127,7 +127,7 @@ export class PackedItem implements KvItem {
     return this.#bytes[this.#start + MEDIA_LENGTH_AT] as number
   }
 
-  /** A small integer stays one to the engine: `0 * TWO_32 + low` would not. */
+  /** Avoids computing `0 * TWO_32 + low`, whose result the engine would store as a double and not as a small integer. */
   #number(position: number): number {
     const high = this.#word(2 * position)
     const low = this.#word(2 * position + 1)
@@ -142,7 +142,7 @@ export class PackedItem implements KvItem {
   }
 }
 
-/** Which words of an encoded item are not zero. */
+/** Returns a mask with a bit for each word of the encoded item that is not zero. */
 export function maskOf({ bytes, start }: Encoded): number {
   let mask = 0
   for (let word = 0; word < WORDS; word++) {
@@ -176,13 +176,13 @@ export function pack(made: Encoded, mask: number, into: Uint8Array, position: nu
   into.set(bytes.subarray(start + ITEM_HEADER_BYTES, end), at)
 }
 
-/** A copy of the key of the encoded item at `start`. */
+/** Returns a copy of the key of the encoded item at `start`. */
 export function keyOfEncoded(bytes: Uint8Array, start: number): Uint8Array {
   const from = start + ITEM_HEADER_BYTES
   return bytes.slice(from, from + readU32(bytes, start + ENCODED_KEY_LENGTH_AT))
 }
 
-/** As compareBytes, of the keys of the encoded items that begin at `first` and `second`. */
+/** Compares the keys of the encoded items at the offsets `first` and `second`, like compareBytes. */
 export function compareEncoded(bytes: Uint8Array, first: number, second: number): number {
   const firstLength = readU32(bytes, first + ENCODED_KEY_LENGTH_AT)
   const secondLength = readU32(bytes, second + ENCODED_KEY_LENGTH_AT)
@@ -194,7 +194,7 @@ export function compareEncoded(bytes: Uint8Array, first: number, second: number)
   return firstLength - secondLength
 }
 
-/** Where the key of the packed item at `start` begins. */
+/** Returns the offset of the key of the packed item at `start`. */
 export function keyAt(bytes: Uint8Array, start: number): number {
   return wordsAt(bytes, start) + (WORD_BYTES[bytes[start] as number] as number)
 }

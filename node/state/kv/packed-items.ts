@@ -1,13 +1,14 @@
 /**
- * An ordered map of items, packed into blocks of bytes (block.ts): a million small items are some ten thousand objects, not millions, so
- * that they take little more memory than their bytes and the garbage collector has nothing to walk. A clone costs nothing, because it shares
- * the blocks. The original goes on changing them in place, and keeps for its clones what it has overwritten (undo-log.ts). Pure.
+ * An ordered map of items, packed into blocks of bytes (block.ts): a million small items are some ten thousand objects, not millions, so that they
+ * take little more memory than their bytes and the garbage collector has nothing to walk. A clone is cheap, because it shares the blocks. The
+ * original goes on changing them in place, and keeps for its clones what it has overwritten (undo-log.ts). Pure.
  *
- * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first low key is empty, and its block
- * is always there. A block of more than one item needs at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
+ * Invariants: a block holds the keys from its low key (inclusive) to the next block's; the first low key is empty, and its block is always there.
+ * A block of more than one item needs at most BLOCK_BYTES_MAX bytes, so that a large value has a block of its own.
  *
- * Two ways lead to a key: the place where it was last seen (key-locations.ts), and the ordered search for the block that holds it.
+ * A look-up first tries the location where the key was last seen (key-locations.ts), and then the ordered search for its block.
  */
+import { invariant } from '../../../base/pure/assert.ts'
 import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KeyRange } from '../../../protocol/protocol.ts'
 import { hashBytes, type Lanes, MultisetHash } from '../hash.ts'
@@ -28,11 +29,11 @@ import { UndoLog } from './undo-log.ts'
 
 /** A smaller block is merged with a neighbour that has room, so that deleting gives memory back. */
 const BLOCK_BYTES_MIN = BLOCK_BYTES_MAX / 4
-/** A block that has shrunk keeps its memory until it has so many times what it needs. */
+/** A block that has shrunk keeps its array until that is more than this many times as large as needed. */
 const ROOM_TIMES_MAX = 2
 const LOWEST = ''
 const NOTHING = new Uint8Array(0)
-/** Of a place in `KeyLocations`: the place in the block. The other bits are the number of the block. */
+/** The low bits of a location in `KeyLocations` are the item's index in its block. The other bits are the block's number. */
 const INDEX_BITS = 10
 const INDEX_MASK = (1 << INDEX_BITS) - 1
 const NO_BLOCK = new Block({})
@@ -40,30 +41,31 @@ const NO_BLOCK = new Block({})
 /** Where a key is, or where it belongs. Valid until the next change of the map. */
 export interface ItemLocation {
   readonly key: Uint8Array
-  /** Null: the key is absent. */
+  /** The item, or null if the key is absent. */
   readonly item: PackedItem | null
-  /** Of the key. */
+  /** The hash of the key. */
   readonly hash: number
-  /** The number of the block, and the place of the item in it. */
+  /** The number of the block, and the index of the item in it. */
   readonly number: number
   readonly at: number
 }
 
 export class PackedItems {
-  /** By the low key of a block: its number. As a text, a key takes a fifth of the memory. */
+  /** Maps the low key of each block to its number. A key packed into a string takes a fifth of the memory of a Uint8Array. */
   readonly #order: SortedMap<string, number>
-  /** By number. Number 0 is no block, so that a key that was never seen is not found there. */
+  /** The blocks by number. Number 0 is an empty placeholder, because the location 0 stands for a key that was never seen. */
   readonly #blocks: Block[]
-  /** Numbers that blocks have given back. */
+  /** The numbers of removed blocks, for reuse. Invariant: each number above 0 is either here or in `#order`, once. */
   readonly #free: number[]
-  /** Of this map alone: a clone finds its keys in order until it has seen them. */
+  /** The hints are not shared. A clone starts without any, and uses the ordered search for each key that it has not seen. */
   readonly #locations = new KeyLocations()
   readonly #hash: MultisetHash
   readonly #clones: Clones
-  /** Of the changes since its last clone was made, and the owner of the blocks that no clone shares. */
+  /** The undo log of the changes since the last clone was made. It is also the owner token of the blocks that no clone shares. */
   #undo: UndoLog
-  /** Of a clone: what its original changes. */
+  /** In a clone, the undo log that the original began when the clone was made. Null in an original. */
   readonly #undoOfOriginal: UndoLog | null = null
+  /** Invariant: `#size`, `#contentBytes` and `#hash` are sums over the items. Only a snapshot check counts items that it does not store. */
   #size: number
   #contentBytes: number
   /** Reused by look-ups, which would otherwise allocate a pair each. */
@@ -84,13 +86,13 @@ export class PackedItems {
       this.#add(LOWEST, new Block(this.#undo))
       return
     }
-    // Neither side owns a block now.
+    // With a new token the original owns none of the shared blocks either.
     from.#undo = new UndoLog(this.#clones)
     this.#undoOfOriginal = from.#undo
     this.#clones.add(this)
   }
 
-  /** This clone is not used any more. */
+  /** Releases this clone, which must not be used afterwards. */
   release(): void {
     this.#clones.remove(this)
     this.#blocks.length = 0
@@ -101,22 +103,22 @@ export class PackedItems {
     return this.#size
   }
 
-  /** Of all keys and values. */
+  /** The total size of the keys, values and media types. */
   get contentBytes(): number {
     return this.#contentBytes
   }
 
-  /** Over all items. */
+  /** The hash of all items. */
   get hash(): Lanes {
     return this.#hash.lanes
   }
 
-  /** What the blocks take, used or not. Walks them all. */
+  /** The memory allocated for the blocks, used or not. It scans all blocks. */
   get roomBytes(): number {
     return this.#blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
   }
 
-  /** What its clones keep of items that it has changed. */
+  /** The memory that holds the old versions of changed items for the clones. */
   get keptBytes(): number {
     return this.#clones.bytes
   }
@@ -182,12 +184,12 @@ export class PackedItems {
     for (let i = 0; i < blocks.length; i++) {
       sum ^= (blocks[i] as Block).touchBehind(starts[i] as number)
     }
-    // A view of the item reads the object of its buffer.
+    // Creating a view of an item reads the ArrayBuffer object, so that is prefetched too.
     for (const { bytes } of blocks) sum ^= bytes.buffer.byteLength
     this.#prefetched[0] = sum
   }
 
-  /** Stores a copy of an item with this key, at the place that `find` has just returned. */
+  /** Stores a copy of an item with this key, at the location that `find` has just returned. */
   set(location: ItemLocation, made: Encoded): void {
     const { item, number, at } = location
     const mask = maskOf(made)
@@ -207,7 +209,7 @@ export class PackedItems {
     this.countOnly(made)
   }
 
-  /** At the place that `find` has just returned. */
+  /** Deletes the item at the location that `find` has just returned. */
   delete(location: ItemLocation): void {
     const { key, item, number, at } = location
     if (item === null) return
@@ -243,7 +245,7 @@ export class PackedItems {
     this.#hash.add(lanes)
   }
 
-  /** How many keys there are from `from` to below `to`, or more than `countMax`. Looks into each block, not at each item. */
+  /** Counts the keys in the range, and stops once the count exceeds `countMax`. It visits each block, not each item. */
   count({ from, to }: KeyRange, countMax: number): number {
     let count = 0
     this.#numberOf(from)
@@ -256,7 +258,7 @@ export class PackedItems {
     return count
   }
 
-  /** In order, from the first key that is not below `from`. Nothing may change the map until the end. */
+  /** Yields the items in order, from the first key that is not below `from`. The map must not change during the iteration. */
   *entries(from: Uint8Array = NOTHING): Generator<PackedItem> {
     let at = this.#blockOf(this.#numberOf(from)).lowerBound(from)
     for (const [, number] of this.#order.entries(this.#found[0])) {
@@ -267,8 +269,8 @@ export class PackedItems {
   }
 
   /**
-   * The encoded items of each block, side by side and in order. A run is a copy, valid until the next one. `isLastUse`: this clone gives
-   * up each block behind its run, so that the original need not keep its old items.
+   * Yields the items of each block in order, concatenated in their wire encoding. Each array is valid until the next one. With `isLastUse` this
+   * clone gives up each block once it is encoded, so that the original need not keep its old items.
    */
   *encodedBlocks(isLastUse: boolean): Generator<Uint8Array> {
     const rebuilt = new Block(this.#undo)
@@ -293,6 +295,7 @@ export class PackedItems {
   }
 
   #discount(item: PackedItem): void {
+    invariant(this.#size > 0, 'every stored item is counted')
     this.#size--
     this.#contentBytes -= item.bytes - ITEM_HEADER_BYTES
     this.#hash.remove(item.lanes)
@@ -303,14 +306,14 @@ export class PackedItems {
     return { key, item: this.#blockOf(number).itemAt(at), hash, number, at }
   }
 
-  /** Of the block that holds the key, or would. Its low key is in `#found`. */
+  /** Returns the number of the block where the key belongs, and leaves that block's low key in `#found`. */
   #numberOf(key: Uint8Array): number {
     const pair = this.#order.getPairOrNextLower(packBytes(key), this.#found)
     if (pair === undefined) throw new Error('bug: no block holds this key')
     return pair[1]
   }
 
-  /** A clone rebuilds a block that its original has changed. */
+  /** Returns the block with this number. A clone first rebuilds it if the original has changed it. */
   #blockOf(number: number): Block {
     const block = this.#blocks[number] as Block
     if (block.past === null) return block
@@ -320,7 +323,7 @@ export class PackedItems {
     return own
   }
 
-  /** As Block.resize, but no clone sees it, nor what is then written into the item. */
+  /** Like Block.resize, but hides the change from all clones, and also what the caller then writes into the item. */
   #resize({ number, at }: ItemLocation, before: number, after: number): Block {
     let block = this.#blockOf(number)
     if (!this.#clones.isEmpty) {
@@ -336,7 +339,7 @@ export class PackedItems {
     return block
   }
 
-  /** Returns its number. */
+  /** Adds a block and returns its number. */
   #add(low: string, block: Block): number {
     const number = this.#free.pop() ?? this.#blocks.length
     this.#blocks[number] = block
@@ -350,11 +353,11 @@ export class PackedItems {
     this.#free.push(number)
   }
 
-  /** Cuts the block that has no room at this place in the middle of its bytes. A large item may need further cuts. */
+  /** Splits the full block at this location into halves of about equal size. A large item may need further splits. */
   #split({ key, number, at }: ItemLocation): void {
     const block = this.#blockOf(number)
     const { count, used } = block
-    // So blocks end up full, not half full, when keys come in order.
+    // A key above all of the block's keys starts a new block, so that sequential inserts leave blocks full and not half full.
     if (at === count) return void this.#add(packBytes(key), new Block(this.#undo))
     let cut = Math.min(1, count - 1)
     while (cut < count - 1 && block.startOf(cut) < used / 2) cut++

@@ -17,7 +17,7 @@ import { View } from './view.ts'
 
 /** A list answer holds no more bytes than this, unless its first item alone is larger. */
 export const LIST_BYTES_MAX = 1024 * 1024
-/** A larger answer to a read has an array of its own. */
+/** The answer to a get of a larger item is allocated on its own, and not in the shared buffer of `encodeBriefly`. */
 const BRIEF_BYTES_MAX = 1024
 
 const NOTHING = new Uint8Array(0)
@@ -72,7 +72,7 @@ export function rangePageOf(keyspace: Keyspace, query: RangeQuery): RangePage {
   return { items, more: false, ...revisions }
 }
 
-/** As encodeKvGot, which would write each field again. The caller lets go of a small answer soon. */
+/** Returns the same bytes as encodeKvGot without encoding each field again. The caller must not keep a small answer for long. */
 function answerOf(item: PackedItem | null): Uint8Array {
   if (item === null || item.bytes > BRIEF_BYTES_MAX) return encodeKvGot(item)
   return encodeBriefly((writer, found) => found.writeTo(writer.u8(1)), item)

@@ -1,4 +1,4 @@
-/** What the queues of locks and elections do and answer: a new claim, whose turn it is, and their list. Pure. */
+/** The queues of locks and elections: adding a claim, a claim's status, and listing the queues. Pure. */
 import { compareBytes, equalBytes, startsWith } from '../../../protocol/bytes.ts'
 import {
   type ClaimOperation,
@@ -24,7 +24,7 @@ export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResul
   const lease = keyspace.leases.grant(ttlMs)
   if (lease === null) return { refused: 'too-many', lease: 0, token: 0, isHeld: false }
   const location = keyspace.items.find(claimKeyOf(queue, lease))
-  // A user's key has this very name. It is not overwritten, and the caller asks again.
+  // An ordinary key already has this name. It is not overwritten, and the client retries.
   if (location.item !== null) {
     keyspace.endLease(lease)
     return { refused: 'no-lease', lease, token: 0, isHeld: false }
@@ -41,7 +41,7 @@ export function growthOfClaim({ queue, value }: ClaimOperation): number {
   return leaseBytes + ITEM_OVERHEAD_BYTES + keyBytes + value.length
 }
 
-/** Once a claim is held it stays so until it is gone. So a node that lags behind is late, but never wrong. */
+/** Returns a claim's status. A held claim stays held until it is gone, so a lagging node may answer late, but never wrongly. */
 export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimStatus {
   const { queue, lease, token } = request
   if (keyspace.revision < token) return 'waiting'
@@ -50,7 +50,7 @@ export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimS
   return keyspace.claims.holds(queue, request) ? 'held' : 'waiting'
 }
 
-/** A page has `limit` claims at most. Only its first queue may be cut. */
+/** Returns a page of queues with at most `limit` claims in total. Only the page's first queue may be incomplete. */
 export function queuesOf(
   keyspace: Keyspace,
   { prefix, after, limit }: KvQuery & { readonly type: 'queues' },

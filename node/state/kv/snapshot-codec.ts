@@ -11,7 +11,7 @@ import type { Keyspace } from './keyspace.ts'
 import { Leases } from './leases.ts'
 import { compareEncoded, keyOfEncoded } from './packed-item.ts'
 
-/** About the size of a snapshot's records, so that one piece holds each. A larger item has its own. */
+/** The target size of a record, so that it fits into one piece. A larger item gets a record of its own. */
 const RECORD_BYTES = 60 * 1024
 const LEASES = 0
 const HISTORY = 1
@@ -21,13 +21,13 @@ const ETCD = 4
 
 const NOTHING = new Uint8Array(0)
 
-/** Of a clone that does not change. `isLastUse`: as StateMachine.lastPieces. */
+/** Yields the records of a clone that does not change. `isLastUse` is true for StateMachine.lastPieces. */
 export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uint8Array> {
   yield new ByteWriter().u8(LEASES).raw(keyspace.leases.encode()).finish()
-  // One array for all records: new ones would be as much garbage as the state has bytes.
+  // All records share one array: fresh ones would create as much garbage as the state has bytes.
   let room: Uint8Array = NOTHING
   for (const block of keyspace.history.pieces(isLastUse)) {
-    // No ByteWriter: once it has seen a view of a resizable buffer, the engine checks for one at each write.
+    // ByteWriter is avoided here: once it has seen a view of a resizable buffer, the engine checks for one at each of its writes.
     if (room.length <= block.length) room = new Uint8Array(1 + block.length)
     room[0] = HISTORY
     room.set(block, 1)
@@ -52,7 +52,7 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
   }
 }
 
-/** Fills an empty keyspace. Without `isKept` only with the sizes and hashes of items and history. Both functions throw MalformedError. */
+/** Fills an empty keyspace. Without `isKept` it keeps only the sizes and hashes of items and history. Both functions throw MalformedError. */
 export function pieceWriter(
   keyspace: Keyspace,
   { isKept }: { isKept: boolean },
@@ -65,23 +65,28 @@ export function pieceWriter(
     const isAgain = type === at && (type === HISTORY || type === ITEMS || type === ETCD)
     const isEarly = (at < 0 && type !== LEASES) || (at < END && type === ETCD)
     if ((type <= at && !isAgain) || isEarly) {
-      throw new MalformedError('a record is out of order')
+      throw new MalformedError(
+        `a key-value record of type ${type} cannot ${at < 0 ? 'come first' : `follow one of type ${at}`}`,
+      )
     }
     at = type
     if (type === LEASES) keyspace.leases = Leases.decode(reader.rest())
     else if (type === HISTORY) keyspace.history.read(reader.rest(), isKept)
     else if (type === END) readEnd(keyspace, reader)
     else if (type === ETCD) readEtcd(keyspace, reader)
-    else if (type !== ITEMS || reader.remaining === 0) throw new MalformedError('no items')
+    else if (type !== ITEMS || reader.remaining === 0) {
+      throw new MalformedError(`a key-value record of type ${type} is unknown or empty`)
+    }
     if (type === ITEMS) last = readItems(keyspace, piece, { last, isKept })
   }
   const finish = (): void => {
-    if (at !== END && at !== ETCD) throw new MalformedError('the last items are missing')
+    if (at !== END && at !== ETCD)
+      throw new MalformedError('the key-value state lacks its end record')
   }
   return { write, finish }
 }
 
-/** `last`: the key before this record. Returns its own last key. */
+/** Reads a record of items and returns its last key. `last` is the last key of the previous record. */
 function readItems(
   keyspace: Keyspace,
   record: Uint8Array,
@@ -112,7 +117,7 @@ function readItems(
 function attach({ leases, claims }: Keyspace, item: KvItem, isKept: boolean): void {
   const isShared = isSharedLease(item.lease)
   if (!isShared && !leases.has(item.lease)) {
-    throw new MalformedError('an item has a lease that is not there')
+    throw new MalformedError(`an item names the lease ${item.lease}, which the snapshot lacks`)
   }
   if (isKept || !isShared) leases.attach(item.lease, item.key)
   if (isKept) claims.add(item)
@@ -121,7 +126,9 @@ function attach({ leases, claims }: Keyspace, item: KvItem, isKept: boolean): vo
 function readEtcd(keyspace: Keyspace, reader: ByteReader): void {
   keyspace.compactedRevision = reader.u64()
   if (keyspace.compactedRevision > keyspace.revision) {
-    throw new MalformedError('a revision is from the future')
+    throw new MalformedError(
+      `the compacted revision must be at most ${keyspace.revision}, but is ${keyspace.compactedRevision}`,
+    )
   }
   keyspace.leaseIds.read(reader, keyspace.leases)
 }
@@ -130,9 +137,15 @@ function readEnd(keyspace: Keyspace, reader: ByteReader): void {
   const items = keyspace.items.size
   const count = reader.u64()
   const revision = reader.u64()
-  if (revision < keyspace.revision) throw new MalformedError('a revision is from the future')
+  if (revision < keyspace.revision) {
+    throw new MalformedError(
+      `the last revision must be at least ${keyspace.revision}, that of the newest item, but is ${revision}`,
+    )
+  }
   keyspace.revision = revision
   keyspace.history.readEnd({ bytesMax: reader.u64(), firstRevision: reader.u64() })
   reader.end()
-  if (count !== items) throw new MalformedError(`${items} of ${count} items are there`)
+  if (count !== items) {
+    throw new MalformedError(`the snapshot must hold ${count} items, but holds ${items}`)
+  }
 }

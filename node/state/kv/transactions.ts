@@ -17,13 +17,13 @@ import type { Keyspace } from './keyspace.ts'
 import { deletableIn, runMultiKey } from './multi-key.ts'
 import { answer, listOf } from './queries.ts'
 
-/** Finds out what each step would do before the first one runs, so that a refused step leaves no half of a transaction behind. */
+/** Plans every step before the first one runs, so that a refused step leaves no partial transaction behind. */
 export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Array {
   const succeeded = transaction.if.every((one) => compares(one, keyspace.items.find(one.key).item))
   const revision = keyspace.revision + 1
   const plans: (Uint8Array | (() => Uint8Array))[] = []
   let answerBytes = 0
-  /** All of them are deleted in one turn of every member. */
+  /** How many more keys the range deletes may remove. It is limited because every member deletes them in one event-loop turn. */
   let deletable = DELETED_KEYS_MAX
   const attached = new Map<number, number>()
   for (const step of succeeded ? transaction.do : transaction.else) {
@@ -39,7 +39,7 @@ export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Arr
   return encodeTransactionResult({ succeeded, revision: changed ? revision : 0, results })
 }
 
-/** The answer to a query, or what runs the operation, or why it is refused. */
+/** Returns the answer of a query step, a function that runs a write step, or the reason for refusing the step. */
 function planOf(
   keyspace: Keyspace,
   step: TransactionStep,
@@ -66,7 +66,7 @@ function planOf(
   }
 }
 
-/** For the answer to a transaction. Checked before a megabyte is copied for a request of a few bytes. */
+/** Whether the value is too large for a transaction's answer. It is checked first, so that a tiny request cannot cause a megabyte of copying. */
 function isTooLong(item: KvItem | null | undefined): boolean {
   return (item?.value.length ?? 0) > TRANSACTION_ANSWER_BYTES_MAX
 }

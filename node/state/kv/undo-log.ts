@@ -1,11 +1,12 @@
 /**
- * What a map has changed since its last clone was made, so that the clone can rebuild the blocks that they shared. Random puts reach every
- * block while a snapshot is written, but few of the items: copying the blocks would double the memory of the state. Pure.
+ * What a map has changed since its last clone was made, so that the clone can rebuild the blocks that they shared. Random puts reach every block
+ * while a snapshot is written, but few of the items: copying the blocks would double the memory of the state. Pure.
  *
  * A record holds one item as it was before a change. The records of a block are a linked list, the newest first:
- *   i32 chunk and u16 offset of the next record, u16 place in the block, u16 length of the item (0: absent),
+ *   i32 chunk and u16 offset of the next record, u16 index in the block, u16 length of the item (0: absent),
  *   u8 whether the change leaves an item there, item
  */
+import { invariant } from '../../../base/pure/assert.ts'
 import type { Block, Content, Past } from './block.ts'
 import type { Clones } from './clones.ts'
 
@@ -22,18 +23,19 @@ interface Chunk {
 
 export class UndoLog {
   readonly #clones: Clones
-  /** By the block that the map changes. */
+  /** The undo records of each block that the map has taken over. */
   readonly #undos = new Map<Block, BlockUndo>()
   readonly #chunks: Chunk[] = []
-  /** Of the last chunk. */
+  /** The number of bytes used in the last chunk. */
   #usedBytes = CHUNK_BYTES
 
   constructor(clones: Clones) {
     this.#clones = clones
   }
 
-  /** Returns a block with the memory of a shared one, for the map to change. The log is its owner. */
+  /** Moves a shared block's memory into a new block that the map may change, and returns that. Its owner token is this log. */
   takeOver(shared: Block): Block {
+    invariant(shared.past === null, 'a block hands its memory over only once')
     const newer = shared.handOver(this)
     const undo = new BlockUndo(newer, this.#chunks)
     this.#undos.set(newer, undo)
@@ -41,7 +43,7 @@ export class UndoLog {
     return newer
   }
 
-  /** The item at `at`, which has `before` bytes, is about to get `after` bytes (Block.resize). */
+  /** Records the item at index `at` before it is resized from `before` to `after` bytes (Block.resize). */
   note(block: Block, at: number, before: number, after: number): void {
     const undo = this.#undos.get(block)
     if (undo === undefined || !undo.isOpen) return
@@ -67,7 +69,7 @@ export class UndoLog {
     this.#usedBytes += length
   }
 
-  /** The last clone is released. */
+  /** Drops all records. Call it when the last clone is released. */
   clear(): void {
     this.#undos.clear()
     this.#chunks.length = 0
@@ -80,15 +82,15 @@ export class UndoLog {
   }
 }
 
-/** Leads from a block that the map changes back to the one that its clones hold. */
+/** Rebuilds the block that the clones hold from the newer block that the map changes. */
 class BlockUndo implements Past {
   readonly #newer: Block
   readonly #chunks: readonly Chunk[]
-  /** Each change of the newer block adds a record. */
+  /** Whether changes of the newer block are still recorded. */
   isOpen = true
-  /** What the newer block held after the last record, if it has changed since. */
+  /** A copy of the newer block as of the last record. It is made when the records outgrow BLOCK_RECORD_BYTES_MAX. */
   copy: Content | null = null
-  /** Of the newest record. */
+  /** The chunk and offset of the newest record. */
   chunk = NONE
   offset = 0
   recordBytes = 0

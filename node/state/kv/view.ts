@@ -7,13 +7,13 @@ import { isInRange, type KeyRange, type KvItem } from '../../../protocol/protoco
 import { createOrderedMap, type OrderedMap } from '../ordered-map.ts'
 import type { Keyspace } from './keyspace.ts'
 
-/** Is told how many items or events were looked at. It may throw, to end a request that takes too long. */
+/** Charges a request for the items or events that were scanned. It may throw to abort a request that takes too long. */
 export type Spend = (items: number) => void
 
 export class View {
   readonly #keyspace: Keyspace
   readonly #spend: Spend
-  /** A null value: the key is absent. */
+  /** The items that differ from the keyspace. A null value means that the key is absent. */
   #overlay: OrderedMap<KvItem | null> | null = null
   /** The keyspace's items in these ranges are absent, except for claims. */
   readonly #deleted: KeyRange[] = []
@@ -23,7 +23,7 @@ export class View {
     this.#spend = spend
   }
 
-  /** Right only for the keys in `range`. The history reaches back to `revision`. */
+  /** Returns the view at a past revision, which is correct only for the keys in `range`. The history must reach back to `revision`. */
   static at(keyspace: Keyspace, revision: number, range: KeyRange, spend: Spend): View {
     const view = new View(keyspace, spend)
     if (revision === keyspace.revision) return view
@@ -39,7 +39,7 @@ export class View {
     this.#overlay.set(key, item)
   }
 
-  /** Claims stay. */
+  /** Hides the keys in the range, except for protected claims. */
   deleteRange(range: KeyRange): void {
     this.#deleted.push(range)
     for (const [key, item] of this.#overlayIn(range)) {
@@ -69,7 +69,7 @@ export class View {
     return count
   }
 
-  /** In the order of their keys. */
+  /** Yields the items of the range in key order. */
   *entries(range: KeyRange): Generator<KvItem> {
     const deleted = this.#deletedIn(range)
     const laid = this.#overlayIn(range)
@@ -110,5 +110,5 @@ export class View {
   }
 }
 
-/** Counting looks at blocks, not at items. */
+/** Counting this many keys is charged as scanning one item, because it visits blocks and not items. */
 const COUNTED_PER_ITEM = 16

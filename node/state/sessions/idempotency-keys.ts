@@ -1,12 +1,12 @@
 /**
- * The replicated memory of idempotency keys (`Idempotency-Key`), for clients without a session. A request that comes again under its
- * key gets the first answer again, from any node and under any leader. Part of the replicated state, like sessions.ts; it knows no
- * clock, only log time. Pure.
+ * The replicated memory of idempotency keys (`Idempotency-Key`), for clients without a session. A retry with the same key gets the original
+ * answer, from any node and under any leader. Part of the replicated state, like sessions.ts; it knows no clock, only log time. Pure.
  *
- * Keys lie in parts. Each part has the log time after which no key was added to it, and expires as a whole. A part that a clone
- * shares never changes again: the next key begins a new part.
+ * Keys are grouped into parts. A part is timestamped by the first move of log time after its keys were added, and expires as a whole. A part that
+ * a clone shares is immutable: the next key starts a new part.
  */
 
+import { invariant } from '../../../base/pure/assert.ts'
 import { mark } from '../../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import { decodeOutcome, encodeOutcome, KEYED_HEADER_BYTES } from '../../../protocol/protocol.ts'
@@ -14,56 +14,56 @@ import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { MAX_STATE_BYTES, stateLimits } from '../state-limits.ts'
 import { packBytes, unpackBytes } from './kept-reply.ts'
 
-/** Like SESSION_TTL_MS, but shorter: scripts repeat within minutes, and may use hundreds of keys a second. */
+/** Like SESSION_TTL_MS, but shorter: scripts retry within minutes, and may use hundreds of keys a second. */
 export const KEY_TTL_MS = 10 * 60 * 1000
 
 /**
- * Keys remembered. Further keys are refused: if an old key made room for a new one, its repeat would run again. This allows a steady
- * 170 keyed writes a second; a faster client opens a session.
+ * The most keys that are remembered. Further keys are refused, because a retry under an evicted key would run again. This allows a steady 170
+ * keyed writes a second; a faster client opens a session.
  */
 export const KEYS_MAX = 262_144
-/** What a key takes besides its reply: its two hashes, two texts and a place in a Map. Measured, and rounded up. */
+/** The memory that a key takes besides its reply: two hashes, two string headers and a Map entry. Measured, and rounded up. */
 export const KEY_OVERHEAD_BYTES = 192
-/** A shared part with fewer keys is copied for the next key, so that there are never many parts. */
+/** If the last part is shared and has fewer keys than this, it is copied and extended, which keeps the number of parts small. */
 const SMALL_PART = 1024
-/** About the size of a snapshot's records; a larger reply has one of its own. */
+/** The target size of a snapshot record. A larger reply gets a record of its own. */
 const RECORD_BYTES = 60 * 1024
 
 const HASH_BYTES = KEYED_HEADER_BYTES / 2
 const EMPTY = new Uint8Array(0)
 
 interface Part {
-  /** Null: used since the last move of log time (AppliedState.moves). */
+  /** The log time of the first move (AppliedState.moves) after its keys were added, or null until that move. */
   lastUsedMs: number | null
-  /** By the key's hash: the request's hash and the encoded Outcome, in one packed text. */
+  /** Maps the hash of each key to one packed string (kept-reply.ts): the hash of the request, then the encoded Outcome. */
   readonly keys: Map<string, string>
   readonly hash: MultisetHash
   bytes: number
 }
 
 export class IdempotencyKeys {
-  /** In the order of `lastUsedMs`, null last. */
+  /** Invariant: the parts are sorted by `lastUsedMs`, null last. No key is in two parts, and there are at most KEYS_MAX keys. */
   #parts: readonly Part[]
-  /** Takes new keys; null: the next key begins a part. */
+  /** The part that takes new keys, or null if the next key starts one. Invariant: it is the last part, and no clone shares it. */
   #open: Part | null = null
   /** The most memory that all parts may take. */
   #bytesMax = stateLimits(MAX_STATE_BYTES).keysBytesMax
 
-  /** No keys, or the copy-on-write clone of others. */
+  /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: IdempotencyKeys) {
     this.#parts = from === undefined ? [] : from.#parts
     if (from === undefined) return
     this.#bytesMax = from.#bytesMax
-    // The next key of either side begins a part.
+    // All parts are shared from here on, so neither table may add to them.
     from.#open = null
   }
 
-  /** Equal on all members at the same index. Keys above a lower limit stay; only new ones are refused. */
+  /** Sets the memory limit, which is equal on all members at the same index. Lowering it evicts no keys; only new ones are refused. */
   limit(bytesMax: number): void {
     this.#bytesMax = bytesMax
   }
 
-  /** Whether a command under this key would run its operation. `keyed` begins with the key's hash. */
+  /** Whether the key is remembered, in which case the command would not run. `keyed` begins with the key's hash. */
   has(keyed: Uint8Array): boolean {
     return this.#find(packBytes(keyed.subarray(0, HASH_BYTES))) !== undefined
   }
@@ -72,7 +72,7 @@ export class IdempotencyKeys {
     return this.#parts.reduce((sum, part) => sum + part.keys.size, 0)
   }
 
-  /** Of the nearer limit. At 1 new keys are refused. */
+  /** The used fraction of the count limit or of the memory limit, whichever is higher. At 1, new keys are refused. */
   get usedShare(): number {
     return Math.max(this.count / KEYS_MAX, this.#bytes / this.#bytesMax)
   }
@@ -81,13 +81,13 @@ export class IdempotencyKeys {
     return this.#parts.reduce((sum, part) => sum + part.bytes, 0)
   }
 
-  /** Over every key with its request, its answer and the mark of its last use; zero when there are none. */
+  /** The hash of every key with its request, reply and timestamp. It is zero when there are no keys. */
   get lanes(): Lanes {
     const sum = new MultisetHash()
     for (const { hash, lastUsedMs, keys } of this.#parts) {
       sum.add(hash.lanes)
       if (lastUsedMs === null) continue
-      // Once for each key, because members with the same keys may have them in other parts.
+      // The timestamp is added once per key, because members with the same keys may have split them into different parts.
       const { a, b } = hashItem(EMPTY, EMPTY, lastUsedMs)
       sum.add({ a: Math.imul(a, keys.size), b: Math.imul(b, keys.size) })
     }
@@ -128,13 +128,13 @@ export class IdempotencyKeys {
     return reply
   }
 
-  /** The log time at which the oldest part expires or is marked as unused. It is `logTimeMs` now. */
+  /** Returns the log time at which the oldest part must be timestamped or expired, or null without keys. `logTimeMs` is that of the last move. */
   dueMs(logTimeMs: number, ttlMs: number): number | null {
     const [oldest] = this.#parts
     return oldest === undefined ? null : (oldest.lastUsedMs ?? logTimeMs) + ttlMs
   }
 
-  /** Log time is `timeMs` now. */
+  /** Handles a move of log time to `timeMs`: drops the expired parts, and timestamps the new ones. */
   advance(timeMs: number, ttlMs: number): void {
     if (this.#parts.length === 0) return
     const kept = this.#parts.filter(
@@ -157,7 +157,13 @@ export class IdempotencyKeys {
 
   #openPart(): Part {
     const open = this.#open
-    if (open !== null) return open
+    if (open !== null) {
+      invariant(
+        open === this.#parts.at(-1),
+        'the open part of the idempotency keys is the last one',
+      )
+      return open
+    }
     const last = this.#parts.at(-1)
     const isSmall = last !== undefined && last.lastUsedMs === null && last.keys.size < SMALL_PART
     const part = isSmall ? copyOf(last) : freshPart(null)
@@ -169,8 +175,8 @@ export class IdempotencyKeys {
   // --- snapshots ------------------------------------------------------------------------------------------------
 
   /**
-   * Called on a clone that does not change. Keys of one part: u8 1 and u64 last used, or u8 0, then 32 bytes of key, 32 bytes of
-   * request, u32 length, reply.
+   * Serializes a clone that does not change. A record holds keys of one part: u8 1 and u64 `lastUsedMs`, or u8 0 without a timestamp; then for
+   * each key 32 bytes of key hash, 32 bytes of request hash, u32 length, reply.
    */
   *pieces(): Generator<Uint8Array> {
     for (const part of this.#parts) {
@@ -206,7 +212,9 @@ export class IdempotencyKeys {
     const last = this.#parts.at(-1)
     const before = last === undefined ? 0 : (last.lastUsedMs ?? Number.POSITIVE_INFINITY)
     if ((lastUsedMs ?? Number.POSITIVE_INFINITY) < before || reader.remaining === 0) {
-      throw new MalformedError('keys are out of order')
+      throw new MalformedError(
+        'a record of idempotency keys is empty, or older than the record before it',
+      )
     }
     let part = last
     if (part === undefined || part.lastUsedMs !== lastUsedMs) {
@@ -218,7 +226,9 @@ export class IdempotencyKeys {
       const request = reader.raw(HASH_BYTES)
       const reply = reader.bytes()
       if (this.#find(key) !== undefined || this.count >= KEYS_MAX) {
-        throw new MalformedError('a key is there twice, or there are too many')
+        throw new MalformedError(
+          `an idempotency key occurs twice, or there are more than ${KEYS_MAX}`,
+        )
       }
       decodeOutcome(reply)
       keep(part, key, keptOf(request, reply))
@@ -234,7 +244,7 @@ function copyOf({ lastUsedMs, keys, hash, bytes }: Part): Part {
   return { lastUsedMs, keys: new Map(keys), hash: new MultisetHash(hash.lanes), bytes }
 }
 
-/** Packed at once: two texts that are only joined stay two texts in memory. */
+/** Packs both in one step: the engine would keep a concatenation as two strings in memory. */
 function keptOf(request: Uint8Array, reply: Uint8Array): string {
   return packBytes(new ByteWriter(HASH_BYTES + reply.length).raw(request).raw(reply).finish())
 }

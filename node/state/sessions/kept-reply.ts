@@ -1,15 +1,14 @@
 /**
- * The replies that the cluster keeps for repeats, as they lie in memory: text with one character for each byte. A small Uint8Array takes
- * 200 bytes more than its content, a small text 20, and there are hundreds of thousands of them. Keys that are looked up in a Map are
- * packed in the same way. Pure.
+ * The in-memory form of the replies that are kept for retries: a *packed* string with one character per byte. A small Uint8Array has 200 bytes of
+ * overhead and a small string 20, and there are hundreds of thousands of replies. Keys of Maps are packed in the same way. Pure.
  */
 
-/** Above this a reply stays as it came: packing and hashing a text costs ten times as much a byte. */
+/** A larger reply stays a Uint8Array: packing and hashing a string costs ten times as much per byte. */
 const SMALL_REPLY_BYTES = 1024
 
 export type KeptReply = string | Uint8Array
 
-/** The bytes must not change any more. */
+/** Returns the form in which to keep a reply. The caller must not change `bytes` afterwards. */
 export function keepReply(bytes: Uint8Array): KeptReply {
   return bytes.length > SMALL_REPLY_BYTES ? bytes : packBytes(bytes)
 }

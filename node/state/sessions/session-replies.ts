@@ -5,11 +5,12 @@
 import { type KeptReply, keepReply } from './kept-reply.ts'
 
 export class SessionReplies {
+  /** Invariant: the three arrays have the same length, and no sequence occurs twice. */
   readonly #sequences: number[]
   readonly #replies: KeptReply[]
-  /** Of the replies, which have left the CPU's cache by the time they are forgotten. */
+  /** The lengths of the replies, stored apart because a reply has left the CPU cache by the time it is dropped. */
   readonly #lengths: number[]
-  /** No sequence above it was ever added, so that a new write needs no search. */
+  /** The highest sequence ever added. Looking up a higher one, as most new writes do, needs no search. */
   #highest: number
 
   constructor(from?: SessionReplies) {
@@ -23,12 +24,12 @@ export class SessionReplies {
     return this.#sequences.length
   }
 
-  /** Infinity when there is no reply. */
+  /** The sequence of the oldest reply, or Infinity if there is none. */
   get firstSequence(): number {
     return this.size === 0 ? Number.POSITIVE_INFINITY : (this.#sequences[0] as number)
   }
 
-  /** Only while there is a reply. */
+  /** The length of the oldest reply, which must exist. */
   get firstLength(): number {
     return this.#lengths[0] as number
   }
@@ -42,7 +43,7 @@ export class SessionReplies {
     return this.get(sequence) !== undefined
   }
 
-  /** The sequence has no reply yet. */
+  /** Adds a reply. The sequence must not have one yet. */
   add(sequence: number, reply: KeptReply): void {
     this.#sequences.push(sequence)
     this.#replies.push(reply)
@@ -56,7 +57,7 @@ export class SessionReplies {
     return this.#replies.shift() as KeptReply
   }
 
-  /** Packs all replies but the first `from`, and shows each to `packed`. */
+  /** Packs all replies but the first `from`, and calls `packed` with each. */
   pack(from: number, packed: (sequence: number, reply: KeptReply) => void): void {
     for (let at = from; at < this.size; at++) {
       const reply = this.#replies[at] as KeptReply

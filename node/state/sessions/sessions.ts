@@ -1,15 +1,20 @@
 /**
- * Exactly once (thesis 6.3, as in LogCabin): the replicated table of client sessions and of the replies that their clients may
- * still ask for again. Part of the replicated state: it changes only by applying log entries, in the same way on every member,
- * and it knows no clock. Pure.
+ * Exactly-once writes (thesis 6.3, as in LogCabin): the replicated table of client sessions, with the replies that their clients may still ask for
+ * again. It changes only by applying log entries, in the same way on every member, and it reads no clock. Pure.
  *
- * Invariant: a sequence below a session's floor does not run any more, and its reply may be gone. A sequence at or above it runs
- * exactly once, because its reply is kept until the floor passes it.
+ * Each write carries its `sequence` and `firstOutstanding`, the lowest sequence that the client has no reply for. That raises the session's
+ * *floor*, below which replies are dropped. Example, with the session's state after each command:
  *
- * Invariant: sessions stand in the order of `lastUsedMs`, those used since the last move
- * of log time behind all others. So the first one tells when something is due.
+ *   command                       runs   answer      floor   kept replies
+ *   open the session                     id 1        0       none
+ *   write 1, firstOutstanding 1   yes    A           1       1:A
+ *   write 2, firstOutstanding 1   yes    B           1       1:A 2:B
+ *   write 1, a retry              no     A           1       1:A 2:B
+ *   write 3, firstOutstanding 3   yes    C           3       3:C
+ *   write 1, a late duplicate     no     forgotten   3       3:C
  */
 
+import { invariant } from '../../../base/pure/assert.ts'
 import { mark } from '../../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
@@ -26,83 +31,97 @@ import { bytesOfReply, type KeptReply } from './kept-reply.ts'
 import { SessionReplies } from './session-replies.ts'
 
 /**
- * Sessions kept. Equal on all members, so it is no setting. It is above the 10,000 clients that a node admits, so that only an idle
- * session ever expires.
+ * The most sessions that are kept. It must be equal on all members, so it is not configurable. It exceeds the 10,000 clients that a node admits,
+ * so that sessions in use are not evicted.
  */
 export const SESSIONS_MAX = 16_384
-/** When all places are taken, this many sessions close at once: choosing them looks at every session. */
+/** When the table is full, this many sessions are evicted at once, because choosing them scans every session. */
 export const SESSIONS_GIVEN_UP = 1024
 
 /**
- * A session is kept for at least this long after its last use, and at most about twice as long; in log time, ms. No client repeats a
- * write for so long, and a session that is never closed still ends the same day. Members with different values would have different
- * states, so this is no setting, and another value needs another feature level.
+ * A session is kept for at least this long after its last use, and at most about twice as long; in log time, ms. No client retries a write for so
+ * long, and a session that is never closed still ends the same day. Members with different values would have different states, so it is not
+ * configurable, and another value needs another feature level.
  */
 export const SESSION_TTL_MS = 60 * 60 * 1000
 
-/** Replies kept for one session. A client keeps fewer writes in flight; beyond it the oldest reply is forgotten. */
+/** The most replies kept for one session. A client keeps fewer writes in flight; beyond the limit the oldest reply is dropped. */
 export const REPLIES_MAX = 4096
-/** What a reply takes in memory besides its own bytes: a text and its place in the session. Measured, and rounded up. */
+/** The memory that a reply takes besides its bytes: a string header and its array slots. Measured, and rounded up. */
 export const REPLY_OVERHEAD_BYTES = 96
-/** Replies that may lie unpacked, each with some 200 bytes more. */
+/** The most replies that may wait to be packed (kept-reply.ts). Each takes about 200 bytes more until then. */
 const FRESH_REPLIES_MAX = 16_384
-/** What a session takes besides its replies. */
+/** The memory that a session takes besides its replies. */
 export const SESSION_BYTES = 512
 
 interface Session {
   /** Chosen at random by the client that opened the session. A command with another key does not belong to the session. */
   readonly key: Uint8Array
-  /** The caller that opened it, as numbers (protocol/protocol.ts, Command). */
+  /** Numbers that identify the network address and the connection that opened the session (protocol/protocol.ts, Command). */
   readonly address: number
   readonly connection: number
-  /** Sequences below it do not run any more. */
+  /**
+   * Invariant: the floor never falls. A sequence below it never runs, and its reply may be gone. A sequence at or above it runs exactly once,
+   * because its reply is kept until the floor passes it.
+   */
   floor: number
-  /** The log time by which it was last used: that of the first move (AppliedState.moves) behind its last use. 0: none has come yet. */
+  /** The log time of the latest move (AppliedState.moves) that found the session `used`, or 0 before the first. */
   lastUsedMs: number
-  /** Used since the last move. */
+  /** Whether the session was used since the last move. */
   used: boolean
-  /** A session that was used later has a higher one. Members agree on this order, not on the numbers. */
+  /** Orders the sessions by last use: a higher number is more recent. Members agree on the order, not on the numbers. */
   useNumber: number
-  /** Encoded outcomes by sequence (kept-reply.ts), in the order in which they were applied. Only the first ones are forgotten. */
+  /**
+   * Encoded outcomes by sequence (kept-reply.ts), in the order in which they were applied. They are dropped oldest first. Invariant: there are at
+   * most REPLIES_MAX after each command.
+   */
   readonly replies: SessionReplies
-  /** What the hash of the table holds of this session: this floor, and so many of the first replies. */
+  /** The table's hash is updated lazily. It includes this floor, and the first `hashedReplies` replies. */
   hashedFloor: number
   hashedReplies: number
-  /** Of the replies, with REPLY_OVERHEAD_BYTES each. */
+  /** The size of the replies, including REPLY_OVERHEAD_BYTES for each. */
   replyBytes: number
-  /** Only the table with this token changes the session in place; others copy it first. */
+  /** The copy-on-write token. Invariant: only the table with this token adds replies or raises the floor; another table copies the session first. */
   readonly owner: object
 }
 
 const EMPTY = new Uint8Array(0)
-/** About the size of a snapshot's records; only a larger reply exceeds it. */
+/** The target size of a snapshot record. Only a larger reply exceeds it. */
 const RECORD_BYTES = 60 * 1024
-/** A record is a run of these. First u8 0, u64 last id. Then for each session u8 1, u64 id, 16 bytes key, u64 address, u64 connection, u64 floor, u64 last used, u8 used since; and for each of its replies u8 2, u64 sequence, u32 length, reply. */
+/**
+ * The tags of the items in a snapshot record. LAST_ID comes first, and each session is followed by its replies:
+ *   LAST_ID  u8 0, u64 last id
+ *   SESSION  u8 1, u64 id, 16 bytes key, u64 address, u64 connection, u64 floor, u64 `lastUsedMs`, u8 `used`
+ *   REPLY    u8 2, u64 sequence, u32 length, reply
+ */
 const LAST_ID = 0
 const SESSION = 1
 const REPLY = 2
-/** Parts of a session that are hashed apart, because they change apart. A reply is the third. */
+/** Tags for the fields of a session that are hashed separately, because they change separately. Replies are hashed under REPLY. */
 const FLOOR = 3
 const LAST_USE = 4
 
 export class Sessions {
-  /** In the order of `lastUsedMs`: a Map keeps the order in which keys were set. */
+  /**
+   * Invariant: there are at most SESSIONS_MAX sessions. The Map's insertion order is that of `lastUsedMs`, with the sessions that were used since
+   * the last move at the end. So the first session is the next one that is due.
+   */
   readonly #sessions: Map<number, Session>
-  /** Without what has changed in the sessions of `#changed`. */
+  /** Invariant: after `#settle` it covers every session. Before, it lacks the latest changes of the sessions in `#changed`. */
   readonly #hash: MultisetHash
-  /** Sessions with another floor or other replies than the hash holds. */
+  /** The ids of the sessions whose floor or replies have changed since they were last hashed. */
   readonly #changed = new Set<number>()
-  /** Replies since the last `#settle`. */
+  /** The number of replies added since the last `#settle`. */
   #freshReplies = 0
   #lastUseNumber: number
   #owner: object = {}
-  /** Invariant: the sum over all sessions, and within its limit after each command. */
+  /** Invariant: it is the sum of `replyBytes` over all sessions, and at most `#replyBytesMax` after each command. */
   #replyBytes: number
   #replyBytesMax: number
-  /** Of the session that was opened last: each has the next number, and none comes twice. */
+  /** The last session id that was issued or skipped. Invariant: no session has a higher id, so no id is reused. */
   #lastId: number
 
-  /** No sessions, or the copy-on-write clone of others: it costs one entry of a Map a session, not the replies. */
+  /** Creates an empty table, or a copy-on-write clone of `from`, which costs one Map entry per session and copies no replies. */
   constructor(from?: Sessions) {
     if (from !== undefined) from.#settle()
     this.#sessions = new Map(from === undefined ? [] : from.#sessions)
@@ -112,7 +131,7 @@ export class Sessions {
       from === undefined ? stateLimits(MAX_STATE_BYTES).repliesBytesMax : from.#replyBytesMax
     this.#lastId = from === undefined ? 0 : from.#lastId
     this.#lastUseNumber = from === undefined ? 0 : from.#lastUseNumber
-    // Both sides now copy shared sessions before a change.
+    // With a new token the original, too, copies a shared session before it changes it.
     if (from !== undefined) from.#owner = {}
   }
 
@@ -120,12 +139,12 @@ export class Sessions {
     return this.#sessions.size
   }
 
-  /** What all kept replies take. */
+  /** The memory that all kept replies take. */
   get replyBytes(): number {
     return this.#replyBytes
   }
 
-  /** The most that the kept replies of all sessions may take from now on; equal on all members at the same index. */
+  /** Sets the memory limit for all kept replies, and drops replies to meet it. The limit is equal on all members at the same index. */
   limit(replyBytesMax: number): void {
     this.#replyBytesMax = replyBytesMax
     this.#forgetReplies()
@@ -138,7 +157,7 @@ export class Sessions {
     return session !== null && sequence >= session.floor && !session.replies.has(sequence)
   }
 
-  /** 16 hex digits over every session, its floor and its replies, and the last id. */
+  /** Returns 16 hex digits that hash every session, its floor and its replies, and the last id. */
   hash(): string {
     this.#settle()
     const sum = new MultisetHash(this.#hash.lanes)
@@ -150,14 +169,14 @@ export class Sessions {
     return this.#lastId
   }
 
-  /** Gives the next `count` ids to no session: another copy of this state may have used them (reseed.ts). */
+  /** Skips the next `count` ids, because another copy of this state may have used them (reseed.ts). */
   skip(count: number): void {
     this.#lastId += count
   }
 
   /**
-   * Applies one command: opens or closes a session, or calls `run` unless this operation ran before. Returns the encoded
-   * Outcome; a repeat gets the very bytes of the first time.
+   * Applies one command: opens or closes a session, or calls `run` unless this operation ran before. Returns the encoded Outcome; a retry gets the
+   * same bytes as the first attempt.
    */
   apply(command: Command, run: (operation: Uint8Array) => Uint8Array): Uint8Array {
     switch (command.kind) {
@@ -175,8 +194,8 @@ export class Sessions {
   }
 
   /**
-   * The log time at which `advance` is to expire the first session, or mark it as unused; null: there are no sessions. It is
-   * `logTimeMs` now.
+   * Returns the log time at which `advance` must timestamp or expire the first session, or null without sessions. `logTimeMs` is that of the last
+   * move.
    */
   dueMs(logTimeMs: number, ttlMs: number): number | null {
     for (const { used, lastUsedMs } of this.#sessions.values()) {
@@ -186,8 +205,8 @@ export class Sessions {
   }
 
   /**
-   * Log time is `timeMs` now. A session used since the last move counts as used now. Any other expires `ttlMs` after that mark.
-   * So a session lives for at least `ttlMs` after its last use, however rare moves are.
+   * Handles a move of log time to `timeMs`. A session that was used since the last move gets this timestamp. Any other expires if its timestamp is
+   * `ttlMs` old. So a session lives for at least `ttlMs` after its last use, however rare moves are.
    */
   advance(timeMs: number, ttlMs: number): void {
     for (const [id, shared] of this.#sessions) {
@@ -206,8 +225,8 @@ export class Sessions {
   }
 
   /**
-   * The session that a command belongs to. A wrong key and an unknown id are the same: neither touches the session, and the answers are equal,
-   * so that a caller that guesses an id learns nothing and changes nothing.
+   * Returns the command's session, or null. A wrong key is treated like an unknown id: neither touches the session, and the answers are equal, so
+   * that a caller that guesses an id learns nothing and changes nothing.
    */
   #find(command: Command): Session | null {
     const session = this.#sessions.get(command.session)
@@ -217,9 +236,10 @@ export class Sessions {
     return null
   }
 
-  /** Returns its id. */
+  /** Opens a session and returns its id. In an `openSession` command, the fields `session` and `sequence` carry the address and the connection. */
   #open({ sessionKey, session: address, sequence: connection }: Command): number {
     if (this.#sessions.size >= SESSIONS_MAX) this.#makeRoom()
+    invariant(this.#sessions.size < SESSIONS_MAX, 'eviction leaves room for a new session')
     const id = ++this.#lastId
     this.#put(id, {
       key: sessionKey.slice(),
@@ -239,9 +259,9 @@ export class Sessions {
   }
 
   /**
-   * The callers that opened the most sessions lose theirs first. All places are dealt out anew: every address gets one, then every address
-   * a second one, and so on. An address deals its places to its connections in the same way, and a connection begins with the session
-   * that was used last. So a caller never loses its place to one that has more, over however many connections.
+   * Evicts sessions fairly: the callers that opened the most lose theirs first. The slots that remain are assigned round-robin to the addresses.
+   * Each address assigns its slots round-robin to its connections, and a connection keeps its most recently used sessions. So a caller never loses
+   * a slot to one that has more, over however many connections.
    */
   #makeRoom(): void {
     const lastUsedFirst = this.#inOrderOfUse().reverse()
@@ -262,6 +282,7 @@ export class Sessions {
   }
 
   #keep(id: number, session: Session, sequence: number, reply: Uint8Array): void {
+    invariant(session.owner === this.#owner, 'a session that a clone shares gets no new reply')
     session.replies.add(sequence, reply)
     this.#changed.add(id)
     this.#countReply(session, reply.length, 1)
@@ -279,8 +300,8 @@ export class Sessions {
   }
 
   /**
-   * Hashes what has changed, and packs the new replies. Most replies are forgotten before, because the next write of their client says that
-   * it has them.
+   * Updates the hash and packs the new replies. This is deferred because most replies are dropped first, when the client's next write acknowledges
+   * them.
    */
   #settle(): void {
     for (const id of this.#changed) {
@@ -310,9 +331,9 @@ export class Sessions {
   }
 
   /**
-   * All replies together take too much: the sessions with the most give up their oldest ones, until a quarter of the room is free.
-   * So a client that never says what it has received cannot take the replies of others. A repeat of a write whose reply is gone is
-   * answered `forgotten`; it does not run again.
+   * If the replies exceed their memory limit, the sessions with the most reply bytes drop their oldest replies until a quarter of the limit is
+   * free. So a client that never acknowledges replies cannot push out those of others. A retry of a write whose reply is gone is answered
+   * `forgotten`; it does not run again.
    */
   #forgetReplies(): void {
     if (this.#replyBytes <= this.#replyBytesMax) return
@@ -343,6 +364,7 @@ export class Sessions {
       this.#hash.remove(hashOfReply(id, sequence, reply))
     }
     this.#replyBytes -= session.replyBytes
+    invariant(this.#replyBytes >= 0, 'the total size of the replies includes every session')
     this.#sessions.delete(id)
   }
 
@@ -376,7 +398,7 @@ export class Sessions {
     return reply
   }
 
-  /** The session, or its copy if a clone shares it. The replies themselves never change. */
+  /** Returns the session, or a copy of it if a clone shares it. The replies themselves never change. */
   #own(session: Session): Session {
     if (session.owner === this.#owner) return session
     return {
@@ -397,16 +419,17 @@ export class Sessions {
 
   #raiseFloor(id: number, session: Session, floor: number): void {
     if (floor <= session.floor) return
+    invariant(session.owner === this.#owner, 'a session that a clone shares keeps its floor')
     session.floor = floor
     this.#changed.add(id)
-    // Replies lie in the order in which they were applied, which is nearly that of their sequences: stopping at the first that
-    // is still wanted keeps this cheap, and one that a retry put out of order goes when its predecessor goes.
+    // Replies are stored in the order in which they were applied, which is nearly sequence order. Stopping at the first one that is still needed
+    // keeps this cheap. A reply that a retry put out of order is dropped together with the one before it.
     while (session.replies.firstSequence < floor) this.#forgetFirst(id, session)
   }
 
   // --- snapshots ------------------------------------------------------------------------------------------------
 
-  /** Called on a clone that does not change. The order is kept: it decides which sessions close first. */
+  /** Serializes a clone that does not change. Sessions are written in the order of their use, which decides who is evicted first. */
   *pieces(): Generator<Uint8Array> {
     let record = new ByteWriter().u8(LAST_ID).u64(this.#lastId)
     for (const [id, session] of this.#inOrderOfUse()) {
@@ -436,12 +459,17 @@ export class Sessions {
       const reader = new ByteReader(piece)
       while (reader.remaining > 0) {
         const type = reader.u8()
-        if (isFirst !== (type === LAST_ID)) throw new MalformedError('the last id is misplaced')
+        if (isFirst !== (type === LAST_ID)) {
+          throw new MalformedError('the last session id must come first, and only once')
+        }
         isFirst = false
         if (type === LAST_ID) sessions.#lastId = reader.u64()
         else if (type === SESSION) last = sessions.#readSession(reader, last?.session ?? null)
         else if (type === REPLY && last !== null) sessions.#readReply(reader, last)
-        else throw new MalformedError(`a record of type ${type} is misplaced`)
+        else
+          throw new MalformedError(
+            `expected a session or one of its replies, but found the tag ${type}`,
+          )
       }
     }
     return { write, finish: () => sessions }
@@ -464,9 +492,15 @@ export class Sessions {
     const useNumber = ++this.#lastUseNumber
     const rest = { floor, lastUsedMs, used, useNumber, replies, ...hashed, replyBytes: 0, owner }
     const session = { key, address, connection, ...rest }
-    if (this.#sessions.has(id)) throw new MalformedError(`session ${id} is there twice`)
-    if (id > this.#lastId) throw new MalformedError(`session ${id} is from the future`)
-    if (this.count >= SESSIONS_MAX) throw new MalformedError('too many sessions')
+    if (this.#sessions.has(id)) throw new MalformedError(`session ${id} occurs twice`)
+    if (id > this.#lastId) {
+      throw new MalformedError(
+        `a session id must be at most ${this.#lastId}, the last one issued, but is ${id}`,
+      )
+    }
+    if (this.count >= SESSIONS_MAX) {
+      throw new MalformedError(`too many sessions: the limit is ${SESSIONS_MAX}`)
+    }
     if (before !== null && lastUseOf(session) < lastUseOf(before)) {
       throw new MalformedError('sessions are not in the order of their use')
     }
@@ -481,7 +515,9 @@ export class Sessions {
     const sequence = reader.u64()
     const reply = reader.bytes().slice()
     if (session.replies.has(sequence) || session.replies.size >= REPLIES_MAX) {
-      throw new MalformedError(`session ${id} has a reply twice, or too many`)
+      throw new MalformedError(
+        `session ${id} has two replies for one sequence, or more than ${REPLIES_MAX} replies`,
+      )
     }
     decodeOutcome(reply)
     this.#keep(id, session, sequence, reply)
@@ -492,7 +528,7 @@ function encode(status: Outcome['status']): Uint8Array {
   return encodeOutcome({ status, body: EMPTY })
 }
 
-/** The first item of each group, then the second of each, and so on. */
+/** Returns the first item of each group, then the second of each, and so on. */
 function roundRobin<T>(items: readonly T[], groupOf: (item: T) => number): T[] {
   const counts = new Map<number, number>()
   const rounds: T[][] = []
@@ -507,12 +543,12 @@ function roundRobin<T>(items: readonly T[], groupOf: (item: T) => number): T[] {
   return rounds.flat()
 }
 
-/** Sessions are in this order. */
+/** Returns the key by which `#sessions` is sorted. */
 function lastUseOf({ used, lastUsedMs }: Session): number {
   return used ? Number.POSITIVE_INFINITY : lastUsedMs
 }
 
-/** Compares every byte, so that the time it takes says nothing about the key. */
+/** Compares in constant time, so that timing reveals nothing about the key. */
 function isSameKey(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length
   for (let i = 0; i < a.length; i++) difference |= (a[i] as number) ^ (b[i] as number)
@@ -532,7 +568,7 @@ function hashOfReply(id: number, sequence: number, reply: KeptReply): Lanes {
   return hashItem(new ByteWriter(8).u64(id).finish(), reply, sequence)
 }
 
-/** Of what never changes. */
+/** Hashes the fields of a session that never change. */
 function hashOfOpener(id: number, { key, address, connection }: Session): Lanes {
   return hashItem(new ByteWriter(16).u64(id).u64(connection).finish(), key, address)
 }

@@ -1,4 +1,4 @@
-/** The answer to one request of etcd while it is made, and the limits on its size and on the work for it. Pure. */
+/** Builds the answer to one etcd request, and limits its size and the work spent on it. Pure. */
 import type { ByteWriter } from '../../../../protocol/bytes.ts'
 import {
   beginEtcdResult,
@@ -11,17 +11,20 @@ import type { Keyspace } from '../keyspace.ts'
 
 export interface Allowance {
   readonly bytes: number
-  /** Items and events that the request looks at. */
+  /** The most items and events that the request may scan. */
   readonly items: number
 }
 
-/** Those of the log decide what an entry does, so other numbers need another feature level. */
+/** The limits for each kind of request. `write` and `loggedRead` decide what an entry does, so changing them needs a feature level. */
 export const ALLOWANCES = {
-  /** One node answers it. */
+  /** A query runs on one node only. */
   query: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
-  /** Every member makes the answer and keeps it for repeats, and it must fit into a frame to the follower that asked. */
+  /** Every member computes a write's answer and keeps it for retries, and it must fit into a frame to the follower that forwarded it. */
   write: { bytes: 8 * 1024 * 1024, items: 4_000_000 },
-  /** An operation that turns out to only read single keys, such as a failed compare-and-swap. Beyond this it is asked again as a query. */
+  /**
+   * A logged request that turns out only to read single keys, such as a failed compare-and-swap. If its answer is larger, it is retried as a
+   * query.
+   */
   loggedRead: { bytes: 4096, items: Number.POSITIVE_INFINITY },
 } as const satisfies Record<string, Allowance>
 
@@ -48,7 +51,7 @@ export class Answer {
     this.#allowance = allowance
   }
 
-  /** From now on a request that passes the allowance of a logged read is `misrouted`. */
+  /** Switches to the allowance of a logged read. A request that exceeds it fails as `misrouted`. */
   onlyReads(): void {
     this.#allowance = ALLOWANCES.loggedRead
   }
@@ -58,7 +61,7 @@ export class Answer {
     if (this.#items > this.#allowance.items) throw this.#exceeded('too-much-work')
   }
 
-  /** Their number, and each of them. */
+  /** Writes the number of items, and then each item. */
   list(items: readonly KvItem[], keysOnly = false): void {
     this.writer.u32(items.length)
     for (const item of items) this.item(item, keysOnly)
@@ -73,7 +76,7 @@ export class Answer {
     writeKeyValue(this.writer, { key, value, createRevision, modRevision, version, lease })
   }
 
-  /** Throws as soon as so many further key-values cannot fit. */
+  /** Throws early if `count` key-value pairs cannot fit into the answer even with empty keys and values. */
   expect(count: number): void {
     if (count * KEY_VALUE_HEADER_BYTES <= this.#allowance.bytes) return
     throw this.#exceeded('answer-too-large')

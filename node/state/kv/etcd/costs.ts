@@ -1,14 +1,14 @@
-/** What a request of etcd would cost if it ran now, as in ../costs.ts. Pure. */
+/** Estimates what an etcd request would cost if it ran now, as ../costs.ts does for native operations. Pure. */
 import type { Span } from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, isReadOnly, rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { itemBytes } from '../key-operations.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { LEASE_BYTES } from '../leases.ts'
 
-/** So many items looked at, or bytes answered, take as long as one write. */
+/** Scanning this many items, or returning this many bytes, takes as long as one write. */
 const ITEMS_PER_WRITE = 8
 const BYTES_PER_WRITE = 4096
-/** More than the leader lets into the log at once. */
+/** Counting stops here, which is already more work than the leader admits into the log at once. */
 const COUNTED_MAX = 200_000
 
 export function growthOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
@@ -25,7 +25,7 @@ export function growthOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
 
 export function extraWorkOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
   if (request.type !== 'txn') return isReadOnly(request) ? 0 : workOf(keyspace, request)
-  // A branch that only reads has a small allowance in the log.
+  // A read-only branch is not counted, because its allowance in the log is small (ALLOWANCES.loggedRead).
   const [success, failure] = [request.success, request.failure].map((steps) =>
     steps.every(isReadOnly) ? [] : steps,
   )
@@ -68,7 +68,7 @@ function countIn({ items }: Keyspace, span: Span): number {
   return span.rangeEnd.length === 0 ? 1 : items.count(rangeOfSpan(span), COUNTED_MAX)
 }
 
-/** Of `count` items, if all are as large as the first one from `key` on. */
+/** Estimates the work of copying `count` items, assuming that all are as large as the first one at or after `key`. */
 function copyingWork({ items }: Keyspace, key: Uint8Array, count: number): number {
   const [first] = items.entries(key)
   return Math.floor((count * (first?.bytes ?? 0)) / BYTES_PER_WRITE)

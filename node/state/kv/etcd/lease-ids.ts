@@ -1,9 +1,9 @@
 /**
  * The ids under which etcd clients know leases. Part of the replicated state. Pure.
  *
- * An item has room for a safe integer, while a client may choose any 64 bits. A chosen id is the lease's own if the counter of granted
- * leases has not reached it, so the id of a lock's lease never comes back. Every other lease of an etcd client gets an id above
- * ETCD_LEASE_BASE, and the chosen id is its alias. An alias outlives its lease for as long as the history has items that name the lease.
+ * An item stores its lease id as a safe integer, but an etcd client may choose any 64 bits. A chosen id is used directly only if it is above the
+ * counter of granted leases and below ETCD_LEASE_BASE, so the id of a lock's lease is never reused. Every other lease of an etcd client gets an id
+ * above ETCD_LEASE_BASE, and the chosen id is its alias. An alias outlives its lease for as long as the history has items that name the lease.
  */
 import { type ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import { readInt64, writeInt64 } from '../../../../protocol/etcd/requests.ts'
@@ -11,11 +11,14 @@ import { hashItem, type Lanes, MultisetHash } from '../../hash.ts'
 import { createSortedMap, type SortedMap } from '../../ordered-map.ts'
 import type { Leases } from '../leases.ts'
 
-/** Above every counted id, and below the shared leases. Clients rarely choose such an id, and its hex digits never spell a claim's key. */
+/**
+ * The base is above every id of the lease counter, and below the shared leases. Clients rarely choose an id in this range, and its hex form never
+ * matches the end of a claim's key.
+ */
 export const ETCD_LEASE_BASE = 8e15
-/** A restore lifts the counted ids to a floor below 6e15. Divided by this, it lifts these ids too. */
+/** A restore raises the lease counter to a floor below 6e15. The ids here follow that counter divided by this, so that they are raised too. */
 const FLOOR_DIVISOR = 8
-/** Aliases that nothing names any more are dropped once in so many ids. */
+/** Unreferenced aliases are dropped each time this many ids have been issued. */
 const SWEEP_EVERY = 1024
 const ALIASES_PER_RECORD = 2048
 const LAST_ID = Uint8Array.of(0x69)
@@ -23,19 +26,19 @@ const NOTHING = new Uint8Array(0)
 
 interface Alias {
   readonly chosen: bigint
-  /** No later event names the lease, unless it still has keys. */
+  /** No event after this revision names the lease, unless the lease still has keys. */
   readonly lastRevision: number
 }
 
 export class LeaseIds {
   readonly #aliases: SortedMap<number, Alias>
-  /** Of the leases that have not ended, by alias in decimal digits. */
+  /** Maps each chosen id, in decimal, to its lease. Invariant: it holds exactly the aliases whose leases have not ended. */
   readonly #leases: SortedMap<string, number>
   readonly #hash: MultisetHash
-  /** The last id that was given out, less ETCD_LEASE_BASE. */
+  /** The last id that was issued, minus ETCD_LEASE_BASE. */
   #last: number
 
-  /** None, or the copy-on-write clone of others. */
+  /** Creates an empty table, or a copy-on-write clone of `from`. */
   constructor(from?: LeaseIds) {
     this.#aliases = from === undefined ? createSortedMap() : from.#aliases.clone()
     this.#leases = from === undefined ? createSortedMap() : from.#leases.clone()
@@ -47,7 +50,7 @@ export class LeaseIds {
     return this.#last === 0
   }
 
-  /** Zero at first. */
+  /** The hash of the aliases and the last id. It is zero in a new table. */
   get lanes(): Lanes {
     const sum = new MultisetHash(this.#hash.lanes)
     if (this.#last > 0) sum.add(hashItem(LAST_ID, NOTHING, this.#last))
@@ -60,14 +63,14 @@ export class LeaseIds {
     return this.#aliases.get(lease)?.chosen ?? BigInt(lease)
   }
 
-  /** The lease that etcd clients know by this id; 0: there is none. */
+  /** Returns the lease that etcd clients know by this id, or 0 if there is none. */
   find(id: bigint, leases: Leases): number {
     const lease = Number(id)
     const isOwn = Number.isSafeInteger(lease) && leases.has(lease) && !this.#aliases.has(lease)
     return this.#leases.get(String(id)) ?? (isOwn ? lease : 0)
   }
 
-  /** The id for a new lease, which the caller grants. `chosen` is 0, or free. */
+  /** Returns the id for a new lease, which the caller then grants. `chosen` must be an unused id, or 0 if the client chose none. */
   take(chosen: bigint, leases: Leases, firstRevision: number): number {
     if (chosen > leases.lastId && chosen < ETCD_LEASE_BASE) return Number(chosen)
     this.#last = Math.max(this.#last, Math.floor(leases.lastId / FLOOR_DIVISOR))
@@ -81,13 +84,13 @@ export class LeaseIds {
     return lease
   }
 
-  /** A key leaves the lease, at this revision or before. */
+  /** Records that a key is detached from the lease, at `revision` at the latest. */
   detached(lease: number, revision: number): void {
     const alias = lease > ETCD_LEASE_BASE ? this.#aliases.get(lease) : undefined
     if (alias !== undefined) this.#set(lease, { chosen: alias.chosen, lastRevision: revision })
   }
 
-  /** The lease has ended, and its keys are deleted. */
+  /** Records that the lease has ended. Call it after its keys are deleted. */
   ended(lease: number, firstRevision: number): void {
     const alias = this.#aliases.get(lease)
     if (alias === undefined) return
@@ -111,7 +114,7 @@ export class LeaseIds {
 
   // --- snapshots ------------------------------------------------------------------------------------------------
 
-  /** At least one. Each is u64 last id, then for each alias u64 lease, i64 chosen id, u64 last revision. */
+  /** Yields at least one record. Each is u64 last id, then for each alias u64 lease, i64 chosen id, u64 last revision. */
   *records(): Generator<Uint8Array> {
     let record = new ByteWriter().u64(this.#last)
     let count = 0
@@ -124,14 +127,16 @@ export class LeaseIds {
     yield record.finish()
   }
 
-  /** Takes the next record. Throws MalformedError. */
+  /** Reads the next record. Throws MalformedError. */
   read(reader: ByteReader, leases: Leases): void {
     this.#last = reader.u64()
     while (reader.remaining > 0) {
       const lease = reader.u64()
       const isInOrder = lease > (this.#aliases.maxKey() ?? ETCD_LEASE_BASE)
       if (!isInOrder || lease > ETCD_LEASE_BASE + this.#last) {
-        throw new MalformedError('the aliases of leases are out of order')
+        throw new MalformedError(
+          `the lease ${lease} of an etcd alias is out of order, or was never issued`,
+        )
       }
       const alias = { chosen: readInt64(reader), lastRevision: reader.u64() }
       this.#set(lease, alias)

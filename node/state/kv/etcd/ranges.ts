@@ -27,7 +27,7 @@ const ORDERS: Readonly<Record<number, Order>> = {
 /** Comparing so many bytes takes about as long as looking at an item. */
 const BYTES_PER_ITEM = 256
 
-/** In the order of their keys. */
+/** Returns the items of the span in key order. */
 export function itemsIn(view: View, span: Span): Iterable<KvItem> {
   if (span.rangeEnd.length > 0) return view.entries(rangeOfSpan(span))
   const item = view.get(span.key)
@@ -46,7 +46,7 @@ export function writeRange(answer: Answer, view: View, request: RangeRequest): v
   answer.list(items, request.keysOnly)
 }
 
-/** Filtered and sorted, with at least one item beyond the limit if there is one. Ties stay in the order of their keys. */
+/** Returns the items filtered and sorted, with at least one item beyond the limit if there is one. Ties stay in the order of their keys. */
 function selected(answer: Answer, view: View, request: RangeRequest): KvItem[] {
   const { limit, sortOrder } = request
   const order = ORDERS[request.sortTarget]
@@ -62,7 +62,7 @@ function selected(answer: Answer, view: View, request: RangeRequest): KvItem[] {
     else if (!needsAll && items.length > limit) break
   }
   if (order === undefined) return isDescending ? items.reverse() : items
-  // Charged in advance: how often the engine compares must not decide what an entry does.
+  // The sort is charged in advance by a formula: the number of comparisons depends on the engine, and must not decide what an entry does.
   answer.spend(sortingWork(items, request.sortTarget === SORT_TARGET.value))
   return items.sort(isDescending ? (a, b) => order(b, a) : order)
 }

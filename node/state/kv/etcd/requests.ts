@@ -1,4 +1,4 @@
-/** Runs any request of etcd, as an operation or as a query. Here are leases and compaction; keys are in transactions.ts. Pure. */
+/** Runs any etcd request, as an operation or as a query. This file handles leases and compaction, and transactions.ts handles keys. Pure. */
 import type { LeaseStatus } from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, isReadOnly } from '../../../../protocol/etcd/requests.ts'
 import {
@@ -61,7 +61,7 @@ function run(keyspace: Keyspace, request: EtcdRequest, logTimeMs: number | null)
   }
 }
 
-/** The history keeps its events: it is limited by size, and watches that are under way must not lose their place. */
+/** Compaction drops no events: the history is limited by size, and running watches must not lose their position. */
 function compact(keyspace: Keyspace, revision: number): void {
   const isFirst = revision === 0 && keyspace.compactedRevision === 0
   if (revision <= keyspace.compactedRevision && !isFirst) throw new Failed('compacted')
@@ -105,7 +105,7 @@ function timeToLive(
   if (lease === 0) return statusOf(keyspace, request.id, { ttl: -1 })
   const remainingMs = leases.remainingMs(lease, logTimeMs)
   return statusOf(keyspace, request.id, {
-    // Some time has always passed: a new lease of 10 seconds has 9.
+    // The TTL is rounded as if some time had always passed, so a new lease of 10 seconds reports 9.
     ttl: Math.max(0, Math.ceil(remainingMs / 1000) - 1),
     grantedTtl: Math.ceil((leases.ttlOf(lease) ?? remainingMs) / 1000),
     keys: request.keys ? leases.keysIn(lease) : [],

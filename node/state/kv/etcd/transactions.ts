@@ -1,6 +1,6 @@
 /**
- * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is made on a View before the first key changes, so a request that fails or
- * passes a limit leaves nothing behind. Pure.
+ * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is computed on a View before the first key changes, so a request that fails or
+ * exceeds a limit leaves nothing behind. Pure.
  */
 import type {
   DeleteRangeRequest,
@@ -27,17 +27,17 @@ interface Branch {
   readonly steps: readonly (Step | Branch)[]
 }
 
-/** Status, kind, revision, and no key-value. */
+/** The size of a put's result without a previous item: status, kind, revision and a flag. */
 const PUT_RESULT_BYTES = 1 + 1 + 8 + 1
 
-/** `isLogged`: every member runs it, and it may write. Throws Failed. */
+/** Runs a request. `isLogged` means that it comes from the log, so every member runs it and it may write. Throws Failed. */
 export function runKv(keyspace: Keyspace, request: KvRequest, isLogged: boolean): Uint8Array {
   if (request.type === 'put') checkLease(keyspace, request)
   if (request.type === 'put' && isLogged && !request.prevKv) return putAlone(keyspace, request)
   return new Execution(keyspace, isLogged).finish(request)
 }
 
-/** Most writes, without the cost of a View. */
+/** The fast path for a put without `prevKv`, which most writes are. It needs no View. */
 function putAlone(keyspace: Keyspace, request: PutRequest): Uint8Array {
   const location = keyspace.items.find(request.key)
   keyspace.put(location, itemAfter(keyspace, request, location.item))
@@ -68,7 +68,7 @@ class Execution {
       if (!steps.every(isPlainGet)) throw new Failed('misrouted')
       this.#answer.onlyReads()
     }
-    // In this order etcd finds its errors.
+    // Errors are checked in the same order as in etcd.
     for (const step of steps) if (step.type === 'put') this.#checkPut(step)
     for (const step of steps) if (step.type === 'range') this.#checkRevision(step)
     this.#run(decided)
@@ -79,12 +79,12 @@ class Execution {
     return result
   }
 
-  /** As the steps so far leave it. */
+  /** The revision that the store has after the steps so far. */
   get #revision(): number {
     return this.#keyspace.revision + Math.min(1, this.#changes.length)
   }
 
-  /** Adds the steps that will run to `all`. */
+  /** Evaluates the comparisons, and adds the steps that will run to `all`. */
   #decide(request: KvRequest, all: Step[]): Step | Branch {
     if (request.type !== 'txn') {
       all.push(request)
@@ -185,7 +185,7 @@ function checkLease({ leaseIds, leases }: Keyspace, { lease }: PutRequest): void
   if (lease !== 0n && leaseIds.find(lease, leases) === 0) throw new Failed('lease-not-found')
 }
 
-/** It holds no view of the present items. */
+/** Returns the item that the put stores. It holds no views into the keyspace, so it stays valid while other keys change. */
 function itemAfter(keyspace: Keyspace, request: PutRequest, before: KvItem | null): KvItem {
   const { key, ignoreValue, ignoreLease } = request
   if (before === null && (ignoreValue || ignoreLease)) throw new Failed('key-not-found')

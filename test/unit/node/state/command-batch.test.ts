@@ -1,4 +1,4 @@
-/** All writes of a turn in one entry: each has its own answer, revision and session, whatever becomes of the others. */
+/** All writes of one event-loop turn share an entry. Each has its own answer, revision and session, whatever happens to the others. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ReplicaOptions } from '../../../../node/replica/replica.ts'
@@ -53,7 +53,7 @@ function commandsIn(node: ReplicaNode): number[] {
   return entries.map(({ payload }) => readCommandBatch(payload).length)
 }
 
-const batches = suite('runs of commands')
+const batches = suite('batches of commands')
 
 batches('all writes of a turn are one entry, with an answer and a revision for each', () => {
   const { cluster, leader, follower, session } = start()
@@ -178,7 +178,7 @@ batches('a short entry with long answers takes little memory, and each answer co
     assert.is(answer.ok && decodeOutcome(answer.body).body.length > 60_000, true)
   }
 
-  // The same on a state alone, which then goes through a snapshot with all of these answers.
+  // The same commands are applied to a bare state, which then goes through a snapshot with all of these answers.
   const options = { machine: new KvMachine(), hashEveryEntries: 8, hashesKept: 4 }
   const restorer = AppliedState.restorer(options)
   for (const piece of leader.replica.capture()?.pieces() ?? []) restorer.write(piece)

@@ -75,7 +75,7 @@ function outcome(bytes: Uint8Array): unknown {
   }
 }
 
-/** As another member has it after a restart. */
+/** Returns the machine as another member would have it after a restart. */
 function restored(machine: StateMachine): StateMachine {
   const restorer = machine.restorer()
   for (const piece of machine.clone().pieces()) restorer.write(piece)
@@ -211,7 +211,7 @@ defined('a key that is deleted and set again comes last, unless the command fail
   assert.is(after({ a: 1, b: 2 }, failing)[1], '{"a":1,"b":2}')
 })
 
-defined('what JSON would lose is refused with its place', () => {
+defined('what JSON would lose is refused with its path', () => {
   const cases: [string, (s: Loose) => unknown][] = [
     ['state.a.A1 would be a named property', (s) => Object.assign(s.a ?? [], { A1: true })],
     ['state.a.1x would be a named property', (s) => Object.assign(s.a ?? [], { '1x': true })],

@@ -1,4 +1,4 @@
-/** The highest numbers that a client can send: what they leave behind can be written and read back, or they are refused at the door. */
+/** The highest numbers that a client can send: what they leave behind can be written and read back, or they are refused before they enter the log. */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -15,10 +15,10 @@ import { SESSION_KEY } from '../../../support/session-key.ts'
 const HIGHEST = Number.MAX_SAFE_INTEGER
 const NOTHING = new Uint8Array(0)
 const OPTIONS = { hashEveryEntries: 64, hashesKept: 3 }
-/** version, kind, session, session key. */
+/** The size of a command's version, kind, session and session key. */
 const SEQUENCE_AT = 1 + 1 + 8 + 16
 
-/** As a client of its own may write it: the encoder here would refuse some of these sequences. */
+/** Encodes a command by hand, as a third-party client might: our encoder would refuse some of these sequences. */
 function write(sequence: number, firstOutstanding = 0): Uint8Array {
   const condition = { type: 'none' } as const
   const key = Uint8Array.of(1)

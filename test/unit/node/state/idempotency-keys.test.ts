@@ -294,7 +294,7 @@ cluster('all nodes lose power, and the key is still known', () => {
   assert.is(text(got?.value), 'v')
 })
 
-/** Null: no answer, as when the leader dies with it. */
+/** Returns null if no answer comes, as when the leader dies while it holds the request. */
 function attempt(three: SimulatedCluster, node: number, write: Uint8Array): Uint8Array | null {
   try {
     return three.command(node, write)

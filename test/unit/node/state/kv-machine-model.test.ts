@@ -1,4 +1,4 @@
-/** The key-value machine against its second telling, over random histories: answers, items, pages, events, leases, size, clones and snapshots. */
+/** The key-value machine against its reference model, over random histories: answers, items, pages, events, leases, size, clones and snapshots. */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -39,7 +39,7 @@ const operation = fc.oneof(
 )
 const step = fc.record({
   operation,
-  /** Above 0: log time passes, and the operation does not run. */
+  /** If it is above 0, log time advances instead of the operation running. */
   passMs: fc.constantFrom(0, 0, 0, 0, 0, 0, 10, 1000, 50_000_000),
   on: fc.nat(3),
   copy: fc.constantFrom(null, null, null, null, 'clone', 'snapshot'),

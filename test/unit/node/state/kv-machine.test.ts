@@ -94,7 +94,7 @@ operations('a state restored from a snapshot goes on behind its last revision', 
   assert.is(put(restored, 'k', 'v').revision, 1004)
 })
 
-/** What each operation makes of an absent key and of `1`, with the value `2`. Null: the key is absent. */
+/** What each operation makes of an absent key and of `1`, with the value `2`. Null means that the key is absent. */
 const EXAMPLES: Readonly<
   Record<KvOperation['type'], readonly [absent: string | null, present: string | null]>
 > = {

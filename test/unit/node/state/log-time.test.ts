@@ -53,7 +53,7 @@ class Lab {
     return this.#apply('operation', session, sequence).status
   }
 
-  /** A time entry, exactly when one is due; false: not yet. */
+  /** Applies a time entry if one is due, and returns whether it did. */
   pass(toMs: number): boolean {
     const due = this.sessions.dueMs(this.timeMs, TTL_MS)
     if (due === null || due > toMs) return false
@@ -90,7 +90,7 @@ expiry('whoever was used since the last time entry stays, whatever the time', ()
     assert.ok(lab.pass(at * 100_000))
     assert.is(lab.use(id, at), 'done')
   }
-  // A repeat is a use, and so is what comes too late.
+  // A retry counts as a use of the session, and so does a duplicate that comes too late.
   assert.ok(lab.pass(3_000_000))
   assert.is(lab.use(id, 20), 'done')
   assert.ok(lab.pass(4_000_000))
@@ -124,7 +124,7 @@ expiry('lives at least the TTL after its last use, at most twice that and a mome
       let realMs = 0
       let entries = 0
       for (const { waitMs, session, open } of steps) {
-        // The leader looks every moment, as its ticks do.
+        // The leader checks at every step, as it does on each tick.
         for (const endMs = realMs + waitMs; realMs < endMs; realMs += MOMENT) {
           if (lab.pass(realMs)) entries++
         }
@@ -156,7 +156,7 @@ expiry('the table stays bounded, and who gives way is still the least recently u
   assert.is(lab.sessions.count, SESSIONS_MAX - SESSIONS_GIVEN_UP + 1)
   assert.is(lab.use(first), 'done')
   assert.is(lab.use(first + 1), 'expired')
-  // Due is what the least recently used one says.
+  // The least recently used session decides when the next time entry is due.
   assert.is(lab.sessions.dueMs(lab.timeMs, TTL_MS), 2 * TTL_MS)
   assert.ok(lab.pass(2 * TTL_MS))
   assert.is(lab.sessions.count, 2, 'only those who were used since')
@@ -459,7 +459,7 @@ replicas('cut off from a quorum, a whole cluster stands still in time', () => {
   cluster.tick(10 * TTL_TICKS)
   cluster.heal()
   const next = cluster.elect()
-  // The first time entry finds it used; nothing has expired in the dark.
+  // The first time entry finds it used; nothing has expired in the meantime.
   cluster.tick(5)
   assert.is(write(cluster, next, 2, session), 'done')
 })

@@ -1,4 +1,4 @@
-/** `defineMachine`: the pure machine of node/machines/define-machine.ts, with functions that cannot see the host. */
+/** `defineMachine`: the pure machine of node/state/defined/defined-machine.ts, with functions that cannot see the host. */
 import { ANY, checkOptions, type Rules } from '../../base/options/check.ts'
 import { DefinedMachine, type MachineDefinition } from '../state/defined/defined-machine.ts'
 import type { StateMachine } from '../state/machine.ts'
@@ -12,7 +12,7 @@ const DEFINITION: Rules<MachineDefinition<unknown>> = {
   queries: ANY,
 }
 
-/** Makes the machines of such a definition: one for each node. Clients use `call` and `ask`. */
+/** Returns a factory that creates one state machine per node from the definition. Clients use `call` and `ask`. */
 export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
   checkOptions('defineMachine', definition, DEFINITION)
   return () => new DefinedMachine(definition, withFixedGlobals)
@@ -21,8 +21,8 @@ export function defineMachine<State>(definition: MachineDefinition<State>): () =
 const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
 
 /**
- * From what `defineMachine` takes or returns, or from a StateMachine. For anything else it returns
- * the name of a method that is missing.
+ * Returns a machine for a definition, for a factory such as `defineMachine` returns, or for a StateMachine. For anything else it returns the name
+ * of a missing method.
  */
 export function machineOf(given: unknown): StateMachine | string {
   const { commands, apply } = (given ?? {}) as Record<string, unknown>

@@ -1,8 +1,8 @@
 /**
- * Hides the host from a function of `defineMachine`. While it runs, the default locale is en-US and the time zone is UTC, and a command
- * that asks for a random number is refused. Functions are synchronous, so no other code sees the replaced globals.
+ * Hides the host from a function of `defineMachine`. While it runs, the default locale is en-US and the time zone is UTC, and a command that asks
+ * for a random number is refused. Functions are synchronous, so no other code sees the replaced globals.
  *
- * This catches mistakes and is no sandbox. What it does decides results, so any change of it needs a new feature level.
+ * This catches mistakes and is not a sandbox. What it does decides results, so any change of it needs a new feature level.
  */
 import type { Isolate } from '../state/defined/defined-machine.ts'
 import { draftOf } from '../state/defined/draft.ts'
@@ -20,7 +20,7 @@ interface Replacement {
 
 const LOCALE = 'en-US'
 
-/** Made at the first call, because reading some of these globals loads modules. */
+/** The replacements are built at the first call, because reading some of these globals loads modules. */
 let replacements: Readonly<Record<'command' | 'query', readonly Replacement[]>> | null = null
 
 export const withFixedGlobals: Isolate = (kind, run) => {
@@ -77,7 +77,7 @@ function forDrafts(): Replacement[] {
   ]
 }
 
-/** The clock stays: the logger of a correct command reads it. */
+/** Makes the sources of randomness throw. The clock is left alone, because a correct command may read it for logging. */
 function refused(): Replacement[] {
   const refuse = (): never => {
     throw new Error('a command must get random numbers as an argument: members would differ')
@@ -110,7 +110,7 @@ function fixedIntl(): object {
   const intl: Owner = Object.create(Intl)
   for (const name of Object.getOwnPropertyNames(Intl)) {
     const real = intl[name] as Method
-    // Exactly the classes with a default locale have it.
+    // Only the classes that use the default locale have this method.
     if (!('supportedLocalesOf' in real)) continue
     const fix = (args: unknown[]): unknown[] =>
       name === 'DateTimeFormat' ? inUtc(inLocale(args, 0)) : inLocale(args, 0)
@@ -123,7 +123,7 @@ function fixedIntl(): object {
   return intl
 }
 
-/** A locale that the runtime does not know would fall back to that of the host. */
+/** Adds LOCALE as the last choice. Otherwise a locale that the runtime does not know would fall back to that of the host. */
 function inLocale(args: unknown[], at: number): unknown[] {
   args[at] = args[at] === undefined ? LOCALE : [args[at], LOCALE].flat()
   return args

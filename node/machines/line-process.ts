@@ -10,7 +10,7 @@ import { dataRoot } from '../../directory/directory.ts'
 
 const NEWLINE = 0x0a
 const LINE_BYTES_MAX = 256 * 1024 * 1024
-/** A pipe takes so many bytes whole or not at all. Deno does not report a partial write. */
+/** A write of up to this many bytes to a pipe is atomic (PIPE_BUF). That matters because Deno does not report a partial write. */
 const WRITE_BYTES_MAX = process.platform === 'linux' ? 4096 : 512
 const PAUSE_MS_MIN = 0.01
 const PAUSE_MS_MAX = 5
@@ -34,7 +34,7 @@ export class LineProcess {
     this.#child = spawn('/bin/sh', ['-c', command], {
       stdio: [theirs.input, theirs.output, 'inherit'],
       env: Object.fromEntries(env),
-      // In a group of its own, Ctrl-C does not end the process before the node has stopped.
+      // It gets its own process group, so that Ctrl-C does not end it before the node has stopped.
       detached: true,
     })
     // `read` reports a process that did not start: its output ends.
@@ -52,7 +52,7 @@ export class LineProcess {
     }
   }
 
-  /** Returns the next line without its end. */
+  /** Returns the next line without its newline. */
   read(): Buffer {
     const endMs = performance.now() + this.#timeoutMs
     const buffer = this.#buffer
@@ -70,7 +70,7 @@ export class LineProcess {
     throw new Error(`it printed a line of more than ${LINE_BYTES_MAX} bytes`)
   }
 
-  /** Call once. */
+  /** Kills the process group and closes the pipes. Call it only once. */
   kill(): void {
     const { pid, exitCode, signalCode } = this.#child
     try {
@@ -103,7 +103,7 @@ export class LineProcess {
 /** Descriptors for the input and the output of the process. */
 type Ends = Readonly<Record<'input' | 'output', number>>
 
-/** A container with a read-only root cannot write to /tmp. */
+/** Tries several parent folders, because a container with a read-only root cannot write to /tmp. */
 function makePipeFolder(): string {
   const parents = [tmpdir(), '/dev/shm', dataRoot()]
   for (const parent of parents) {
@@ -119,7 +119,7 @@ function makePipeFolder(): string {
   )
 }
 
-/** The ends of the process block, as programs expect. The own ends never do. */
+/** Opens both pipes. The child's ends are blocking, as programs expect, and the node's ends are non-blocking. */
 function openPipes(): { readonly own: Ends; readonly theirs: Ends } {
   const { O_RDONLY, O_WRONLY, O_NONBLOCK } = constants
   const folder = makePipeFolder()

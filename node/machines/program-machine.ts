@@ -17,9 +17,9 @@ const PIECE_BYTES = 64 * 1024
 const HASH_CHARS = 16
 const NAME_CHARS_MAX = 64
 const NO_CALL = encodeAsciiJson({ error: 'this is no call of a function' })
-/** A restart repeats the commands of the journal. They may take this long, */
+/** A restart of the program replays the journal. The journal is compacted into a snapshot once its commands have taken this long. */
 const JOURNAL_MS = 100
-/** ... or this many times as long as a snapshot, so that a large state is written less often. */
+/** The journal may instead take this many times as long as the last snapshot, if that is longer, so that a large state is written less often. */
 const JOURNAL_PER_SNAPSHOT = 5
 
 export class ProgramMachine implements StateMachine {
@@ -27,7 +27,7 @@ export class ProgramMachine implements StateMachine {
   readonly #program: Program
   readonly #guard: QueryGuard
   readonly #journal: Journal
-  /** Of all commands and their results. Two snapshots of one state may differ, as in key order. */
+  /** The hash of all commands and their results. Snapshots are not hashed, because two of one state may differ, for example in key order. */
   readonly #hash: MultisetHash
   #journalMsLeft = JOURNAL_MS
 
@@ -81,7 +81,7 @@ export class ProgramMachine implements StateMachine {
     return new ProgramMachine(this.#program, this.#journal.snapshot, hash, this.#guard)
   }
 
-  /** The hash, then the snapshot of the program. */
+  /** Yields the hash, then the snapshot of the program. */
   *pieces(): Iterable<Uint8Array> {
     this.#compact()
     const { snapshot } = this.#journal
@@ -101,7 +101,11 @@ export class ProgramMachine implements StateMachine {
         const lanes = lanesOfHex(bytes.toString('latin1', 0, HASH_CHARS))
         const snapshot = bytes.subarray(HASH_CHARS)
         const isAnswer = !snapshot.includes('\n') && decodeJsonObject(snapshot)?.value !== undefined
-        if (lanes === null || !isAnswer) throw new MalformedError('no program wrote this state')
+        if (lanes === null || !isAnswer) {
+          throw new MalformedError(
+            'the state must be a hash and the snapshot of a --machine-exec program, but is not',
+          )
+        }
         return new ProgramMachine(this.#program, snapshot, new MultisetHash(lanes), this.#guard)
       },
     }
@@ -115,7 +119,7 @@ export class ProgramMachine implements StateMachine {
   }
 }
 
-/** A client chooses the name, and the log shows it. */
+/** Truncates and quotes a function name, because a client chooses it and the node's log shows it. */
 function quoted(name: string): string {
   return JSON.stringify(name.slice(0, NAME_CHARS_MAX))
 }

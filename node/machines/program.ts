@@ -17,33 +17,33 @@ export interface ProgramParts {
 
 /** One state of the program: its last snapshot, and the commands since. */
 export interface Journal {
-  /** The answer as it was printed. Parsing would round large numbers and reorder keys. */
+  /** The program's answer to `snapshot`, byte for byte. Parsing it would round large numbers and reorder keys. */
   snapshot: Buffer
   commands: { readonly request: Uint8Array; readonly result: Uint8Array }[]
 }
 
 interface Answer {
-  /** For the client (protocol/calls.ts). */
+  /** The encoded result for the client (protocol/calls.ts). */
   readonly result: Uint8Array
   /** The command failed after it may have changed the state. */
   readonly undo: boolean
 }
 
-/** The first attempt may meet a process that was killed long before. */
+/** A request is tried twice, because the first attempt may find a process that died long before. */
 const ATTEMPTS = 2
 const SHOWN_BYTES_MAX = 200
 const SNAPSHOT = encodeAsciiJson({ type: 'snapshot' })
 
 /** The methods throw MachineError when a new process fails too. */
 export class Program {
-  /** With the version. */
+  /** The program's name with its version, such as `votes@2`. */
   readonly name: string
   /** The snapshot before the first command. */
   readonly initial: Buffer
   readonly log: Log
   readonly #parts: ProgramParts
   #process: LineProcess | null = null
-  /** The state that the process has; null: an unknown one. */
+  /** The journal whose state the process holds, or null if its state is unknown. */
   #loaded: Journal | null = null
   #twin: Program | null = null
 
@@ -87,12 +87,12 @@ export class Program {
     return this.#attempt(journal, 'a snapshot', (process) => demand(process, SNAPSHOT))
   }
 
-  /** What the program prints for a snapshot right after it has restored it. */
+  /** Restores a snapshot, and returns the snapshot that the program then prints. */
   reprint(snapshot: Buffer): Buffer {
     return this.snapshot({ snapshot, commands: [] })
   }
 
-  /** A second process of the program (query-guard.ts), which `close` ends too. Null: it does not start. */
+  /** Starts a second process of the program (query-guard.ts), which `close` ends too. Returns null if it fails to start. */
   startTwin(): Program | null {
     try {
       const twin = new Program(this.#parts)
@@ -106,7 +106,7 @@ export class Program {
     return this.#twin
   }
 
-  /** Runs the newest command of the journal, which another process has answered. False: this one answered differently. */
+  /** Runs the newest command of the journal, which another process has answered. Returns false if this process answers differently. */
   follow(journal: Journal, what: string): boolean {
     const [process, command] = [this.#process, journal.commands.at(-1)]
     if (this.#loaded !== journal || process === null || command === undefined) return true
@@ -193,7 +193,7 @@ function ask(process: LineProcess, request: Uint8Array): Answer {
   throw new Error(`its answer has neither "value" nor "error": ${shown(line)}`)
 }
 
-/** For a request that the program must not refuse. Returns the line of the answer. */
+/** Sends a request that the program must not refuse. Returns the line of the answer. */
 function demand(process: LineProcess, request: Uint8Array): Buffer {
   process.write(request)
   const line = process.read()

@@ -12,16 +12,16 @@ import type { Journal, Program } from './program.ts'
 const SMALL_SNAPSHOT_BYTES = 32 * 1024
 /** Routine checks of the twin take at most this share of the time. */
 const CHECK_SHARE = 1 / 50
-/** So many calls are checked of a query that changed the state, or may have. */
+/** This many further calls are checked of a query that changed the state, or may have. */
 const PROBATION_CALLS = 16
-/** Clients choose the names. */
+/** The most query names that are tracked. It needs a limit because clients choose the names. */
 const NAMES_MAX = 256
 /** How often a difference must repeat. A small snapshot in random order often repeats by chance. */
 const CONFIRMATIONS = { small: 8, large: 2 }
 
 export class QueryGuard {
   readonly #program: Program
-  /** How many more calls of a query are checked on the twin. Of a new one the first is. */
+  /** For each query, how many more calls are checked on the twin. The first call of a new query is checked. */
   readonly #checksLeft = new Map<string, number>()
   /** The queries that the twin has run since its last check. */
   readonly #unchecked = new Set<string>()
@@ -60,7 +60,10 @@ export class QueryGuard {
     this.#suspect(this.#takeUnchecked())
   }
 
-  /** If it is the first process, the journal's snapshot is up to date, so that a check can follow. */
+  /**
+   * Returns the process that answers a query. If that is the first process, the journal is compacted, so that its snapshot can be compared
+   * afterwards.
+   */
   #answerer(journal: Journal): Program {
     if (isSmall(journal)) this.#program.compact(journal)
     if (isSmall(journal)) return this.#program
@@ -72,7 +75,7 @@ export class QueryGuard {
 
   #takeCheck(what: string, result: Uint8Array): boolean {
     let left = this.#checksLeft.get(what)
-    // Names that the program does not know get errors.
+    // A name that the program does not know gets an error, and must not take up an entry.
     if (left === undefined && this.#checksLeft.size < NAMES_MAX) {
       left = decodeJsonObject(result)?.error === undefined ? 1 : 0
     }
@@ -87,7 +90,10 @@ export class QueryGuard {
     return queries
   }
 
-  /** If the snapshots differ at all, the process gets the journal's state before its next request. */
+  /**
+   * Whether the process's state differs from the journal's. After any difference between the snapshots, the process is restored before its next
+   * request.
+   */
   #hasChanged(program: Program, journal: Journal): boolean {
     this.#program.compact(journal)
     const [right, found] = [journal.snapshot, program.snapshot(journal)]

@@ -18,7 +18,7 @@ const WRITTEN = [
   /^(?<day>\d\d?) (?<month>[A-Z][a-z]{2})[a-z]* (?<year>\d{4})/,
 ]
 
-/** For Date.prototype. */
+/** The replacements for the methods of Date.prototype. */
 export const UTC_METHODS: Readonly<Record<string, unknown>> = {
   ...Object.fromEntries(
     [...UNITS.flatMap((unit) => [`get${unit}`, `set${unit}`]), 'getDay'].map((name) => [
@@ -49,7 +49,7 @@ function printing(join: (day: string, time: string) => string): (this: Date) => 
   }
 }
 
-/** For the global `Date`. */
+/** The replacement for the global `Date`. */
 export const UtcDate: DateConstructor = new Proxy(RealDate, {
   apply: () => new UtcDate().toString(),
   construct: (_, args, newTarget) => Reflect.construct(RealDate, [timeOf(args)], newTarget),
@@ -64,7 +64,7 @@ function timeOf(args: readonly unknown[]): unknown {
   return isText ? parseDate(value) : (value ?? given)
 }
 
-/** For `Date.parse`. A time without an offset is UTC. Runtimes guess differently at formats other than those above, so they are refused. */
+/** Replaces `Date.parse`. A time without an offset is UTC. Runtimes guess differently at formats other than those above, so they are refused. */
 export function parseDate(given: unknown): number {
   const text = `${given}`
   if (!/\d/.test(text)) return Number.NaN
@@ -101,7 +101,7 @@ function asIso(text: string): string {
   return text
 }
 
-/** `month`: its number, or its name in three letters. */
+/** Returns the day as YYYY-MM-DD. `month` is a number or a three-letter name. */
 function isoDay({ year, month = '', day = '' }: Record<string, string | undefined>): string {
   const number = /\d/.test(month) ? month : `${MONTHS.indexOf(month) / 3 + 1}`
   return `${year}-${number.padStart(2, '0')}-${day.padStart(2, '0')}`

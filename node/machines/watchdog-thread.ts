@@ -1,4 +1,4 @@
-/** The thread of watchdog.ts. It counts its own checks: a paused process does not seem to hang. */
+/** The thread of watchdog.ts. It counts checks instead of reading a clock, so that a suspended process is not mistaken for a hung one. */
 import { writeSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import { createLog } from '../../options/log.ts'

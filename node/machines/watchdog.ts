@@ -1,6 +1,6 @@
 /**
- * Ends the process when a function of `--machine` does not return. An endless loop blocks timers
- * and signal handlers too, so a second thread watches (watchdog-thread.ts).
+ * Ends the process when a function of `--machine` does not return. An endless loop blocks timers and signal handlers too, so a second thread
+ * monitors the calls (watchdog-thread.ts).
  */
 import { Worker } from 'node:worker_threads'
 import type { NodeOptions } from '../../options/config.ts'
@@ -16,7 +16,7 @@ export interface WatchdogParts extends Pick<NodeOptions, 'machineTimeoutMs' | 'l
 
 const CALL_BYTES = 64
 
-/** Changes the methods of `machine`, and of each machine that is restored from it. */
+/** Starts the watchdog, and wraps `apply` and `query` of `machine` and of each machine that is restored from it. */
 export function watchMachine(
   machine: StateMachine,
   { machineTimeoutMs, logFormat }: Pick<NodeOptions, 'machineTimeoutMs' | 'logFormat'>,

@@ -182,7 +182,7 @@ table('no operation grows the state by more than the quota has counted for it', 
       if (grown > 0) grows.add(type)
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 200 })
+  fc.assert(property, { seed: 1, numRuns: 200, includeErrorInReport: true })
   const mayGrow = Object.entries(OPERATIONS).filter(([, { growth }]) => growth !== 'none')
   assert.equal([...grows].sort(), mayGrow.map(([type]) => type).sort())
 })

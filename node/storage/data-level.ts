@@ -8,12 +8,12 @@ import { StorageError } from '../../directory/storage-error.ts'
 import { FEATURE_LEVEL, featureLevelOf } from '../members/feature-level.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 
-/** Of the payload of a configuration entry. */
+/** Returns the feature level that the payload of a configuration entry states. */
 export function levelOfConfiguration(payload: Uint8Array): number {
   return featureLevelOf(decodeConfigurationRecord(payload))
 }
 
-/** Throws StorageError `version`. `what` names the data, as the subject of a sentence. */
+/** Throws StorageError `version` if this build does not support `level`. `what` names the data, as the subject of a sentence. */
 export function refuseNewerData(level: number, what: string): void {
   if (level <= FEATURE_LEVEL) return
   throw new StorageError(

@@ -35,23 +35,23 @@ import { refuseNewerData } from './data-level.ts'
 const ENCODER = new TextEncoder()
 
 const FIELDS = {
-  /** Ed25519: the nodeKey. */
+  /** The Ed25519 public key, which is the nodeKey. */
   publicKey: hex(64),
   /** libsodium's layout: the seed, then the public key. */
   secretKey: hex(128),
-  /** Made with the directory; stands in every log segment too. */
+  /** The random id that is made with the directory. The header of every log segment repeats it. */
   storageId: hex(32),
   name: (value: unknown): value is string => text(NAME_CHARS_MAX)(value) && value !== '',
-  /** How often this identity was opened, from 1. Durable before any peer is told. */
+  /** How often this identity was opened, from 1. Invariant: it never falls, and it is durable before any peer is told. */
   bootCounter: integer(0),
-  // Read by parseFoundingRecord.
+  // parseFoundingRecord validates this field.
   founding: (value: unknown): value is FoundingRecord => value !== null,
   /** The last known members, so that a formed cluster restarts without any discovery. */
   members: listOf(isMember, MEMBERS_MAX),
   /** Null until the node is bound to a cluster. */
   clusterId: orNull(hex(32)),
   memberId: orNull(integer(1)),
-  /** The log of a node that joined was made. If it is missing later, it was lost. */
+  /** Whether this node has created its log after joining. If so, a missing log means that the log was lost. */
   logCreated: flag,
   /** The cluster has removed this node. */
   removed: flag,
@@ -59,7 +59,7 @@ const FIELDS = {
   leaving: flag,
   /** A majority of the voters has refused this directory as a copy (own-copy.ts). */
   isCopy: optional(flag),
-  /** The highest feature level that log and snapshots may hold. In the file it is `format`. Absent: 1. */
+  /** The highest feature level that log and snapshots may hold; 1 when absent. The file stores it as `format`. */
   featureLevel: optional(isFeatureLevel),
 }
 const isIdentity = objectOf(FIELDS)
@@ -71,24 +71,24 @@ export type IdentityChange = Partial<
 
 export interface Identity {
   readonly record: IdentityRecord
-  /** The disk had no room to count this start. The next `update` does; until then no peer may be told (rule 39). */
+  /** Whether a full disk kept the new boot counter from being saved. The next `update` saves it; until then no peer may be told (rule 39). */
   readonly isStartPending?: boolean
-  /** Durable when it returns; throws StorageError and leaves `record` as it was when it is not. */
+  /** Saves the change durably before it returns. On failure it throws StorageError and leaves `record` as it was. */
   update(change: IdentityChange): void
 }
 
 export interface OpenIdentityOptions {
-  /** 32 byte public key, 64 byte secret key. */
+  /** Returns a public key of 32 bytes and a secret key of 64 bytes. */
   readonly makeKeyPair: () => { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
-  /** Replaces the stored name; a new identity without one is called after its key. */
+  /** Replaces the stored name. Without it, a new identity is named after its key. */
   readonly name?: string
-  /** 16 random bytes; default node:crypto. The simulator brings its own. */
+  /** Returns 16 random bytes, by default from node:crypto. The simulator passes a seeded source. */
   readonly makeStorageId?: () => Uint8Array
 }
 
 /**
- * Makes the identity when there is none and counts the boot, durably. The caller holds the directory's lock. Throws
- * StorageError `storage-lost` when the file is damaged, or missing beside a log.
+ * Creates the identity when there is none, and increments the boot counter durably. The caller holds the directory's lock. Throws StorageError
+ * `storage-lost` when the file is damaged, or missing beside a log.
  */
 export function openIdentity(
   disk: Disk,
@@ -99,13 +99,14 @@ export function openIdentity(
   refuseUnfinished(disk, directory, found !== null)
   const base = found ?? blankIdentity(disk, directory, options)
   const identity = new IdentityOnDisk(disk, directory, base)
-  // An interrupted `recover` compares the boot counters, and a blank node must not found a cluster without looking for one.
+  // On a full disk the new boot counter may be saved later, except in two cases: an interrupted `recover` compares the boot counters, and a blank
+  // node must not form a cluster without first looking for one.
   const mayWait = base.clusterId !== null && disk.stat(`${directory}/${RESEEDING_FOLDER}`) === null
   identity.boot(options.name ?? base.name, mayWait)
   return identity
 }
 
-/** Null when there is none. Reads only, so it needs no lock. Throws StorageError `storage-lost` or `version`. */
+/** Returns null when there is no identity file. It only reads, so it needs no lock. Throws StorageError `storage-lost` or `version`. */
 export function readIdentity(disk: Disk, directory: string): IdentityRecord | null {
   const path = `${directory}/${IDENTITY_FILE}`
   const bytes = disk.read(path)
@@ -115,12 +116,12 @@ export function readIdentity(disk: Disk, directory: string): IdentityRecord | nu
   if (typeof record === 'number') refuseNewerData(record, `The data in ${directory}`)
   throw new StorageError(
     'storage-lost',
-    `The identity in ${path} cannot be used: ${record}. Bring the file back from a backup of the same directory if you can.`,
+    `The identity in ${path} cannot be used: ${record}. Restore the file from a backup of the same directory if you can.`,
     { path },
   )
 }
 
-/** Call it before anything of this level enters the log. Durable when it returns; throws StorageError. */
+/** Raises the stored feature level durably. Call it before anything of this level enters the log. Throws StorageError. */
 export function noteFeatureLevel(identity: Identity, featureLevel: number): void {
   if (featureLevel > (identity.record.featureLevel ?? 1)) identity.update({ featureLevel })
 }
@@ -129,6 +130,7 @@ class IdentityOnDisk implements Identity {
   isStartPending = false
   readonly #disk: Disk
   readonly #path: string
+  /** Invariant: it equals the file, except for the name and the boot counter while `isStartPending`. */
   #record: IdentityRecord
 
   constructor(disk: Disk, directory: string, record: IdentityRecord) {
@@ -162,7 +164,7 @@ class IdentityOnDisk implements Identity {
   }
 }
 
-/** Writes the identity of a node that does not run, as it is; throws StorageError. The next start counts its boot. */
+/** Writes the identity of a stopped node unchanged; its next start increments the boot counter. Throws StorageError. */
 export function writeIdentity(disk: Disk, directory: string, record: IdentityRecord): void {
   new IdentityOnDisk(disk, directory, record).update({})
 }
@@ -179,7 +181,7 @@ function refuseUnfinished(disk: Disk, directory: string, hasIdentity: boolean): 
   if (!isWritten && (hasIdentity || !isThere(RESEEDED_FOLDER))) return
   throw new StorageError(
     'storage-lost',
-    `\`raft-p2p recover\` was cut short in ${directory}: run it again, it ends what it has begun.`,
+    `\`raft-p2p recover\` was interrupted in ${directory}: run it again to complete the recovery.`,
     { path: directory },
   )
 }
@@ -193,7 +195,7 @@ function blankIdentity(
   if (disk.list(log).length > 0) {
     throw new StorageError(
       'storage-lost',
-      `There is a log in ${log}, but no ${IDENTITY_FILE} beside it. A new identity must not take it over. Bring the file back if you can.`,
+      `There is a log in ${log}, but no ${IDENTITY_FILE} beside it. A new identity must not take it over. Restore the file if you can.`,
       { path: `${directory}/${IDENTITY_FILE}` },
     )
   }
@@ -201,7 +203,7 @@ function blankIdentity(
   return newIdentity(options)
 }
 
-/** A new identity, which is not on disk yet. */
+/** Returns a new identity without writing it to disk. */
 export function newIdentity(options: OpenIdentityOptions): IdentityRecord {
   const { publicKey, secretKey } = options.makeKeyPair()
   const key = toHex(publicKey)
@@ -222,15 +224,15 @@ export function newIdentity(options: OpenIdentityOptions): IdentityRecord {
 }
 
 /**
- * The checksum is of the rest as it stands in the file: a flipped bit in a number would pass every other check. What could not be read
- * back is never written.
+ * Encodes the file with a checksum over all other fields, because a flipped bit in a number would pass every other check. Throws rather than encode
+ * a record that could not be read back.
  */
 function encodeIdentity(record: IdentityRecord): Uint8Array {
   const content = {
     format: record.featureLevel ?? 1,
     ...record,
     featureLevel: undefined,
-    // Left out when false.
+    // These flags are omitted when false.
     logCreated: record.logCreated || undefined,
     removed: record.removed || undefined,
     leaving: record.leaving || undefined,
@@ -243,14 +245,14 @@ function encodeIdentity(record: IdentityRecord): Uint8Array {
   return ENCODER.encode(`${shown}\n`)
 }
 
-/** The record, a feature level beyond this build's, or what is wrong as a sentence fragment. */
+/** Returns the record, or the file's feature level if this build does not support it, or a sentence fragment that says what is wrong. */
 function parseIdentity(bytes: Uint8Array): IdentityRecord | number | string {
   const value = decodeJsonObject(bytes)
   if (value === null) return 'it is not a JSON object'
   const { checksum, ...content } = value
   const { format } = content
-  if (!isFeatureLevel(format)) return 'its format is not a feature level'
-  if (checksum !== checksumOf(content)) return 'its checksum does not fit'
+  if (!isFeatureLevel(format)) return 'its format field is missing or not a valid feature level'
+  if (checksum !== checksumOf(content)) return 'its checksum does not match its contents'
   return format > FEATURE_LEVEL ? format : parseContent(content)
 }
 

@@ -1,4 +1,4 @@
-/** The log and the snapshots of one data directory, as a runtime wants to be given them. */
+/** Opens the log and the snapshots of one data directory, in the form that the runtime takes. */
 import type { Disk } from '../../directory/disk.ts'
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { openSnapshots } from './snapshots/snapshot-folder.ts'
@@ -11,7 +11,7 @@ export function storageIn(
   dataDirectory: string,
   log: { readonly storageId: string; readonly segmentBytes?: number },
 ): {
-  /** `create`: an empty one in place of whatever is there. Both throw StorageError. */
+  /** Opens the log. `create` replaces whatever is there with an empty log. Both modes throw StorageError. */
   openLog(how: 'create' | 'open'): LogStorage
   openSnapshots(): SnapshotStorage
 } {

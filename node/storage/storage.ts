@@ -1,6 +1,6 @@
 /**
- * What the rest of the node sees of storage. The write-ahead log (wal.ts) and the log in memory that tests use implement
- * LogStorage and pass the same contract suite.
+ * The log interface that the rest of the node uses. The write-ahead log (wal.ts) and the in-memory log of the tests implement LogStorage and pass
+ * the same contract suite.
  */
 import type { StorageError } from '../../directory/storage-error.ts'
 import type { Entry, EntryId, HardState, Index } from '../raft/types.ts'
@@ -13,8 +13,8 @@ export interface Save {
   readonly hardState: HardState | null
   readonly entries: readonly Entry[]
   /**
-   * Present when a snapshot takes the place of the log: every entry is forgotten, the log starts behind `base`, and `entries`
-   * go on from there. The snapshot must be durable before. Never behind the base the log already has.
+   * Present when a snapshot replaces the log: every entry is dropped, the log starts after `base`, and `entries` continue from there. The snapshot
+   * must already be durable. It is never lower than the log's current base.
    */
   readonly base?: EntryId
 }
@@ -23,15 +23,15 @@ export interface Save {
 export interface Recovered {
   /** Null when nothing was ever saved. */
   readonly hardState: HardState | null
-  /** The entry before the first one; {0, 0} when the log reaches back to index 1. Beyond 0 only a snapshot can go before it. */
+  /** The entry before the first one; {0, 0} when the log reaches back to index 1. Any other base requires a snapshot that covers it. */
   readonly base: EntryId
   readonly firstIndex: Index
   readonly entries: readonly Entry[]
-  /** True when a torn last batch was cut; worth a log line, not an alarm. */
+  /** Whether recovery truncated a torn last batch. That deserves a log line, not an alarm. */
   readonly tornTailCut: boolean
 }
 
-/** Both inclusive. */
+/** A range of log indexes. Both ends are inclusive. */
 export interface LogRange {
   readonly from: Index
   readonly to: Index
@@ -46,19 +46,19 @@ export type EntriesRead = (result: readonly Entry[] | StorageError) => void
  */
 export interface LogStorage {
   readonly recovered: Recovered
-  /** Empties `recovered.entries`, so that their memory can go. */
+  /** Empties `recovered.entries`, so that they can be garbage-collected. */
   releaseRecovered(): void
   /**
-   * Reads the first entries of the range beside the saves: at least one, and a few megabytes at most. The range is durable, committed and
+   * Reads the first entries of the range concurrently with saves: at least one, and a few megabytes at most. The range is durable, committed and
    * not compacted. If it is compacted before `done`, the read may fail. A failure harms no save.
    */
   read(range: LogRange, done: EntriesRead): void
-  /** `progress`: the disk works, but the save has not begun, because room is still being made for it. */
+  /** Writes the batch. `progress` is called while the save waits for a new segment to be allocated, to show that the disk is not stalled. */
   save(batch: Save, done: (error: StorageError | null) => void, progress?: () => void): void
   /**
-   * Entries at or below `to` may be forgotten, because a durable snapshot has them. Returns at once; the work is done beside the
-   * saves, and may leave any part of these entries. `to` is at most the last durable index, and committed. A failure is
-   * what the next save fails with (`io`), unless there was no room for it: then a later call tries again.
+   * Allows the log to drop the entries up to `to`, because a durable snapshot covers them. `to` is committed and at most the last durable index.
+   * Returns at once: the work runs in the background, and may keep any of these entries. If it fails, the next save fails with `io`. If the disk
+   * was only full, a later call tries again.
    */
   compact(to: Index): void
   /** Idempotent. Waits for the save in flight. */
@@ -66,8 +66,8 @@ export interface LogStorage {
 }
 
 /**
- * What every log asserts of a batch before it writes it: a log that broke one of these could never be read back.
- * `floor`: what was compacted, and all before it; `lastIndex`: the end of the log. Throws on a bug of the caller.
+ * Asserts the preconditions of a save, because a log that violated one could never be read back. Throws on a bug of the caller. `floor` is the
+ * highest compacted index, and `lastIndex` the end of the log.
  */
 export function checkSave(
   batch: Save,
@@ -82,7 +82,9 @@ export function checkSave(
     checkNumber(base.term)
     checkNumber(base.index)
     if (base.index === 0 || base.index < log.floor) {
-      throw new Error(`bug: a base at ${base.index}, behind ${log.floor}, which was compacted`)
+      throw new Error(
+        `bug: a base at ${base.index}, but it must be above 0 and not below ${log.floor}, which was compacted`,
+      )
     }
   }
   const [first] = entries
@@ -99,7 +101,7 @@ export function checkSave(
   }
 }
 
-/** Eight bytes hold more than a number can, and the decoder takes no more than that: what is beyond would be lost. */
+/** The format has 64 bits, but the decoder accepts only safe integers, so any other value could not be read back. */
 function checkNumber(value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
     throw new Error(`bug: ${value} cannot be written so that it is read back`)

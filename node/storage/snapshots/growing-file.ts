@@ -1,12 +1,12 @@
 /**
- * A file that grows at its end. Small parts are gathered into writes of about half a MiB, one at a time and each synced: many syncs of
- * a little data do not hold up the log's own as one large sync at the end would. Callbacks only.
+ * An append-only file. Small parts are gathered into writes of about half a MiB, which run one at a time and are each synced: many small syncs
+ * delay the log's own syncs less than one large sync at the end would. It uses callbacks, not promises.
  */
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
 import type { StorageError } from '../../../directory/storage-error.ts'
 import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
 
-/** A write waits until it has this many bytes. By default it takes no further part then. */
+/** A write starts only once this many bytes are gathered, unless the file is flushed. By default it also takes no further part beyond this size. */
 const GATHERED_BYTES = 512 * 1024
 /**
  * The largest possible write when no part is larger than `GATHERED_BYTES`. Every write before the last was synced, so after a crash only
@@ -14,7 +14,7 @@ const GATHERED_BYTES = 512 * 1024
  */
 export const IN_DOUBT_BYTES = 2 * GATHERED_BYTES
 
-/** Parts of about this size are copied into arrays that are used again: new ones would be as much garbage as the file has bytes. */
+/** Parts of about this size are copied into pooled arrays, because fresh arrays would create as much garbage as the file has bytes. */
 const SPARE_BYTES = 64 * 1024
 
 type Done = (error: StorageError | null) => void
@@ -22,24 +22,29 @@ type Done = (error: StorageError | null) => void
 export class GrowingFile {
   readonly #disk: Disk
   #file: DiskFile | null = null
-  /** Where the next write goes. */
+  /** The offset of the next write. Invariant: once the file is open, everything before it is durable, unless `#error` is set. */
   #position: number
   #parts: Uint8Array[] = []
   readonly #spares: Uint8Array[] = []
-  /** Of the parts, and of the write under way. */
+  /** The bytes that were appended and whose write has not ended. Invariant: 0 <= `#unwrittenBytes` <= UNWRITTEN_BYTES_MAX. */
   #unwrittenBytes = 0
   /** A write takes parts until it has this many bytes. */
   readonly #writeBytes: number
+  /** Whether the file is being opened or written. Invariant: at most one disk operation is in flight. */
   #isBusy = true
-  /** Waiting for room for more. */
+  /** The callbacks of `append`, which wait until the buffer has room (backpressure). */
   readonly #waiters: Done[] = []
-  /** Waiting until everything is at the disk. */
+  /** The callbacks of `flush`, which wait until everything is durable. */
   readonly #flushers: Done[] = []
+  /** The first error. Invariant: it is never cleared, and no write starts after it. */
   #error: StorageError | null = null
   #closing: 'no' | 'waits' | 'closed' = 'no'
   readonly #closers: (() => void)[] = []
 
-  /** Makes a file of `head`, in place of one that may be there, or goes on in one that is there (throws `io` if it is not). */
+  /**
+   * With `head`, creates a file that begins with these bytes, replacing any existing one. With `at`, continues an existing file at that offset, and
+   * throws `io` if there is none.
+   */
   constructor(
     disk: Disk,
     path: string,
@@ -61,7 +66,7 @@ export class GrowingFile {
     disk.soon(() => this.#ended(null))
   }
 
-  /** Copies the parts. `done` when there is room for more, in a later turn; a failure may show only then. */
+  /** Copies the parts. Calls `done` in a later turn, when the buffer has room for more. A write error may be reported only to a later call. */
   append(parts: readonly Uint8Array[], done: Done): void {
     if (this.#closing !== 'no') throw new Error('bug: append after close')
     this.#waiters.push(done)
@@ -74,7 +79,7 @@ export class GrowingFile {
     if (this.#hasRoom) this.#disk.soon(() => this.#answer(this.#waiters))
   }
 
-  /** `done` when all of it is durable, in a later turn. */
+  /** Calls `done` in a later turn, when everything appended is durable. */
   flush(done: Done): void {
     if (this.#closing !== 'no') throw new Error('bug: flush after close')
     this.#flushers.push(done)

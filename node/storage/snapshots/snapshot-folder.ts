@@ -1,6 +1,6 @@
 /**
  * The snapshot files of a data directory (docs/internals/snapshots.md): `<index>-<sha-256>.snapshot` is whole and durable, `<sha-256>.part` is
- * being received, `writing-<n>` is being written. It must never give a file its name before all of it is durable.
+ * being received, `writing-<n>` is being written. A file must never get its final name before all of it is durable.
  */
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk } from '../../../directory/disk.ts'
@@ -31,7 +31,7 @@ import {
 const WHOLE = /^(\d{16})-([0-9a-f]{64})\.snapshot$/
 const PARTIAL = /^([0-9a-f]{64})\.part$/
 const UNFINISHED = /^writing-\d+(\.tmp)?$|\.part\.tmp$/
-/** A node keeps one or two. */
+/** The most snapshot files that are examined at open. A node normally keeps one or two. */
 const FOUND_MAX = 100
 
 export interface SnapshotFolderOptions {
@@ -57,7 +57,7 @@ export function openSnapshots({ disk, directory }: SnapshotFolderOptions): Snaps
   return new Folder(disk, directory, found)
 }
 
-/** By header and trailer; the state between them is verified when it is loaded. */
+/** Checks only header and trailer. The state between them is verified when it is loaded. */
 function infoOf(disk: Disk, directory: string, name: string): SnapshotInfo | null {
   const [, index, checksum] = WHOLE.exec(name) ?? []
   const path = `${directory}/${name}`
@@ -90,14 +90,15 @@ class Folder implements SnapshotStorage {
   readonly newest: SnapshotInfo | null
   readonly #disk: Disk
   readonly #directory: string
+  /** The snapshot that is being written. Invariant: there is at most one. */
   #writing: Writing | null = null
   #writings = 0
   /** Partial files that this process receives or has received, by checksum. */
   readonly #receiving = new Map<string, Receiving>()
-  /** Renames and removals, one at a time, so that a removal never hits a new file of the same name. */
+  /** The queue of renames and removals. Invariant: they run one at a time and in order, so a removal never hits a newer file of the same name. */
   readonly #changes: ((next: () => void) => void)[] = []
   #isChanging = false
-  /** Paths to which files are being renamed. They may exist before the rename is reported. */
+  /** The targets of pending renames. Such a file may exist before its rename is reported. Invariant: `keepOnly` removes none of them. */
   readonly #coming = new Set<string>()
 
   constructor(disk: Disk, directory: string, found: readonly SnapshotInfo[]) {
@@ -129,7 +130,9 @@ class Folder implements SnapshotStorage {
       piece: (bytes) => sink.piece(bytes),
       done: (error, content) => {
         const isAnother = content !== null && content.checksum !== info.checksum
-        sink.done(isAnother ? corrupt(path, 'it has another checksum') : error)
+        sink.done(
+          isAnother ? corrupt(path, 'its checksum differs from the one in its file name') : error,
+        )
       },
     })
   }
@@ -151,7 +154,7 @@ class Folder implements SnapshotStorage {
     if (known?.isTaken === true) throw new Error('bug: it is being received already')
     if (known?.isOf(offer) === true) return known.take()
     for (const [other, receiving] of this.#receiving) {
-      // It is not being received now, but its file is still open.
+      // An idle partial file is forgotten, which closes its file descriptor.
       if (receiving.isBusy) continue
       receiving.forget()
       this.#receiving.delete(other)
@@ -180,7 +183,7 @@ class Folder implements SnapshotStorage {
     }
   }
 
-  /** Removes it at once, so that no receiver can continue it. */
+  /** Removes a partial file synchronously, so that no receiver can resume it. A file that is in use stays. */
   #removePartial(checksum: string): void {
     const receiving = this.#receiving.get(checksum)
     if (receiving?.isBusy === true) return
@@ -193,7 +196,7 @@ class Folder implements SnapshotStorage {
     return `${this.#directory}/${String(index).padStart(16, '0')}-${checksum}.snapshot`
   }
 
-  /** A file that cannot be removed is met again by the next `keepOnly`, or by the next start. */
+  /** Errors are ignored: the next `keepOnly` or the next start tries to remove the file again. */
   #discard(path: string): void {
     this.#change((next) => this.#disk.discard(path, next))
   }

@@ -1,6 +1,6 @@
 /**
- * The bytes of a snapshot file: header, pieces, trailer (docs/internals/snapshots.md draws them). Knows nothing of files. The decoders take any
- * bytes at all: they check magic, version, lengths and checksums one by one, and allocate nothing they have not bounded.
+ * Encodes and decodes a snapshot file: header, pieces, trailer (docs/internals/snapshots.md draws them). It does no I/O. The decoders accept
+ * arbitrary bytes: they check magic, version, lengths and checksums one by one, and bound every allocation.
  */
 import { crc32 } from 'node:zlib'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
@@ -13,9 +13,9 @@ import type { SnapshotMeta } from './snapshots.ts'
 export const SNAPSHOT_HEADER_BYTES = 64
 export const PIECE_HEADER_BYTES = 12
 export const SNAPSHOT_TRAILER_BYTES = 32
-/** A machine gives pieces of about 64 KiB; one large value is a piece of its own. */
+/** A state machine produces pieces of about 64 KiB, but one large value is a piece of its own. */
 export const PIECE_BYTES_MAX = 16 << 20
-/** Far more than a record of 64 members with their addresses takes. */
+/** This is far more than the configuration of 64 members with their addresses needs. */
 export const CONFIGURATION_BYTES_MAX = 1 << 20
 const SNAPSHOT_BYTES_MIN = SNAPSHOT_HEADER_BYTES + 4 + SNAPSHOT_TRAILER_BYTES
 
@@ -52,7 +52,7 @@ export function encodeSnapshotHeader(meta: SnapshotMeta): { bytes: Uint8Array; c
   return { bytes, checksum }
 }
 
-/** The format version, which is the feature level of the state, given the header's fixed part; a sentence fragment when it is none. */
+/** Reads the format version, which is the state's feature level, from the header's fixed part. Returns a sentence fragment if that is invalid. */
 export function snapshotVersion(bytes: Uint8Array): number | string {
   if (bytes.length < SNAPSHOT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
@@ -63,7 +63,7 @@ export function snapshotVersion(bytes: Uint8Array): number | string {
   return view.getUint16(8)
 }
 
-/** How many bytes the header has, given its fixed part; a sentence fragment when it is none. */
+/** Reads the size of the whole header from its fixed part. Returns a sentence fragment if that is invalid. */
 export function snapshotHeaderBytes(bytes: Uint8Array): number | string {
   const version = snapshotVersion(bytes)
   if (typeof version === 'string') return version
@@ -77,7 +77,7 @@ export function snapshotHeaderBytes(bytes: Uint8Array): number | string {
   return SNAPSHOT_HEADER_BYTES + payloadBytes + 4
 }
 
-/** The payload is a copy. A sentence fragment when it is no header of this format. */
+/** Returns the header with a copy of the configuration payload, or a sentence fragment that says what is wrong. */
 export function decodeSnapshotHeader(bytes: Uint8Array) {
   const end = snapshotHeaderBytes(bytes)
   if (typeof end === 'string') return end
@@ -104,7 +104,7 @@ export function decodeSnapshotHeader(bytes: Uint8Array) {
   return { meta, end, checksum }
 }
 
-/** What stands before a piece. Its checksum continues that of the piece before, so that no piece can be moved, doubled or left out. */
+/** Encodes the header of a piece. Its checksum is chained to the previous piece's, so that a moved, duplicated or missing piece is detected. */
 export function encodePieceHeader(
   piece: Uint8Array,
   previous: number,
@@ -136,7 +136,7 @@ export function encodeSnapshotTrailer(trailer: {
   return bytes
 }
 
-/** A sentence fragment when it is no trailer. Its own checksum vouches for it, without the pieces. */
+/** Returns the trailer, or a sentence fragment that says what is wrong. The trailer has its own checksum, so the pieces are not needed. */
 export function decodeSnapshotTrailer(bytes: Uint8Array) {
   if (bytes.length !== SNAPSHOT_TRAILER_BYTES) return 'it does not end like a snapshot'
   const view = viewOf(bytes)
@@ -147,7 +147,7 @@ export function decodeSnapshotTrailer(bytes: Uint8Array) {
   if (pieces === null || sizeBytes === null || view.getUint32(4) !== 0) {
     return 'its trailer holds an impossible number'
   }
-  // `sizeBytes`: of the whole file. The checksum continues that of the last piece.
+  // `sizeBytes` is the size of the whole file. The checksum is chained to that of the last piece.
   return { pieces, sizeBytes, checksum: view.getUint32(24) }
 }
 
@@ -158,16 +158,16 @@ export function decodeSnapshotTrailer(bytes: Uint8Array) {
 export class SnapshotReading {
   readonly #sizeBytes: number
   #rest: Uint8Array = EMPTY
-  /** The offset in the file of what stands in `#rest`. */
+  /** The file offset of `#rest`. Invariant: all bytes before it are verified. */
   #at = 0
   #checksum = 0
   #pieces = 0
   #meta: SnapshotMeta | null = null
   #isWhole = false
-  /** Where a piece that spans chunks is put together; null: each has an array of its own. */
+  /** The reused buffer in which a piece that spans chunks is joined. When it is null, each such piece gets a new array. */
   #room: Uint8Array | null
 
-  /** `sizeBytes`: of the file. `areBorrowed`: a piece is valid only while it is handed over. */
+  /** `sizeBytes` is the size of the file. With `areBorrowed`, a piece is valid only during the callback that receives it. */
   constructor(sizeBytes: number, areBorrowed = false) {
     this.#sizeBytes = sizeBytes
     this.#room = areBorrowed ? EMPTY : null
@@ -178,7 +178,7 @@ export class SnapshotReading {
     return this.#meta
   }
 
-  /** Everything was there and is as it was written. */
+  /** Whether the file was read to its end and passed every check. */
   get isWhole(): boolean {
     return this.#isWhole
   }
@@ -191,8 +191,8 @@ export class SnapshotReading {
   }
 
   /**
-   * Hands over each piece that ends in these bytes: views of them where possible. Returns what is wrong, as a sentence fragment, and then
-   * nothing more may be pushed.
+   * Calls `piece` for each piece that ends in these bytes, without copying where possible. Returns null, or a sentence fragment that says what is
+   * wrong. After a fault nothing more may be pushed.
    */
   push(bytes: Uint8Array, piece: (bytes: Uint8Array) => void): string | null {
     const wanted = this.wantedBytes
@@ -202,7 +202,7 @@ export class SnapshotReading {
     }
     this.#rest = this.#rest.length === 0 ? bytes : this.#joined(this.#rest, bytes)
     if (this.#sizeBytes < SNAPSHOT_BYTES_MIN) return `the file has only ${this.#sizeBytes} bytes`
-    if (this.#at + this.#rest.length > this.#sizeBytes) return 'something follows its end'
+    if (this.#at + this.#rest.length > this.#sizeBytes) return 'it has trailing bytes'
     for (;;) {
       const taken = this.#take(piece)
       if (typeof taken === 'string') return taken
@@ -222,7 +222,7 @@ export class SnapshotReading {
     return all.subarray(0, length)
   }
 
-  /** How many bytes of `#rest` were read; 0 when more are needed. */
+  /** Parses the next header, piece or trailer. Returns how many bytes of `#rest` it consumed (0 when more are needed), or a fault. */
   #take(piece: (bytes: Uint8Array) => void): number | string {
     if (this.#meta === null) return this.#takeHeader()
     const left = this.#sizeBytes - this.#at
@@ -234,7 +234,7 @@ export class SnapshotReading {
     const length = view.getUint32(4)
     const end = PIECE_HEADER_BYTES + length
     if (length === 0 || length > PIECE_BYTES_MAX || end > left - SNAPSHOT_TRAILER_BYTES) {
-      return `the piece at byte ${this.#at} has the length ${length}`
+      return `the piece at byte ${this.#at} has the invalid length ${length}`
     }
     if (rest.length < end) return 0
     const bytes = rest.subarray(PIECE_HEADER_BYTES, end)

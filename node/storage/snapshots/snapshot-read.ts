@@ -1,4 +1,4 @@
-/** Reads a snapshot file from its start to its end and verifies it, a little at a time, so that other work has its turn. */
+/** Reads a snapshot file from its start to its end and verifies it, a little at a time, so that the event loop is not blocked. */
 import { createHash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk, DiskReader } from '../../../directory/disk.ts'
@@ -6,7 +6,7 @@ import { StorageError } from '../../../directory/storage-error.ts'
 import { PIECE_BYTES_MAX, SnapshotReading } from './snapshot-format.ts'
 import type { SnapshotMeta } from './snapshots.ts'
 
-/** One read, and the pieces in it, between two turns of other work: about a millisecond of checksums, and what the pieces cost. */
+/** The size of one read, which is processed without yielding: about a millisecond for the checksums, plus the time to restore its pieces. */
 const SLICE_BYTES = 128 * 1024
 
 export interface SnapshotContent {
@@ -15,12 +15,12 @@ export interface SnapshotContent {
   readonly checksum: string
 }
 
-/** `done` once, with an error or with what was read. Returns a function that cancels. Nothing is called inside the call. */
+/** Calls `sink.done` once, with an error or the content. Never calls the sink synchronously. Returns a function that cancels. */
 export function readSnapshot(
   disk: Disk,
   path: string,
   sink: {
-    /** As SnapshotSink. */
+    /** See SnapshotSink.borrows. */
     readonly borrows?: boolean | undefined
     piece(bytes: Uint8Array): void
     done(error: StorageError | null, content: SnapshotContent | null): void
@@ -44,7 +44,7 @@ export function readSnapshot(
       if (error !== null || bytes === null) return end(error, null)
       if (sink.borrows) buffers.push(bytes)
       const next = at + bytes.length
-      // The disk reads on while these bytes are verified.
+      // The next read starts now, so that it overlaps with verifying these bytes.
       const isAhead = bytes.length > 0 && next < sizeBytes
       if (isAhead) read(open, next)
       hash.update(bytes)
@@ -60,7 +60,7 @@ export function readSnapshot(
       if (isWhole && meta !== null) return end(null, { meta, checksum: hash.digest('hex') })
       if (!isAhead) read(open, next)
     }
-    // The last slice is being verified, and the one before may hold the start of its first piece.
+    // The two newest buffers cannot be reused: one is being verified, and the one before it may hold the start of its first piece.
     open.read(at, wanted, arrived, buffers.length > 2 ? buffers.shift() : undefined)
   }
   try {

@@ -1,6 +1,6 @@
 /**
- * A snapshot file that comes from another node, in whatever steps: links break, and the process may end. What was received stays until it
- * is whole, or proves to be something else than was offered.
+ * Receives a snapshot file from another node, resuming after broken links and restarts. The partial file stays until it is complete, or turns out
+ * to differ from the offer.
  */
 import { createHash, type Hash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
@@ -16,32 +16,33 @@ import {
   snapshotInfo,
 } from './snapshots.ts'
 
-/** What comes in larger parts is divided, so that only `IN_DOUBT_BYTES` are in doubt after a crash. */
+/** Larger writes are split into parts of this size, so that only the last `IN_DOUBT_BYTES` are in doubt after a crash. */
 const PART_BYTES_MAX = 256 * 1024
 const EMPTY = new Uint8Array(0)
 
 type Done = (error: StorageError | null) => void
 type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 
-/** What the folder does for it. */
+/** The path and the operations that the snapshot folder provides for one partial file. */
 export interface ReceivingPlace {
   readonly path: string
-  /** By header and trailer; a sentence fragment when it is no snapshot. */
+  /** Checks header and trailer, and returns the metadata or a sentence fragment that says what is wrong. */
   readonly meta: () => SnapshotMeta | string
-  /** Complete, refused or failed: it cannot be continued. */
+  /** Called when the file is complete, refused or failed, so that it cannot be resumed. */
   readonly dropped: () => void
-  /** Gives the file its name. */
+  /** Renames the file to its final name. */
   readonly keep: (info: SnapshotInfo, done: Done) => void
 }
 
-/** One partial file, for as long as this process knows it; receivers come and go. */
+/** One partial file, for as long as this process knows it. Several receivers may use it, one after another. */
 export class Receiving {
   readonly #disk: Disk
   readonly #offer: SnapshotOffer
   readonly #place: ReceivingPlace
   readonly #file: GrowingFile
+  /** The offset of the next byte to receive. Invariant: it is at most `#offer.sizeBytes`. */
   #position: number
-  /** Null when an earlier process received the beginning: then the whole file is read back at the end. */
+  /** The SHA-256 of the bytes so far. It is null when an earlier process received the beginning: then the whole file is read back at the end. */
   readonly #hash: Hash | null
   #isTaken = false
   #isDropped = false
@@ -49,7 +50,7 @@ export class Receiving {
   #finishers: Finished[] | null = null
   #error: StorageError | null = null
 
-  /** Throws `io` when what is there cannot be opened. */
+  /** Throws `io` when an existing partial file cannot be opened. */
   constructor(disk: Disk, offer: SnapshotOffer, place: ReceivingPlace) {
     this.#disk = disk
     this.#offer = offer
@@ -62,7 +63,7 @@ export class Receiving {
     this.#file = new GrowingFile(disk, place.path, isNew ? { head: EMPTY } : { at: this.#position })
   }
 
-  /** In use, or being renamed: the file must not be removed. */
+  /** Whether the file is being received, verified or renamed, and so must not be removed. */
   get isBusy(): boolean {
     return !this.#isDropped && (this.#isTaken || this.#finishers !== null)
   }
@@ -71,7 +72,7 @@ export class Receiving {
     return this.#isTaken && !this.#isDropped
   }
 
-  /** Whether the offer is of this file, and the file can be continued. */
+  /** Whether the offer describes this file, and the file can be continued. */
   isOf({ sizeBytes, index, term, clusterId }: SnapshotOffer): boolean {
     const own = this.#offer
     const isSame = own.sizeBytes === sizeBytes && own.index === index && own.term === term
@@ -84,7 +85,7 @@ export class Receiving {
     this.#file.close()
   }
 
-  /** One at a time. */
+  /** Returns a receiver for the file. Only one may be open at a time. */
   take(): SnapshotReceiver {
     this.#isTaken = true
     let isMine = true
@@ -119,7 +120,7 @@ export class Receiving {
     const error = this.#error
     if (error !== null) return this.#disk.soon(() => done(error))
     if (this.#position + bytes.length > this.#offer.sizeBytes) {
-      const refusal = corrupt(this.#place.path, 'more bytes came than were offered')
+      const refusal = corrupt(this.#place.path, 'more bytes were received than were offered')
       return this.#disk.soon(() => done(refusal))
     }
     this.#position += bytes.length
@@ -151,7 +152,7 @@ export class Receiving {
   #verify(): void {
     const { sizeBytes } = this.#offer
     if (this.#position !== sizeBytes) {
-      return this.#refuse(`${this.#position} bytes came, not ${sizeBytes}`)
+      return this.#refuse(`${sizeBytes} bytes were offered, but ${this.#position} were received`)
     }
     if (this.#hash === null) {
       readSnapshot(this.#disk, this.#place.path, {
@@ -172,9 +173,10 @@ export class Receiving {
 
   #judge({ meta, checksum }: SnapshotContent): void {
     const { clusterId, index, term, sizeBytes } = this.#offer
-    if (checksum !== this.#offer.checksum) return this.#refuse('it has another checksum')
+    if (checksum !== this.#offer.checksum)
+      return this.#refuse('its checksum differs from the offered one')
     if (meta.clusterId !== clusterId || meta.index !== index || meta.term !== term) {
-      return this.#refuse('it is of another entry than was offered')
+      return this.#refuse('its cluster, index or term differs from the offer')
     }
     const info = snapshotInfo(meta, sizeBytes, checksum)
     this.#place.keep(info, (error) => {
@@ -188,7 +190,7 @@ export class Receiving {
     try {
       this.#disk.remove(this.#place.path)
     } catch {
-      // The next one refuses it again.
+      // If the file stays, the next attempt refuses it again.
     }
     this.#fail(error)
   }
@@ -203,7 +205,7 @@ export class Receiving {
   #end(error: StorageError | null, info: SnapshotInfo | null): void {
     this.#isDropped = true
     this.#place.dropped()
-    // In a later turn, after the answers to the writes that failed with it.
+    // The callbacks of `finish` run in a later turn, after those of the writes that failed with the same error.
     const finishers = this.#finishers ?? []
     this.#disk.soon(() => {
       for (const done of finishers) done(error, info)

@@ -1,4 +1,4 @@
-/** A snapshot that is being written: header, pieces and trailer behind each other, and the checksum of all of it on the way. */
+/** Writes one snapshot file (header, pieces, trailer), and computes its SHA-256 while writing. */
 import { createHash, type Hash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk } from '../../../directory/disk.ts'
@@ -17,19 +17,22 @@ import {
   snapshotInfo,
 } from './snapshots.ts'
 
-/** A busy event loop starts one write a turn, and the snapshot must outrun the log. An unfinished file is never continued, so any size is safe. */
+/**
+ * Writes are large, because a busy event loop starts only one per turn and the snapshot must outpace the log. Any size is crash-safe: an unfinished
+ * file is never resumed.
+ */
 const WRITE_BYTES = 4 * 1024 * 1024
 
 type Done = (error: StorageError | null) => void
 type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 
-/** What the folder does for it. */
+/** The path and the operations that the snapshot folder provides for the file that is being written. */
 export interface WritingPlace {
   readonly path: string
-  /** Another one may be written. */
+  /** Tells the folder that another snapshot may be written. */
   readonly ended: () => void
   readonly discard: () => void
-  /** Gives the file its name. */
+  /** Renames the file to its final name. */
   readonly keep: (info: SnapshotInfo, done: Done) => void
 }
 
@@ -39,10 +42,11 @@ export class Writing implements SnapshotWriter {
   readonly #place: WritingPlace
   readonly #file: GrowingFile
   readonly #hash: Hash = createHash('sha256')
+  /** The size of the file so far. Invariant: it and `#hash` cover exactly the bytes that were given to `#file`. */
   #sizeBytes: number
   #checksum: number
   #pieces = 0
-  /** More may be asked of it. */
+  /** Whether `append` and `finish` may still be called. */
   #isOpen = true
   #isAborted = false
   #isKept = false
@@ -121,11 +125,11 @@ export class Writing implements SnapshotWriter {
     mark('snapshots: a snapshot could not be written')
     this.#error = error
     this.#giveUp()
-    // After the answers to the pieces that failed with it.
+    // The callback of `finish` runs after those of the appends that failed with the same error.
     this.#later(() => this.#finished?.(error, null))
   }
 
-  /** Removes the file at once, because it may take the room that is missing. */
+  /** Removes the file without waiting for `keepOnly`, because it may be what fills the disk. */
   #giveUp(): void {
     this.#place.ended()
     this.#file.close(() => this.#place.discard())

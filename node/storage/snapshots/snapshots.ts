@@ -1,5 +1,5 @@
 /**
- * What the rest of the node sees of snapshot files. The folder on disk (snapshot-folder.ts) and the one in memory that tests use
+ * The interface to snapshot files that the rest of the node uses. The folder on disk (snapshot-folder.ts) and the one in memory that tests use
  * implement SnapshotStorage and pass the same contract suite. Callbacks are never called before the call returns.
  */
 
@@ -7,12 +7,12 @@ import { StorageError } from '../../../directory/storage-error.ts'
 import type { EntryId, Index, Term } from '../../raft/types.ts'
 import type { Recovered } from '../storage.ts'
 
-/** How much a writer or receiver holds in memory before it is written. More is a bug of the caller. */
+/** The most bytes that a writer or receiver buffers in memory. Exceeding it is a bug of the caller. */
 export const UNWRITTEN_BYTES_MAX = 32 << 20
-/** One read of a file that is being sent. */
+/** The size limit for one read of a file that is being sent. */
 export const SNAPSHOT_READ_BYTES_MAX = 1 << 20
 
-/** Everything but the state itself. */
+/** Everything in a snapshot except the state itself. */
 export interface SnapshotMeta {
   /** 32 lower-case hex digits. */
   readonly clusterId: string
@@ -22,7 +22,7 @@ export interface SnapshotMeta {
   readonly configuration: { readonly index: Index; readonly payload: Uint8Array }
 }
 
-/** What names a snapshot file before any byte of it is here. */
+/** Identifies a snapshot file before any of its bytes are received. */
 export interface SnapshotOffer {
   readonly clusterId: string
   readonly index: Index
@@ -34,7 +34,7 @@ export interface SnapshotOffer {
 
 export interface SnapshotInfo extends SnapshotMeta, SnapshotOffer {}
 
-/** What names a whole file. */
+/** Returns the description of a complete file. */
 export function snapshotInfo(
   meta: SnapshotMeta,
   sizeBytes: number,
@@ -45,28 +45,28 @@ export function snapshotInfo(
 }
 
 export interface SnapshotStorage {
-  /** At open: the newest file that is complete by its header and trailer. Whether it goes with the log says `snapshotFor`. */
+  /** The newest file that had a valid header and trailer at open. `snapshotFor` decides which file matches the log. */
   readonly newest: SnapshotInfo | null
-  /** At open: all of them, the newest first. */
+  /** All such files at open, newest first. */
   readonly found: readonly SnapshotInfo[]
-  /** One at a time: a second one before the first has ended is a bug (assertion). */
+  /** Begins a snapshot. Beginning a second one before the first has ended is a bug (assertion). */
   write(meta: SnapshotMeta): SnapshotWriter
   /**
-   * Reads the state back and verifies it: `piece` for each piece in order, then `done` once. What the pieces said may be believed
-   * only after `done(null)`; `corrupt-snapshot` or `io` otherwise. Other work has its turn between reads. The bytes may be
-   * kept, unless the sink `borrows`. Returns a function that cancels: nothing is called after it.
+   * Reads the state back and verifies it: calls `piece` for each piece in order, then `done` once. The pieces may be trusted only after
+   * `done(null)`; the errors are `corrupt-snapshot` and `io`. It yields to the event loop between reads. The sink may keep the bytes, unless it
+   * `borrows`. Returns a function that cancels, after which nothing is called.
    */
   load(info: SnapshotInfo, sink: SnapshotSink): () => void
-  /** The raw bytes of the file, for sending; throws `io` when it is gone. They can be read until `close`, also when `keepOnly` has removed the file. */
+  /** Opens the raw file for sending; throws `io` when it is gone. It stays readable until `close`, even if `keepOnly` removes it. */
   open(info: SnapshotInfo): SnapshotReader
-  /** Continues what an earlier receiver has got of the file with this checksum; throws `io`. One at a time for each checksum. */
+  /** Begins or resumes receiving the file with this checksum; throws `io`. Only one receiver per checksum may be open. */
   receive(offer: SnapshotOffer): SnapshotReceiver
-  /** Removes all other files, and what was received of others. Files being written or received are left alone. */
+  /** Removes all complete and partial files except these. Files that are being written or received are left alone. */
   keepOnly(infos: readonly SnapshotOffer[]): void
 }
 
 export interface SnapshotSink {
-  /** It keeps no piece, so their memory is used again. New buffers would be as much garbage as the file has bytes. */
+  /** True promises that the sink keeps no piece, so buffers can be reused. Fresh buffers would create as much garbage as the file has bytes. */
   readonly borrows?: boolean | undefined
   piece(bytes: Uint8Array): void
   done(error: StorageError | null): void
@@ -74,22 +74,22 @@ export interface SnapshotSink {
 
 /** `done` is called in the order of the calls. After a failure every further call fails with the same error, and nothing is left on disk. */
 export interface SnapshotWriter {
-  /** A piece keeps its boundaries: `load` gives back the same. 1 byte to 16 MiB; it is copied. `done` when there is room for more. */
+  /** Copies and appends a piece of 1 byte to 16 MiB; `load` returns it with the same boundaries. Calls `done` when there is room for more. */
   append(piece: Uint8Array, done: (error: StorageError | null) => void): void
-  /** The file is there, durable and whole, or not at all. */
+  /** Completes the file atomically: afterwards it is durable and complete, or absent. */
   finish(done: (error: StorageError | null, info: SnapshotInfo | null) => void): void
-  /** Idempotent; removes what was written. No `done` is called any more. Nothing after `finish` has succeeded. */
+  /** Removes what was written, and calls no `done` any more. It is idempotent, and has no effect once `finish` has succeeded. */
   abort(): void
 }
 
 export interface SnapshotReader {
-  /** Fewer bytes at the end of the file, none behind it. `length`: at most 1 MiB. */
+  /** Reads `length` bytes, at most 1 MiB. It returns fewer at the end of the file, and none beyond it. */
   read(
     offset: number,
     length: number,
     done: (error: StorageError | null, bytes: Uint8Array | null) => void,
   ): void
-  /** Idempotent. Reads under way end. */
+  /** Idempotent. Reads in flight still complete. */
   close(): void
 }
 
@@ -97,13 +97,13 @@ export interface SnapshotReceiver {
   /** The offset of the next byte that is wanted. */
   readonly position: number
   /**
-   * Takes the bytes at `position`, and a copy of them. `done` when there is room for more; a failure may show only at a later call. What
-   * survives a crash says the `position` of the next receiver. `corrupt-snapshot`: more than the offer's size.
+   * Copies the bytes and appends them at `position`. Calls `done` when there is room for more; a write error may be reported only to a later call.
+   * After a crash, the next receiver's `position` tells how much survived. Fails with `corrupt-snapshot` beyond the offer's size.
    */
   write(bytes: Uint8Array, done: (error: StorageError | null) => void): void
   /**
-   * Checks size, checksum, and that the file is a snapshot of the offered entry; then it is there durably, as if written here, and
-   * `info` is what its header says. `corrupt-snapshot` removes what was received.
+   * Checks size, checksum, and that the file is a snapshot of the offered entry. On success the file is durable, like one written by this node, and
+   * `info` comes from its header. On `corrupt-snapshot` the partial file is removed.
    */
   finish(done: (error: StorageError | null, info: SnapshotInfo | null) => void): void
   /** Idempotent; keeps what was received. No `done` is called any more. */
@@ -111,9 +111,9 @@ export interface SnapshotReceiver {
 }
 
 /**
- * The newest snapshot that fits a recovered log; null when there is none and the log needs none. A snapshot that is newer than the log
- * does not count: it was received, but the batch that names it never became durable. Throws `corrupt-snapshot` when the log starts
- * behind an entry that no snapshot holds.
+ * Returns the newest snapshot that matches a recovered log; null when there is none and the log needs none. A snapshot that is newer than the log
+ * does not count: it was received, but the batch that names it never became durable. Throws `corrupt-snapshot` when the log starts after an entry
+ * that no snapshot holds.
  */
 export function snapshotFor(
   recovered: Pick<Recovered, 'base' | 'entries'>,
@@ -128,7 +128,7 @@ export function snapshotFor(
   if (base.index === 0) return null
   throw new StorageError(
     'corrupt-snapshot',
-    `The log starts behind entry ${describe(base)}, and no snapshot here reaches it. The state of this node is lost.`,
+    `The log starts after entry ${describe(base)}, and no snapshot here covers that entry. The state of this node is lost.`,
   )
 }
 

@@ -1,6 +1,8 @@
 /**
- * Where the entries of the log lie in its segments, and reading them from there while the node runs. A batch that begins inside the log
- * replaces the rest of it, and the old bytes stay in their file: so an entry lies in the newest batch that begins at or before it.
+ * Maps log indexes to byte ranges of segments, and reads entries from there while the node runs. A batch that begins inside the log replaces the
+ * rest of it, but the old bytes stay in their file. So an entry is in the newest batch that begins at or before its index.
+ *
+ * Example: batch A holds entries 1-5, and a later batch B holds 4-6. Entries 1-3 are read from A, and 4-6 from B.
  */
 
 import type { Disk, DiskReader } from '../../../directory/disk.ts'
@@ -9,26 +11,26 @@ import type { Entry, Index } from '../../raft/types.ts'
 import type { EntriesRead, LogRange } from '../storage.ts'
 import { decodeRecord } from './segment.ts'
 
-/** One batch with entries, or several that lie side by side and continue each other. */
+/** The byte range [at, end) of one batch with entries, or of several adjacent batches with consecutive entries. */
 export interface BatchLocation {
   readonly path: string
-  /** Of the checksums in this segment. */
+  /** The initial value of the checksums in this segment (`recordSeed`). */
   readonly seed: number
   readonly at: number
   end: number
   readonly firstIndex: Index
-  /** The bytes may hold later entries too, which were replaced. */
+  /** The last valid entry. The byte range may also hold later entries, which were replaced since. */
   lastIndex: Index
 }
 
-/** Batches share a place up to this size: one read fetches them all, and a log of many small batches has few places. */
+/** Adjacent batches are merged into one location up to this size, so that one read fetches them all and many small batches need few locations. */
 const PLACE_BYTES = 2 * 1024 * 1024
 
 export class BatchLocations {
-  /** In the order of their indexes, without gaps. */
+  /** Invariant: sorted by index, without gaps or overlaps. Each `firstIndex` is the previous `lastIndex` + 1. */
   #places: BatchLocation[] = []
 
-  /** The batch is durable. */
+  /** Records a durable batch, and drops the locations of the entries that it replaces. */
   add(batch: BatchLocation): void {
     const places = this.#places
     const newest = places.at(-1)
@@ -51,7 +53,7 @@ export class BatchLocations {
     this.#places = []
   }
 
-  /** As LogStorage.read. */
+  /** Implements LogStorage.read. */
   read(disk: Disk, { from, to }: LogRange, done: EntriesRead): void {
     const place = this.#places.findLast(({ firstIndex }) => firstIndex <= from)
     if (place === undefined || from > Math.min(to, place.lastIndex)) {

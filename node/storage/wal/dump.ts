@@ -1,6 +1,6 @@
 /**
- * Prints a log directory for people: every header, record and entry with its place, however damaged. Reads only: it
- * must never repair anything, and needs no identity (the storageId is taken from each segment's own header).
+ * Prints a log directory for people: every header, record and entry with its offset, however damaged the log is. It only reads: it must never
+ * repair anything, and needs no identity (the storageId is taken from each segment's own header).
  */
 
 import type { Disk } from '../../../directory/disk.ts'
@@ -23,20 +23,20 @@ const RECORD_MAGIC_BYTES = Uint8Array.of(0x52, 0x50, 0x32, 0x42)
 
 export type DumpLine = ReturnType<typeof dumpLog> extends Iterable<infer Line> ? Line : never
 
-/** What differs between the segments of the releases and those of the preview. */
+/** The parts of the segment format that differ between the releases and the preview. */
 export interface SegmentFormat {
   readonly decodeHeader: (bytes: Uint8Array) => SegmentHeader | string
   readonly seedOf: (storageId: string, segmentNumber: number) => number
 }
 const RELEASED: SegmentFormat = { decodeHeader: decodeSegmentHeader, seedOf: recordSeed }
 
-/** `directory`: a node's data directory, or the `wal` folder in it. */
+/** Returns the log folder. `directory` is a node's data directory, or the `wal` folder in it. */
 export function logFolderOf(disk: Disk, directory: string): string {
   const inner = `${directory}/wal`
   return disk.stat(inner)?.kind === 'directory' ? inner : directory
 }
 
-/** `directory`: as for `logFolderOf`. */
+/** Yields one line for each segment, record, entry and damaged spot. `directory` is as for `logFolderOf`. */
 export function* dumpLog(disk: Disk, directory: string, format = RELEASED) {
   const place = logFolderOf(disk, directory)
   const chain: Chain = { sequence: null, checksum: null }
@@ -86,25 +86,25 @@ function* dumpRecords(
     }
     const sequence = decoded.header?.sequence ?? null
     const next = nextWholeRecord(bytes, at + 1, seed)
-    // Behind the last record of a segment that was used before lie records of that time.
+    // In a reused segment, stale records of its earlier use follow the last record. They are not damage.
     if (next === null && isReused && sequence === null) return
     if (next !== null || !isErased(bytes, at)) {
       yield damage(file, at, decoded.fault, sequence)
     }
-    // Bytes that belong to no record: what a torn batch has left.
+    // These bytes belong to no record. A torn batch has left them.
     yield { type: 'rest', file, offset: at, bytes: (next ?? contentEnd) - at } as const
     at = next ?? contentEnd
   }
 }
 
-/** `sequence`: what the record's header says, when the header itself is whole. */
+/** `sequence` is the batch number in the record's header, or null when the header itself is damaged. */
 function damage(file: string, offset: number, fault: string, sequence: number | null = null) {
   return { type: 'damage', file, offset, fault, sequence } as const
 }
 
 function* dumpRecord(
   file: string,
-  /** Where the file's bytes start in their buffer: payloads are views of it. */
+  /** The offset of the file's bytes in their ArrayBuffer. Payloads are views of that buffer. */
   base: number,
   record: LogRecord,
   chain: Chain,
@@ -128,9 +128,9 @@ function* dumpRecord(
     term: hardState?.term ?? null,
     vote: hardState?.vote ?? null,
     commit: hardState?.commit ?? null,
-    /** Of the first batch of a segment: the last entry before it, `index.term`. */
+    /** Set in the first batch of a segment: the last entry before the batch, as `index.term`. */
     start: shownId(record.start),
-    /** Of a batch that forgets all entries before: the entry behind which the log begins, `index.term`. */
+    /** Set in a batch that drops all earlier entries: the entry after which the log begins, as `index.term`. */
     base: shownId(record.base),
     entries: entries.length,
   } as const
@@ -150,7 +150,7 @@ function* dumpRecord(
   }
 }
 
-/** A batch that found no room is given up by erasing its header (wal.ts): what lies behind it is no damage. */
+/** A batch that failed on a full disk is cancelled by zeroing its header (wal.ts), so the bytes after such a header are not damage. */
 function isErased(bytes: Uint8Array, at: number): boolean {
   return bytes.subarray(at, at + RECORD_HEADER_BYTES).every((byte) => byte === 0)
 }

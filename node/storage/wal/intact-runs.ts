@@ -16,13 +16,13 @@ import {
 } from './segment.ts'
 
 export interface IntactLog {
-  /** The oldest first. The entries of each are consecutive. */
+  /** The unbroken sequences of entries, oldest first. The indexes within each are consecutive. */
   readonly runs: readonly (readonly Entry[])[]
   /** The highest index that a whole batch mentions. Damage at the very end may hide later ones. */
   readonly highestIndex: Index
 }
 
-/** `storageId`: null when the identity is lost; then a segment whose header is damaged is left out. */
+/** `storageId` is null when the identity is lost. Then a segment whose header is damaged is skipped. */
 export function readIntactRuns(disk: Disk, directory: string, storageId: string | null): IntactLog {
   const runs: Entry[][] = []
   let run: Entry[] = []
@@ -55,7 +55,7 @@ function* wholeRecords(
     const number = segmentNumber(name)
     const file = number === null ? null : disk.read(`${directory}/${name}`)
     if (number === null || file === null) continue
-    // The state keeps slices of the payloads, and the slice of a Buffer is no copy.
+    // Convert to a plain Uint8Array: the state keeps slices of the payloads, and `Buffer.slice` does not copy.
     const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
     const header = decodeSegmentHeader(bytes)
     const owner = storageId ?? (typeof header === 'string' ? null : header.storageId)

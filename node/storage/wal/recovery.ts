@@ -1,6 +1,6 @@
 /**
- * Reads a log directory back: replays the batches in order, cuts a torn last batch, and refuses everything else that is
- * wrong. It must never cut a batch that another batch follows, and it changes nothing on disk before it has decided.
+ * Recovers a log directory: replays the batches in order, truncates a torn last batch, and refuses any other damage. It must never truncate a batch
+ * that another batch follows, and it changes nothing on disk until it has checked every segment.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -37,13 +37,13 @@ export interface RecoveredLog extends Recovered {
   readonly batches: BatchLocations
   /** The number of the last batch. */
   readonly sequence: number
-  /** The checksum of the last one. */
+  /** The checksum of the last batch. */
   readonly previous: number
-  /** Full segments, the oldest first: they go when all their entries are compacted. */
+  /** The full segments, oldest first. Each is removed or reused once all its entries are compacted. */
   readonly old: readonly SegmentLocation[]
-  /** The segment the next batch goes to, and where in it; null when there is no batch yet. */
+  /** The segment and offset for the next batch; null when there is no batch yet. */
   readonly active: (SegmentLocation & { readonly position: number }) | null
-  /** Preallocated segments behind it, holding no batch. */
+  /** The preallocated segments after the active one. They hold no batch. */
   readonly spares: readonly SegmentLocation[]
 }
 
@@ -58,11 +58,11 @@ interface Repair {
   readonly path: string
   readonly at: number
   readonly bytes: Uint8Array
-  /** False when it only writes the last batch again. */
+  /** Whether the repair erases a torn batch. Otherwise it only rewrites the last complete batch. */
   readonly cuts: boolean
 }
 
-/** `mayBeEmpty`: the identity is blank, so that a log without a batch is no loss. */
+/** `mayBeEmpty` says that the identity is blank, so a log without any batch does not mean lost data. */
 export function recoverLog(
   disk: Disk,
   directory: string,
@@ -123,7 +123,7 @@ function readSegments(
         `batch ${replay.sequence + 1} is damaged and later batches follow it`,
       )
     }
-    // In a segment that was used before, only the header of a torn batch can do harm: what else lies there fits no record.
+    // In a reused segment only the header of a torn batch needs erasing: the stale bytes after it fail every record checksum.
     const end = header.isReused ? endOfHeader(bytes, read.at, seed) : endOfContent(bytes, read.at)
     const repair = repairOf(path, bytes, {
       last: tail.segment === position ? tail.last : null,
@@ -135,7 +135,7 @@ function readSegments(
   return { places, tail, repairs }
 }
 
-/** Of the full segments, how much of each is still needed: nothing of those before a base. */
+/** Returns the full segments, with `lastIndex` 0 for those before the newest base, because none of their entries is needed. */
 function needed(old: readonly SegmentLocation[], replay: Replay): SegmentLocation[] {
   const base = old.findIndex(({ path }) => path === replay.baseIn)
   const forgotten = base === -1 && replay.baseIn !== null ? old.length : base
@@ -147,7 +147,7 @@ interface Named {
   readonly number: number
 }
 
-/** In order. The numbers must follow each other: segments are made at the end and removed at the beginning, one by one. */
+/** Lists the segments in order. Throws on a gap in their numbers: segments are added at the end and removed at the beginning, one by one. */
 export function listSegments(disk: Disk, directory: string): Named[] {
   const found: Named[] = []
   for (const name of disk.list(directory)) {
@@ -170,7 +170,7 @@ function loadSegment(
 ): { bytes: Uint8Array; header: SegmentHeader } {
   const file = disk.read(path)
   if (file === null) throw corrupt(path, 0, 'the segment has vanished')
-  // Not a Buffer, whose `slice` is no copy: a key that the state keeps would keep the whole segment.
+  // Convert to a plain Uint8Array: `Buffer.slice` does not copy, so one key in the state would keep the whole segment in memory.
   const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
   const header = decodeSegmentHeader(bytes)
   // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.
@@ -195,8 +195,8 @@ function endOfHeader(bytes: Uint8Array, at: number, seed: number): number {
 }
 
 /**
- * The last batch may be in the page cache only, and the page may even be marked clean after a failed fsync: it is written
- * again, and synced, before anything is built on it. What lies behind it, up to `end`, becomes zeros.
+ * The last batch may be in the page cache only, and after a failed fsync the page may even be marked clean. So the repair writes and syncs that
+ * batch again before the log is used. It also zeroes the bytes after the batch, up to `end`.
  */
 function repairOf(
   path: string,
@@ -210,7 +210,7 @@ function repairOf(
   return { path, at: start, bytes: repaired, cuts: end > at }
 }
 
-/** A segment that was being preallocated when the process ended. */
+/** Removes the segments that were being preallocated or prepared for reuse when the process ended. */
 function removeUnfinished(disk: Disk, directory: string): void {
   for (const name of disk.list(directory)) {
     if (!name.endsWith('.wal.tmp')) continue

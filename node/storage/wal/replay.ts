@@ -1,7 +1,7 @@
 /**
- * Puts the batches of the segments together, in order, and refuses what does not continue what was read before. It knows nothing of
- * files but their names for messages. Payloads are views of their segment: the system gets one large buffer back when they are applied,
- * and would not get thousands of small copies back.
+ * Rebuilds the log from the batches of the segments, in order, and refuses a batch that does not continue the previous one. It does no I/O; paths
+ * serve for messages and batch locations. Payloads are views of their segment's buffer: once they are applied, the allocator returns one large
+ * buffer to the operating system, which it would not do with thousands of small copies.
  */
 import { mark } from '../../../base/pure/marks.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
@@ -18,10 +18,10 @@ import {
 } from './segment.ts'
 
 export interface SegmentRead {
-  /** Behind the last record that was read. */
+  /** The offset after the last record that was read. */
   readonly at: number
   readonly last: LogRecord | null
-  /** The highest index of any entry in the segment that a later base has not forgotten; 0 for none. */
+  /** The highest index of any entry in the segment that a later base has not dropped; 0 for none. */
   readonly lastIndex: Index
 }
 
@@ -32,11 +32,11 @@ export class Replay {
   previous: number
   #base: EntryId = { term: 0, index: 0 }
   #entries: Entry[] = []
-  /** The index of the first of `#entries`. */
+  /** The index of the first of `#entries`. Invariant: `#entries[i].index` is `#firstIndex + i`. */
   #firstIndex: Index = 1
   /**
-   * The last entry before the first segment that is still there, null when no segment was removed. Everything up to it was
-   * compacted, so it may be missing here: the batches that follow may have rewritten some of it before it was committed.
+   * The last entry before the oldest remaining segment; null when no segment was removed, or a base has replaced the log since. Entries up to it
+   * were compacted and may be missing here. But the remaining batches may have overwritten some of them before they were committed.
    */
   #compacted: EntryId | null = null
   #begun = false
@@ -46,12 +46,12 @@ export class Replay {
     this.previous = storageSeed(storageId)
   }
 
-  /** The segment that holds the newest base: what stands before it is forgotten. Null when there is no base. */
+  /** The path of the segment that holds the newest base, or null. Everything before that base is dropped. */
   get baseIn(): string | null {
     return this.#baseIn
   }
 
-  /** Applies the records of one segment up to the first that is not whole, or not the next one. */
+  /** Applies the records of one segment, and stops at the first one that is incomplete or does not have the next sequence number. */
   segment(
     path: string,
     bytes: Uint8Array,
@@ -82,14 +82,14 @@ export class Replay {
     return { at, last, lastIndex }
   }
 
-  /** What the log holds; everything has been read. */
+  /** Returns the contents of the log. Call it after the last segment. */
   result(lastPath: string): { base: EntryId; entries: Entry[] } {
     const compacted = this.#compacted
     if (compacted === null || this.#firstIndex > compacted.index) {
       return { base: this.#base, entries: this.#entries }
     }
-    // Some of what was compacted was rewritten by batches that are still there. Its last entry was committed when the segments before
-    // were removed, so it is here.
+    // The remaining batches overwrote some compacted entries. The last compacted index was committed when the earlier segments were removed, so its
+    // entry must be here.
     mark('recovery: compacted entries had been rewritten before')
     const position = compacted.index - this.#firstIndex
     const own = this.#entries[position]
@@ -104,12 +104,15 @@ export class Replay {
     return { base, entries: this.#entries.slice(position + 1) }
   }
 
-  /** The segments before were removed. That was done when this segment's first batch was durable, so it must be whole. */
+  /**
+   * Starts the replay at a segment whose predecessors were removed. They were removed only after its first batch was durable, so that batch must be
+   * intact.
+   */
   #beginAt(path: string, bytes: Uint8Array, seed: number): void {
     const at = SEGMENT_HEADER_BYTES
     const decoded = decodeRecord(bytes, at, seed)
     if (!decoded.ok || decoded.record.start === null) {
-      throw corrupt(path, at, 'the log begins here, and its first batch is not whole')
+      throw corrupt(path, at, 'the log begins here, and its first batch is damaged')
     }
     const { sequence, previous, start } = decoded.record
     this.sequence = sequence - 1
@@ -130,7 +133,11 @@ export class Replay {
     if (start === null) return
     const own = this.#entries.at(-1) ?? this.#base
     if (start.term !== own.term || start.index !== own.index) {
-      throw corrupt(path, at, `batch ${sequence} begins behind another entry than ${own.index}`)
+      throw corrupt(
+        path,
+        at,
+        `batch ${sequence} must follow entry ${own.index} of term ${own.term}, but follows entry ${start.index} of term ${start.term}`,
+      )
     }
   }
 

@@ -1,6 +1,6 @@
 /**
- * The bytes of a log segment: its header and its records (docs/internals/wal.md draws them). Knows nothing of files. The decoder takes
- * any bytes at all: it checks magic, version, lengths and checksums one by one, and allocates nothing it has not bounded.
+ * Encodes and decodes a log segment: its header and its records (docs/internals/wal.md draws them). It does no I/O. The decoder accepts arbitrary
+ * bytes: it checks magic, version, lengths and checksums one by one, and bounds every allocation.
  */
 import { crc32 } from 'node:zlib'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
@@ -8,13 +8,13 @@ import { entryBytes, readEntry, readU64, writeEntry, writeU64 } from '../../raft
 import type { Entry, EntryId, HardState } from '../../raft/types.ts'
 import type { Save } from '../storage.ts'
 
-/** Never 2: the preview wrote that number, with other checksums and other commands. The next format is 3. */
+/** This must never be 2: the preview wrote that number, with other checksums and other commands. The next format is 3. */
 export const FORMAT_VERSION = 1
-/** A block of its own, never written again once the segment has its name: no torn record can hurt it. */
+/** The header fills a disk block of its own and is never rewritten while the segment has its name, so a torn record cannot damage it. */
 export const SEGMENT_HEADER_BYTES = 4096
 export const RECORD_HEADER_BYTES = 32
 export const RECORD_TRAILER_BYTES = 8
-/** No batch comes near it; it keeps every length far inside an u32. */
+/** No real batch comes near this limit. It keeps every length well within a u32. */
 export const RECORD_BODY_BYTES_MAX = 1 << 30
 
 const SEGMENT_MAGIC = 0x52503257_414c0d0an // "RP2WAL\r\n"
@@ -34,7 +34,7 @@ const ID_BYTES = 8 + 8
 export type SegmentHeader = Readonly<Exclude<ReturnType<typeof decodeSegmentHeader>, string>>
 export type RecordHeader = Readonly<Exclude<ReturnType<typeof decodeRecordHeader>, string>>
 
-/** `end`: the offset behind the record. */
+/** A decoded record. `at` is its offset, and `end` the offset after it. */
 export type LogRecord = RecordHeader &
   Readonly<NonNullable<ReturnType<typeof decodeBody>>> & {
     readonly at: number
@@ -59,19 +59,19 @@ export function segmentName(number: number): string {
   return `${String(number).padStart(10, '0')}.wal`
 }
 
-/** Null when it is not the name of a segment. */
+/** Returns null when it is not the name of a segment. */
 export function segmentNumber(name: string): number | null {
   return /^\d{10}\.wal$/.test(name) ? Number(name.slice(0, 10)) : null
 }
 
-/** What the first record of a log continues. */
+/** Returns the value that the first record of a log stores as the checksum of its predecessor. */
 export function storageSeed(storageId: string): number {
   return crc32(fromHex(storageId))
 }
 
 /**
- * Every checksum of a record starts from this one, and checksums of the same bytes differ when their starts do. So a reader does not take old
- * bytes for records: neither those of another node's log inside a value, nor what this file held as an earlier segment.
+ * Returns the initial CRC value for the records of one segment. The same bytes have different checksums under different seeds, so a reader never
+ * mistakes foreign bytes for records: neither another node's log inside a value, nor stale records in a reused file.
  */
 export function recordSeed(storageId: string, segmentNumber: number): number {
   return (storageSeed(storageId) ^ (segmentNumber - 1)) >>> 0
@@ -90,7 +90,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes
 }
 
-/** A sentence fragment that says what is wrong when it is no header of this format. */
+/** Returns the header, or a sentence fragment that says why the bytes are not a header of this format. */
 export function decodeSegmentHeader(bytes: Uint8Array) {
   if (bytes.length < SEGMENT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
@@ -111,14 +111,14 @@ export function decodeSegmentHeader(bytes: Uint8Array) {
     version,
     storageId: toHex(bytes.subarray(16, 32)),
     number,
-    /** What the file was preallocated to. A file that is shorter has lost its end. */
+    /** The preallocated size of the file. A shorter file was truncated. */
     sizeBytes,
-    /** The file was an earlier segment before: behind its records lie old ones, not zeros. */
+    /** Whether the file was an earlier segment before. Then stale records follow its own, instead of zeros. */
     isReused: view.getUint8(REUSED_AT) === 1,
   }
 }
 
-/** `start`: of the first batch of a segment. */
+/** Returns the encoded size of a batch. `start` is non-null only for the first batch of a segment. */
 export function recordBytes(batch: Save, start: EntryId | null): number {
   let size = RECORD_HEADER_BYTES + RECORD_TRAILER_BYTES
   if (start !== null) size += ID_BYTES
@@ -157,7 +157,7 @@ export function encodeRecord(into: Uint8Array, batch: Save, chain: Chain): numbe
   view.setUint32(28, crc32(into.subarray(0, 28), chain.seed))
   const checksum = crc32(into.subarray(0, at), chain.seed)
   view.setUint32(at, checksum)
-  // Never zero: a record whose last sectors are still zeros is never whole.
+  // The end marker is not zero, so a record whose last sectors were never written cannot look complete.
   view.setUint32(at + 4, END_MAGIC)
   return checksum
 }
@@ -193,8 +193,8 @@ function writeHardState(view: DataView, at: number, hardState: HardState): numbe
 }
 
 /**
- * Only what the header's own checksum vouches for. Such a header at the right place proves that the batch before it was
- * durable, whatever has become of the rest of the record: one batch is written only after the fsync of the one before.
+ * Decodes only the fields that the header's own checksum covers. A valid header proves that the previous batch was durable, even if the rest of
+ * this record is damaged, because a batch is written only after the fsync of the previous one.
  */
 export function decodeRecordHeader(bytes: Uint8Array, at: number, seed: number) {
   if (bytes.length - at < RECORD_HEADER_BYTES) return 'no magic'
@@ -210,9 +210,9 @@ export function decodeRecordHeader(bytes: Uint8Array, at: number, seed: number) 
     return 'unknown kind'
   }
   return {
-    /** 1, 2, 3 .. over all segments: the number of the batch. */
+    /** The number of the batch. It counts from 1 across all segments. */
     sequence,
-    /** The checksum of the record before; of the storageId for the first. */
+    /** The checksum of the previous record. The first record has `storageSeed` here. */
     previous: view.getUint32(at + 16),
     hasHardState: (flags & FLAG_HARD_STATE) !== 0,
     hasStart: (flags & FLAG_START) !== 0,
@@ -238,7 +238,7 @@ export function decodeRecord(bytes: Uint8Array, at: number, seed: number): Decod
   const body = decodeBody(view, bytes, bodyAt, bodyEnd, header)
   if (body === null) return { ok: false, fault: 'bad body', header }
   const end = bodyEnd + RECORD_TRAILER_BYTES
-  // Each field by name: objects made by spreading others and adding to them have a hidden class of their own each.
+  // The fields are listed by name, because V8 gives a separate hidden class to each object that is built by spreading and adding fields.
   const { sequence, previous, hasHardState, hasStart, hasBase, bodyBytes, entryCount } = header
   const { start, base, hardState, entries } = body
   return {
@@ -280,11 +280,11 @@ function decodeBody(
   if (entries?.length !== header.entryCount) return null
   return {
     /**
-     * The last entry of the log when this batch was written, {0, 0} for none. Stands in the first batch of each segment, together with
-     * the hard state: with them a log can be read without the segments before.
+     * The last entry of the log when this batch was written, {0, 0} for none. The first batch of each segment stores it together with the hard
+     * state, so that the log can be read without the earlier segments.
      */
     start,
-    /** All entries before are forgotten, the log starts behind this one. */
+    /** When set, all earlier entries are dropped, and the log starts after this entry. */
     base,
     hardState: state?.hardState ?? null,
     /** Payloads are views of the input. */
@@ -328,7 +328,7 @@ function readEntries(view: DataView, bytes: Uint8Array, from: number, end: numbe
   return entries
 }
 
-/** The offset at or behind `from` of a record header that checks and has a sequence above `sequence`; null when there is none. */
+/** Returns the offset of the first valid record header at or after `from` whose sequence is above `sequence`, or null. */
 export function findLaterRecord(
   bytes: Uint8Array,
   from: number,
@@ -344,7 +344,7 @@ export function findLaterRecord(
   return null
 }
 
-/** The offset behind the last byte that is not zero, at least `from`. */
+/** Returns the offset after the last non-zero byte, but at least `from`. */
 export function endOfContent(bytes: Uint8Array, from: number): number {
   let end = bytes.length
   for (let block = ZEROS.length; block >= ZEROS_MIN; block >>= 4) {
@@ -357,10 +357,10 @@ export function endOfContent(bytes: Uint8Array, from: number): number {
 }
 
 const ZEROS = new Uint8Array(1 << 16)
-/** Below it, looking at each byte is as fast. */
+/** Below this block size, checking byte by byte is just as fast. */
 const ZEROS_MIN = 256
 
-/** At most as many bytes as ZEROS has. */
+/** The range must not be longer than ZEROS. */
 function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   return Buffer.compare(bytes.subarray(from, to), ZEROS.subarray(0, to - from)) === 0
 }

@@ -1,7 +1,7 @@
 /**
- * The write-ahead log: LogStorage over preallocated segments, one write and one fdatasync a batch. Driven by callbacks
- * alone, so that the simulator can stand in for disk and time. It must never report a batch durable before its fsync,
- * never retry a failed one, and never let a batch that failed for lack of room replace a later one at recovery.
+ * The write-ahead log: LogStorage over preallocated segments, with one write and one fdatasync per batch. It is driven by callbacks alone, so that
+ * the simulator can stand in for disk and time. It must never report a batch durable before its fsync, never retry a failed fsync, and never let a
+ * batch that failed on a full disk replace a later one at recovery.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -33,9 +33,9 @@ import {
 
 export const SEGMENT_BYTES_DEFAULT = 16 << 20
 const SEGMENT_BYTES_MIN = 2 * SEGMENT_HEADER_BYTES
-/** The next segment is made when this part of the present one is used: early enough to be ready, and idle nodes make none. */
+/** The next segment is allocated when this fraction of the active one is used: early enough to be ready, while an idle node allocates none. */
 const PREALLOCATE_AT = 1 / 4
-/** So many compacted segments are kept to be written again, which costs a disk less than new ones. The others are removed. */
+/** Compacted segments are reused until there are this many spares, because that costs less disk I/O than new files. The others are removed. */
 const REUSED_MAX = 16
 /** Batches up to this size share one buffer; a larger one gets its own, which is not kept. */
 const KEPT_BUFFER_BYTES = 1 << 20
@@ -46,7 +46,7 @@ export interface WalOptions {
   readonly directory: string
   /** 32 lower-case hex digits, as in the identity. */
   readonly storageId: string
-  /** Size of a segment, at least 8 KiB; default 16 MiB. Only new segments are concerned. */
+  /** The size of new segments: at least 8 KiB, by default 16 MiB. */
   readonly segmentBytes?: number
 }
 
@@ -73,7 +73,7 @@ export function createWal(options: WalOptions): LogStorage {
 
 interface Segment extends SegmentLocation {
   readonly file: DiskFile
-  /** Where the next batch goes. */
+  /** The offset for the next batch. Invariant: all batches before it are durable. */
   position: number
   lastIndex: Index
 }
@@ -83,7 +83,7 @@ interface PendingSave {
   readonly bytes: Uint8Array
   readonly checksum: number
   readonly seed: number
-  /** It does not go behind the last batch, but is the first one of the next segment. */
+  /** Whether the batch is the first of the next segment, instead of being appended to the active one. */
   readonly startsSegment: boolean
   readonly done: (error: StorageError | null) => void
   readonly progress: () => void
@@ -96,39 +96,43 @@ class Wal implements LogStorage {
   readonly #directory: string
   readonly #storageId: string
   readonly #segmentBytes: number
+  /** The encoding buffer that batches share. Invariant: it does not change while a save is pending. */
   #kept = new Uint8Array(1 << 12)
-  /** Of the segment that took the last batch. */
+  /** Caches the checksum seed of the segment that took the last batch. */
   #seed = { number: 0, seed: 0 }
 
-  /** Full segments, the oldest first. */
+  /** The full segments, oldest first. Invariant: the numbers of `#old`, `#active` and `#spares` are consecutive in this order. */
   readonly #old: SegmentLocation[]
+  /** The segment that holds the last durable batch. It is null only before the first batch. */
   #active: Segment | null
-  /** They hold no batch yet, the next one first. */
+  /** The preallocated segments, in the order of their use. Invariant: none holds a batch that was reported durable. */
   readonly #spares: Segment[]
-  /** One segment at a time is made, removed or made ready to be used again, so that their numbers have no holes. */
+  /** Whether a segment is being created, removed or prepared for reuse. Invariant: only one at a time is, so their numbers have no gaps. */
   #isTending = false
-  /** There was no room for the next segment: it is tried again only when a batch needs it, not at every save. */
+  /** Whether the disk was too full for the next segment. The allocation is retried only when a batch needs it, not at every save. */
   #noRoomAhead = false
-  /** There was no room to remove or rename a segment: it is tried again at the next compaction. */
+  /** Whether the disk was too full to remove or rename a segment. That is retried at the next compaction. */
   #noRoomBehind = false
-  /** The number of the newest segment. */
+  /** The number of the newest segment. Invariant: it grows by exactly 1 with each new spare. */
   #newest: number
 
-  /** Sequence and checksum of the last durable batch. */
+  /** The sequence number and checksum of the last durable batch. Invariant: they and `#last` change only after a successful sync. */
   #sequence: number
   #previous: number
-  /** The last durable entry; the base when there is none behind it. Invariant: `#floor` <= `#last.index`. */
+  /** The last durable entry, or the base when no entry follows it. Invariant: `#floor` <= `#last.index`. */
   #last: EntryId
-  /** Entries up to here may be removed. */
+  /** Entries up to this index may be removed. Invariant: no save writes an entry at or below it (`checkSave`). */
   #floor: Index
-  /** The first batch of each segment repeats it, so that the segments before can be removed. */
+  /** The last durable hard state. The first batch of each segment repeats it, so that the earlier segments can be removed. */
   #hardState: HardState | null
 
+  /** The save in flight. Invariant: there is at most one, and its `done` is called exactly once. */
   #pending: PendingSave | null = null
-  /** True while the pending save is at the disk, false while it waits for a segment. */
+  /** True while the pending save is being written, false while it waits for a segment. Invariant: it is false when no save is pending. */
   #writing = false
-  /** Where a batch that failed for lack of room may have left bytes. */
+  /** Where a batch that failed on a full disk may have left bytes. Invariant: they are overwritten or erased before a batch is written elsewhere. */
   #leftover: { readonly segment: Segment; readonly position: number } | null = null
+  /** The first error other than a full disk. Invariant: it is never cleared, and every later save fails with it. */
   #fatal: StorageError | null = null
   #closing = false
   #closed = false
@@ -227,21 +231,21 @@ class Wal implements LogStorage {
     return this.#kept.subarray(0, sizeBytes)
   }
 
-  /** Finds the segment for the batch: the present one when it fits, else the next, which may have to be made first. */
+  /** Writes the batch to the active segment if it fits, else to the next one, which may have to be created first. */
   #place(pending: PendingSave): void {
     const active = this.#active
     if (active !== null && !pending.startsSegment) return this.#write(pending, active)
     const [spare] = this.#spares
     // A batch that is larger than a segment makes the file of the next one grow.
     if (spare !== undefined) return this.#write(pending, spare)
-    // The segment calls `#tended` when it is there.
+    // `#tended` continues the save when the segment is ready.
     mark('wal: a batch waits for its segment')
     this.#tend()
   }
 
   /**
-   * Makes the next segment when it is time, and removes the oldest when its entries are compacted, or makes it ready to be used
-   * again. One at a time, beside the saves.
+   * Maintains the segment files in the background, one operation at a time: creates the next segment when it is due, and reuses or removes the
+   * oldest one when its entries are compacted.
    */
   #tend(): void {
     const isWaiting = this.#pending !== null && !this.#writing
@@ -279,7 +283,7 @@ class Wal implements LogStorage {
     this.#disk.allocate(path, head, sizeBytes, done, () => this.#mayFill())
   }
 
-  /** A batch that waits for its segment does not wait for all the zeros. */
+  /** Returns whether the new segment may be zero-filled further. Filling stops early when a save is waiting for the segment. */
   #mayFill(): boolean {
     const pending = this.#writing ? null : this.#pending
     pending?.progress()
@@ -287,8 +291,9 @@ class Wal implements LogStorage {
   }
 
   /**
-   * The oldest segment becomes the next one. It leaves its old name for good before its new header is written, and has its new name
-   * only with that header. Its old records stay, but their checksums do not fit its new number. False: it is of no use.
+   * Turns the oldest segment into a spare. For crash safety, the file is durably renamed to a temporary name, then gets its new header, and only
+   * then its new name. Its old records stay, but their checksums do not match the new number. Returns false when the file has the wrong size or
+   * cannot be opened.
    */
   #reuse(oldest: SegmentLocation): boolean {
     const { sizeBytes } = oldest
@@ -303,7 +308,7 @@ class Wal implements LogStorage {
     const number = this.#newest + 1
     const path = this.#pathOf(number)
     const unfinished = `${path}.tmp`
-    /** A step that finds no room leaves a file that is of no use. */
+    /** Wraps a step as the callback of the previous one. If that one failed on a full disk, the temporary file is discarded. */
     const next = (step: () => void) => (error: StorageError | null) => {
       if (error === null) return step()
       file.close(() => {})
@@ -328,7 +333,7 @@ class Wal implements LogStorage {
     return true
   }
 
-  /** The oldest first, each of them for good before the next, so that a crash leaves no hole. */
+  /** Removes segments oldest first, each durably before the next, so that a crash leaves no gap in their numbers. */
   #remove(oldest: SegmentLocation): void {
     mark('wal: a segment is removed')
     this.#isTending = true
@@ -356,7 +361,7 @@ class Wal implements LogStorage {
     this.#spares.push({ ...place, file, position: SEGMENT_HEADER_BYTES })
   }
 
-  /** Continues the save that waited for its segment, or fails it when there was no room. */
+  /** Ends a background operation on a segment. Continues the save that waited for it, or fails that save on an error. */
   #tended(error: StorageError | null): void {
     this.#isTending = false
     if (error !== null && error.code !== 'disk-full') this.#fatal ??= error
@@ -393,8 +398,8 @@ class Wal implements LogStorage {
   }
 
   /**
-   * A batch that failed for lack of room may still be complete on the disk. The next batch has the same sequence. If it goes to
-   * another place, recovery could take the old batch for it. So the header of the old one is erased first.
+   * Zeroes the header of a batch that failed on a full disk, and then writes the pending batch. The failed batch may still be complete on disk, and
+   * the pending one has the same sequence number. If that goes to another offset or segment, recovery could mistake the failed batch for it.
    */
   #erase(
     leftover: { readonly segment: Segment; readonly position: number },

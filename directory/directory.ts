@@ -1,6 +1,8 @@
 /**
- * Where nodes keep their data: which directory a node takes, what lies in it besides identity and log, and how commands
- * find the nodes of this machine. It must never hand out a directory that a live process holds.
+ * Manages data directories: which one a node takes, which files it holds besides identity and log, and how commands find the nodes of this host. It
+ * must never hand out a directory that a live process holds.
+ *
+ * A slot is a numbered data directory under the user's data folder, which a node takes when `--data` is not given.
  */
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -19,18 +21,18 @@ import { membershipIn } from './identity-file.ts'
 import { acquireLock, type DirectoryLock, isLocked } from './lock.ts'
 import { StorageError } from './storage-error.ts'
 
-/** In a slot's directory: its node has left the cluster for good. */
+/** A marker file in a data directory, which says that its node has left the cluster for good. */
 const LEFT_FILE = 'left'
-/** With a host name: its node has left, and stays away (`join --stay-left`). */
+/** The prefix of a marker file that ends in a host name. It says that this host's node has left and must stay out (`join --stay-left`). */
 export const RETIRED_PREFIX = 'retired-'
 const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
-/** Names the folders of the program around the node, one a line. */
+/** Lists the folders of the embedding program, one per line. */
 const FOLDERS_FILE = 'folders'
 const ARCHIVE_PREFIX = 'archive-'
 export const APPLICATION_FOLDER = 'raft-p2p'
 export const DISCOVERY_DIGITS = 16
-/** Far more nodes of one topic than a machine can run. */
+/** This is far more nodes of one topic than a host can run. */
 const SLOTS_MAX = 1_000
 const SMALL_FILE_BYTES_MAX = 64 * 1024
 const NOTHING = new Uint8Array(0)
@@ -40,7 +42,7 @@ export interface DataDirectory {
   readonly lock: DirectoryLock
   /** The number of the slot, null for `--data`. */
   readonly slot: number | null
-  /** True when a node that left was archived to make room. */
+  /** True when the slot held the data of a node that had left, and that data was archived. */
   readonly archived: boolean
   /** True when the node of this `--data` directory has left its cluster. The caller archives it before the next start. */
   readonly left: boolean
@@ -51,11 +53,11 @@ const isEndpoint = objectOf({
   nodeKey: hex(64),
   pid: integer(0),
   adminToken: optional(text(SMALL_FILE_BYTES_MAX)),
-  /** Not written by 0.1.0. */
+  /** Version 0.1.0 does not write this field. */
   writeToken: optional(text(SMALL_FILE_BYTES_MAX)),
   /** Tells containers apart that share a volume. Only on Linux, and not written by 0.1.0. */
   pidNamespace: optional(text(SMALL_FILE_BYTES_MAX)),
-  /** SHA-256 in hex of the certificate it shows; none without TLS. */
+  /** The SHA-256 of the node's TLS certificate, in hex. It is absent without TLS. */
   fingerprint: optional(text(SMALL_FILE_BYTES_MAX)),
 })
 /** How commands reach a node that runs on this machine. */
@@ -71,11 +73,11 @@ export interface NodeDirectory {
   /** A process holds the directory now. */
   readonly live: boolean
   readonly left: boolean
-  /** Of the running node; null when none runs, or when it is not listening yet. */
+  /** The endpoint of the running node; null when none runs, or when it is not listening yet. */
   readonly endpoint: Endpoint | null
 }
 
-/** The user's data folder; `RAFT_P2P_DATA_ROOT` wins. Slots lie in `<root>/raft-p2p/<discovery>/<n>`. */
+/** Returns the user's data folder, which `RAFT_P2P_DATA_ROOT` overrides. Slots are in `<root>/raft-p2p/<discovery>/<n>`. */
 export function dataRoot(
   env: Readonly<Record<string, string | undefined>> = process.env,
   platform: string = process.platform,
@@ -102,7 +104,9 @@ export async function takeDirectory(
   if ('data' in wanted) {
     const path = resolve(wanted.data)
     if (disk.stat(path)?.kind === 'file') {
-      throw new StorageError('io', `${path} is a file, and no directory for data.`, { path })
+      throw new StorageError('io', `${path} is a file, but the data path must be a directory.`, {
+        path,
+      })
     }
     makePlace(disk, path)
     await check?.(path)
@@ -142,7 +146,10 @@ function makePlace(disk: HostDisk, path: string): void {
   }
 }
 
-/** The endpoint of a killed node would look live under the new lock, and lead its token to whoever has that port now. */
+/**
+ * Takes the lock and removes a stale endpoint file. A killed node's endpoint would look live under the new lock, and commands would send its token
+ * to whoever has that port now.
+ */
 async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
   const lock = await acquireLock(disk, path)
   try {
@@ -169,7 +176,7 @@ function slotsFolder(root: string, discoveryKey: string): string {
   return join(resolve(root), APPLICATION_FOLDER, digits)
 }
 
-/** The slots of this machine, of one topic or of all, in order. Changes nothing. */
+/** Lists the slots of this host, of one topic or of all, in order. Changes nothing. */
 export async function listSlots(
   disk: HostDisk,
   root: string,
@@ -193,7 +200,7 @@ export async function listSlots(
   return slots
 }
 
-/** What a directory holds now. Changes nothing. */
+/** Describes the current state of a directory. Changes nothing. */
 export async function directoryAt(
   disk: HostDisk,
   path: string,
@@ -204,18 +211,18 @@ export async function directoryAt(
   return { path, ...place, live, left: hasLeft(disk, path), endpoint }
 }
 
-/** Called when the node's own removal is committed: its slot may be used blank from the next start on. */
+/** Called when the node's own removal is committed: the next start may reuse its slot for a blank node. */
 export function markLeft(disk: HostDisk, directory: string): void {
   disk.replace(`${directory}/${LEFT_FILE}`, new TextEncoder().encode('left\n'))
 }
 
-/** Whether the node has left its cluster. Also true when the process was killed before it could write the mark. */
+/** Whether the node has left its cluster. Also true when the process was killed before it could write the marker file. */
 export function hasLeft(disk: HostDisk, directory: string): boolean {
   if (disk.stat(`${directory}/${LEFT_FILE}`) !== null) return true
   return membershipIn(disk, directory) === 'left'
 }
 
-/** Whether the directory holds anything of a node: identity, mark of leaving, an unfinished `recover`, or log segments. */
+/** Whether the directory holds anything of a node: identity, the `left` marker, an unfinished `recover`, or log segments. */
 export function holdsNode(disk: HostDisk, directory: string): boolean {
   const names = [IDENTITY_FILE, LEFT_FILE, RESEEDING_FOLDER, RESEEDED_FOLDER]
   return (
@@ -227,7 +234,7 @@ export function holdsNode(disk: HostDisk, directory: string): boolean {
 /** Names that may exist in the directory of a new node. */
 const HARMLESS = /^(lock|topic|endpoint\.json|archive-\d+|lost\+found)$/
 
-/** The names that a new node could mistake for its own, or destroy. `own`: files of the caller. */
+/** Returns the entries that a new node could mistake for its own, or destroy. `own` names the caller's files, which do not count. */
 export function foreignNames(disk: HostDisk, directory: string, own: readonly string[]): string[] {
   if (disk.stat(directory) === null) return []
   return disk
@@ -236,10 +243,10 @@ export function foreignNames(disk: HostDisk, directory: string, own: readonly st
 }
 
 /**
- * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller holds the lock. The topic stays.
- * After a crash in between, calling it again moves the rest, to the next n. Until then no node starts here, because the identity is
- * bound and its log is gone. The mark of leaving moves last. `alongside`: the program's folders are archived too, and so are those of an
- * interrupted `recover`, or its new cluster would move in later.
+ * Moves log, snapshots and identity to `<directory>/archive-<n>` and returns that path; the caller holds the lock. The topic stays. After a crash
+ * in between, calling it again moves the rest, to the next n. Until then no node starts here, because the identity is bound and its log is gone.
+ * The `left` marker moves last. `alongside` names further entries to archive. By default these are the program's folders, and those of an
+ * interrupted `recover`, whose new cluster would otherwise be installed later.
  */
 export function archive(
   disk: Disk,
@@ -262,7 +269,7 @@ export function archive(
   return path
 }
 
-/** 0 when there is none. */
+/** Returns the number of the newest archive, or 0 when there is none. */
 function lastArchive(disk: Disk, directory: string): number {
   const numbers = disk
     .list(directory)
@@ -272,7 +279,9 @@ function lastArchive(disk: Disk, directory: string): number {
   return Math.max(0, ...numbers)
 }
 
-/** Whether a program may have a folder of this name in a data directory. The node's own files with a dot cannot clash. */
+/**
+ * Whether a program may have a folder of this name in a data directory. The pattern allows no dot, so a name such as `identity.json` cannot clash.
+ */
 export function isProgramFolder(name: unknown): name is string {
   const own = [LOG_FOLDER, SNAPSHOT_FOLDER, RESEEDING_FOLDER, RESEEDED_FOLDER, 'restoring']
   if (typeof name !== 'string' || !/^[a-z][a-z0-9-]{0,63}$/.test(name)) return false
@@ -287,8 +296,8 @@ function programFolders(disk: Disk, directory: string): string[] {
 }
 
 /**
- * Creates the program's folders and records their names for `archive`; the caller holds the lock. What such a folder holds while the
- * directory has no node belongs to an earlier one, whose `rejoin` did not know the folder: it joins that node's archive now.
+ * Creates the program's folders and records their names for `archive`; the caller holds the lock. If the directory has no node but such a folder
+ * has files, they belong to an earlier node, whose `rejoin` did not know the folder. They are moved to that node's archive.
  */
 export function openProgramFolders(
   disk: HostDisk,
@@ -313,24 +322,24 @@ export function openProgramFolders(
   disk.replace(`${directory}/${FOLDERS_FILE}`, new TextEncoder().encode(lines.join('')))
 }
 
-/** The topic is a secret: mode 0600, and in no path name. */
+/** The topic is a secret, so the file has mode 0600, and the topic appears in no path name. */
 export function writeTopic(disk: HostDisk, directory: string, topic: string): void {
   disk.replace(`${directory}/${TOPIC_FILE}`, new TextEncoder().encode(`${topic}\n`))
 }
 
-/** Null when there is none. */
+/** Returns null when the directory has no topic file. */
 export function readTopic(disk: HostDisk, directory: string): string | null {
   const bytes = readSmall(disk, `${directory}/${TOPIC_FILE}`)
   return bytes === null ? null : new TextDecoder().decode(bytes).replace(/\n$/, '')
 }
 
-/** Written once the node listens, removed when it stops. Only the lock tells whether it still runs. */
+/** The file is written once the node listens, and removed when it stops. Only the lock tells whether the node still runs. */
 export function writeEndpoint(disk: HostDisk, directory: string, endpoint: Endpoint): void {
   const bytes = new TextEncoder().encode(`${JSON.stringify(endpoint)}\n`)
   disk.replace(`${directory}/${ENDPOINT_FILE}`, bytes)
 }
 
-/** Null when there is none, or none that can be read: commands then look for the node in other ways. */
+/** Returns null when the file is missing or malformed. Commands then look for the node in other ways. */
 export function readEndpoint(disk: HostDisk, directory: string): Endpoint | null {
   const value = decodeJson(readSmall(disk, `${directory}/${ENDPOINT_FILE}`) ?? NOTHING)
   return isEndpoint(value) ? isEndpoint.pick(value) : null

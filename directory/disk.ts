@@ -1,8 +1,7 @@
 /**
- * What storage asks of a disk, so that the simulator can put a cruel one in its place. Each operation states what
- * survives a crash in the middle of it; nothing else may be relied on. Implementations throw or hand over StorageError
- * only: `disk-full` when there was no room (ENOSPC, EDQUOT) while writing, `io` for everything else. No room that shows
- * only in an fsync of its own is `io`: what the earlier writes became is unknown then.
+ * The disk interface of storage, which the simulator replaces with one that injects faults. Each operation states what survives a crash in the
+ * middle of it; nothing else may be relied on. Implementations throw or pass only StorageError: `disk-full` for ENOSPC or EDQUOT during a write,
+ * and `io` for everything else. ENOSPC from a separate fsync is also `io`, because the fate of the earlier writes is then unknown.
  */
 import type { StorageError } from './storage-error.ts'
 
@@ -15,9 +14,9 @@ export interface FileStat {
 export interface DiskFile {
   readonly path: string
   /**
-   * Writes the buffers one behind the other at `position`, then makes them durable (fdatasync). Never calls `done` before
-   * it returns. A crash before `done(null)` leaves any subset of the sectors written. So does `disk-full`, which may be tried again: the
-   * bytes before and behind are as they were. `io`: unknown, and never to be retried. The buffers must not change before `done`.
+   * Writes the buffers consecutively at `position`, then makes them durable (fdatasync). Never calls `done` before it returns. A crash before
+   * `done(null)` leaves any subset of the sectors written. So does `disk-full`, which may be tried again: the bytes outside the range are
+   * unchanged. After `io` the contents are unknown, and the write must never be retried. The buffers must not change before `done`.
    */
   write(
     buffers: readonly Uint8Array[],
@@ -30,43 +29,46 @@ export interface DiskFile {
 
 /** A file open for reading. It can be read until `close`, even after the file was removed. */
 export interface DiskReader {
-  /** In the background; fewer bytes at the end of the file, none behind it. The buffer is the caller's own: a new one, or `into` if that is long enough. */
+  /**
+   * Reads in the background: fewer bytes at the end of the file, and none beyond it. The caller owns the result, which is in `into` if that is long
+   * enough, and else in a new buffer.
+   */
   read(
     position: number,
     length: number,
     done: (error: StorageError | null, bytes: Uint8Array | null) => void,
     into?: Uint8Array,
   ): void
-  /** Idempotent; a read under way ends. */
+  /** Idempotent. A read in flight still completes. */
   close(): void
 }
 
 export interface Disk {
-  /** Null when there is nothing at `path`. */
+  /** Returns null when there is nothing at `path`. */
   stat(path: string): FileStat | null
-  /** The whole file; null when there is none. */
+  /** Returns the whole file, or null when it does not exist. */
   read(path: string): Uint8Array | null
-  /** A part of a file: fewer bytes at its end, null when there is none. For headers; long files have a reader. */
+  /** Reads a part of a file: fewer bytes at its end, and null when it does not exist. It is meant for headers; use `reader` for long files. */
   readPart(path: string, position: number, length: number): Uint8Array | null
   /** The names in a directory, sorted; empty when there is no directory. */
   list(path: string): string[]
-  /** With its parents, mode 0700, durable. One that exists is fine. */
+  /** Durably creates the directory and its parents, with mode 0700. It may exist already. */
   makeDirectory(path: string): void
-  /** Makes the names in a directory durable, those that an operation cut short by a crash has left. */
+  /** Makes the entries of a directory durable, including those left by an operation that a crash interrupted. */
   syncDirectory(path: string): void
-  /** Atomic and durable, mode 0600: after a crash the old content or the new one, whole. */
+  /** Replaces the file atomically and durably, with mode 0600. A crash leaves either the complete old content or the complete new one. */
   replace(path: string, bytes: Uint8Array): void
   /** Overwrites bytes in place and makes them durable. A crash leaves any subset of the sectors written. */
   overwrite(path: string, position: number, bytes: Uint8Array): void
   /** Atomic and durable. */
   rename(from: string, to: string): void
-  /** A file, or a directory with all it holds; nothing there is fine. Durable; a directory may be half gone after a crash. */
+  /** Durably removes a file, or a directory recursively. A missing path is not an error. A crash may leave a directory half removed. */
   remove(path: string): void
   /**
-   * Makes a file of `head` followed by zeros up to `sizeBytes`, mode 0600, and opens it. All or nothing: after a crash or
-   * an error the file is there whole and durable, or not at all (save for a `<path>.tmp`). Does its work beside the
-   * writes of other files. Never calls `done` before it returns. `mayFill` is asked after each piece of zeros. Once it answers false, the
-   * rest of the file gets its size, but perhaps no room: a write there may be slower and find none.
+   * Makes a file of `head` followed by zeros up to `sizeBytes`, mode 0600, and opens it. All or nothing: after a crash or an error the file is
+   * there whole and durable, or not at all (save for a `<path>.tmp`). Runs concurrently with the writes of other files. Never calls `done` before
+   * it returns. `mayFill` is asked after each piece of zeros. Once it returns false, the rest of the file is left sparse: a write there may be
+   * slower, and may find the disk full.
    */
   allocate(
     path: string,
@@ -79,21 +81,21 @@ export interface Disk {
   open(path: string): DiskFile
   /** Opens a file that exists for reading. */
   reader(path: string): DiskReader
-  /** `rename` of a file, in the background: atomic, and durable at `done(null)`. Never calls `done` before it returns. */
+  /** Renames a file atomically in the background. The rename is durable at `done(null)`. Never calls `done` before it returns. */
   move(from: string, to: string, done: (error: StorageError | null) => void): void
-  /** `remove` of a file, in the background: gone for good at `done(null)`. Never calls `done` before it returns. */
+  /** Removes a file in the background. The removal is durable at `done(null)`. Never calls `done` before it returns. */
   discard(path: string, done: (error: StorageError | null) => void): void
-  /** Runs `callback` in a later turn, so that no answer is given inside the question. */
+  /** Runs `callback` in a later event-loop turn, so that no operation calls back before it has returned. */
   soon(callback: () => void): void
 }
 
-/** What only a real machine needs: the directory lock's file operations. The simulator has no use for them. */
+/** Adds the file operations of the directory lock, which only a real host needs. The simulator has no use for them. */
 export interface HostDisk extends Disk {
   /** Fails when there is something at `path`. Not durable: nothing that must survive a crash is made this way. */
   makeEphemeralDirectory(path: string): void
   /**
-   * Renames a directory onto one that is absent or empty, in one atomic step. `occupied`: the target holds something.
-   * `vanished`: `from` is gone.
+   * Renames a directory onto one that is absent or empty, in one atomic step. Returns `occupied` when the target is not empty, and `vanished` when
+   * `from` is gone.
    */
   moveOntoEmpty(from: string, to: string): 'moved' | 'occupied' | 'vanished'
   /** Removes one file and nothing else; one that is gone is fine. Not durable. */
@@ -101,6 +103,6 @@ export interface HostDisk extends Disk {
   /** Removes a directory in one step if it is empty, and else does nothing. Not durable. */
   removeIfEmpty(path: string): void
   makeSymlink(target: string, path: string): void
-  /** `id` tells the file from a copy of it. Null when there is none, or this user may not look. */
+  /** `id` (device and inode) tells the file from a copy of it. Returns null when the file is missing or this user may not stat it. */
   inode(path: string): { readonly id: string; readonly modifiedMs: number } | null
 }

@@ -4,8 +4,8 @@ export const IDENTITY_FILE = 'identity.json'
 /** The folder of the log's segments, in the data directory. */
 export const LOG_FOLDER = 'wal'
 /**
- * What `recover` has written and not yet put in place (reseed-directory.ts). A directory with one of them and without an identity
- * is not blank: its node would forget a cluster.
+ * The folders in which `recover` stages a new cluster (reseed-directory.ts). A directory with one of them and without an identity must not be
+ * treated as blank, or its node would forget a cluster.
  */
 export const RESEEDING_FOLDER = 'reseeding'
 export const RESEEDED_FOLDER = 'reseeded'

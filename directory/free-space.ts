@@ -1,4 +1,4 @@
-/** The room that is left on a disk. It must never make the node wait: the disk may hang. */
+/** Samples the free space of a disk. It must never block the node, because the disk may hang. */
 import { freeBytesAt } from './node-disk.ts'
 
 const PAUSE_MS = 5000
@@ -12,10 +12,10 @@ export class FreeSpace {
     this.#path = path
   }
 
-  /** The last answer of the system, or null. Asks again in the background when that is due. */
+  /** Returns the last known number of free bytes, or null. Starts a new statfs call in the background when one is due. */
   sample(nowMs: number): number | null {
     if (nowMs >= this.#dueMs) {
-      // One question at a time: each holds a thread that the log needs too.
+      // Only one statfs call runs at a time, because each occupies a thread of the pool that the log also needs.
       this.#dueMs = Number.POSITIVE_INFINITY
       void freeBytesAt(this.#path).then((bytes) => {
         this.#bytes = bytes

@@ -10,7 +10,7 @@ import { StorageError } from './storage-error.ts'
 
 export const IDENTITY_BYTES_MAX = 4 << 20
 
-/** `left`: the node asked to leave, and its removal is committed. `none`: also when the file is missing or damaged. */
+/** Returns `left` when the node asked to leave and its removal is committed. Returns `none` also when the file is missing or damaged. */
 export function membershipIn(disk: Disk, directory: string): 'member' | 'left' | 'none' {
   const { checksum, ...content } = storedIn(disk, directory) ?? {}
   if (checksum !== checksumOf(content)) return 'none'

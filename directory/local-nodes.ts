@@ -1,7 +1,7 @@
 /**
- * All data directories of the nodes that this user runs: slots, and those that `--data DIR` has named, which lie anywhere. A node
- * records such a directory in the user's data folder, so that every command finds it. A record holds no secret: address and token
- * lie in the data directory itself.
+ * Lists the data directories of all nodes that this user runs: slots, and those that `--data DIR` has named, which can be anywhere. A node records
+ * such a directory in the user's data folder, so that every command finds it. A record holds no secret: address and token are in the data directory
+ * itself.
  */
 import { createHash } from 'node:crypto'
 import { join, resolve } from 'node:path'
@@ -26,7 +26,7 @@ const isRecord = objectOf({
 })
 export type DirectoryRecord = Checked<typeof isRecord>
 
-/** Records the directory of `--data`, in place of what was recorded for the same path, and forgets those that are gone. */
+/** Records a `--data` directory, replacing any record of the same path, and removes the records of directories that no longer exist. */
 export function recordDirectory(
   disk: HostDisk,
   root: string,
@@ -44,7 +44,7 @@ export function recordDirectory(
   disk.replace(`${folder}/${name}.json`, new TextEncoder().encode(`${JSON.stringify(record)}\n`))
 }
 
-/** The directories of one topic, or of all: slots in order, then the named ones. Changes nothing. */
+/** Lists the directories of one topic, or of all: slots in order, then the `--data` directories. Changes nothing. */
 export async function listNodes(
   disk: HostDisk,
   root: string,
@@ -68,10 +68,10 @@ function recordsFolder(root: string): string {
   return join(resolve(root), APPLICATION_FOLDER, RECORDS_FOLDER)
 }
 
-/** False for a directory that this user may not look at. */
+/** Also returns false for a directory that this user may not read. */
 function isDirectory(disk: HostDisk, path: string): boolean {
   try {
-    // Listing needs the permission that every later step needs.
+    // The listing only tests the permission that every later step needs. It throws without that permission.
     return disk.stat(path)?.kind === 'directory' && disk.list(path).length >= 0
   } catch {
     return false
@@ -83,7 +83,7 @@ function readRecord(disk: HostDisk, file: string): DirectoryRecord | null {
   return bytes === null ? null : parseDirectoryRecord(bytes)
 }
 
-/** Null for anything but a record. */
+/** Returns null when the bytes are not a valid record. */
 export function parseDirectoryRecord(bytes: Uint8Array): DirectoryRecord | null {
   const value = bytes.length > RECORD_CHARS_MAX ? null : decodeJson(bytes)
   return isRecord(value) ? isRecord.pick(value) : null

@@ -1,6 +1,7 @@
 /**
- * Whether the holder of a lock lives although its socket refuses connections. macOS also refuses while the backlog is full, as that of a
- * stopped process soon is. Linux lists every open socket; elsewhere the holder's process id decides. In doubt the holder lives.
+ * Decides whether the holder of a lock is alive although its socket refuses connections. macOS also refuses while the listen backlog is full, which
+ * soon happens to a suspended process. Linux lists every open socket; elsewhere the holder's process id decides. In doubt the holder counts as
+ * alive.
  */
 import { uptime } from 'node:os'
 import { basename, dirname } from 'node:path'
@@ -11,7 +12,7 @@ import type { HostDisk } from './disk.ts'
 const CLOCK_SLACK_MS = 2000
 const PS_MS_MAX = 5000
 
-/** The kernel's list of unix sockets, with the path that each was bound to. Null where there is none. */
+/** Returns the kernel's list of unix sockets, with the path that each was bound to, or null where the system has no such list. */
 export function socketTable(disk: HostDisk): string | null {
   try {
     const bytes = process.platform === 'linux' ? disk.read('/proc/net/unix') : null
@@ -21,7 +22,7 @@ export function socketTable(disk: HostDisk): string | null {
   }
 }
 
-/** `path`: an entry of a lock folder, named `<pid>-<random>.<kind>`; by 0.1.0 `<random>.sock`. */
+/** `path` is an entry of a lock folder, named `<pid>-<random>.<kind>`. Version 0.1.0 names it `<random>.sock`. */
 export async function holderLives(disk: HostDisk, path: string): Promise<boolean> {
   const entry = disk.inode(path)
   if (entry === null) return disk.stat(path) !== null
@@ -29,7 +30,7 @@ export async function holderLives(disk: HostDisk, path: string): Promise<boolean
   if (table !== null) return isListed(disk, table, path)
   const pid = pidOf(disk, path)
   if (pid === null || !processExists(pid)) return false
-  // After a kill or a reboot another process may have that id. It has started after the lock was made.
+  // After a kill or a reboot, another process may have the same id. Such a process started after the lock was made.
   if (pid === process.pid) return performance.timeOrigin <= entry.modifiedMs
   const startedMs = await startOf(pid)
   return startedMs !== 'ended' && startedMs <= entry.modifiedMs + CLOCK_SLACK_MS
@@ -45,7 +46,7 @@ function isListed(disk: HostDisk, table: string, path: string): boolean {
   return original === null || original.id === disk.inode(path)?.id
 }
 
-/** Null when the lock does not tell: a node of 0.1.0 writes its id only when it listens. */
+/** Returns the holder's process id, or null when it is unknown: version 0.1.0 records it only in endpoint.json, once the node listens. */
 function pidOf(disk: HostDisk, path: string): number | null {
   const named = /^(\d+)-/.exec(basename(path))?.[1]
   if (named !== undefined) return Number(named)
@@ -54,7 +55,7 @@ function pidOf(disk: HostDisk, path: string): number | null {
   return typeof pid === 'number' && Number.isInteger(pid) && pid > 0 ? pid : null
 }
 
-/** Of any user. */
+/** Whether a process with this id exists, whichever user owns it. */
 export function processExists(pid: number): boolean {
   try {
     return process.kill(pid, 0)
@@ -63,7 +64,10 @@ export function processExists(pid: number): boolean {
   }
 }
 
-/** By the wall clock, as the times of files are. Where `ps` does not tell, the earliest that it can be: the boot. */
+/**
+ * Returns the start time of a process on the wall clock, which file times also use. If `ps` gives no answer, it returns the earliest possible time,
+ * which is the boot time.
+ */
 async function startOf(pid: number): Promise<number | 'ended'> {
   const { spawnSync } = await import('node:child_process')
   const { stdout } = spawnSync('/bin/ps', ['-o', 'state=', '-o', 'lstart=', '-p', String(pid)], {

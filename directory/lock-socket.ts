@@ -22,7 +22,7 @@ export async function listenAt(path: string): Promise<LockSocket> {
   const { Deno } = globalThis as { Deno?: DenoGlobal }
   const socket = Deno === undefined ? await listenOnNode(path) : listenOnDeno(Deno, path)
   try {
-    // The directory's owner could not probe a socket that a killed command of root has left, and would take it for live.
+    // If a command that runs as root is killed, the directory's owner could not probe the socket left behind, and would take it for live.
     inheritOwner(path)
     return socket
   } catch (error) {
@@ -39,7 +39,7 @@ async function listenOnNode(path: string): Promise<LockSocket> {
   server.unref().on('error', () => {})
   const close = () => new Promise<void>((settle) => server.close(() => settle()))
   try {
-    // Exclusive: in a worker of node:cluster the primary would hold the socket, and share it.
+    // Without `exclusive`, the primary process of node:cluster would hold the socket for a worker, and share it.
     await once(server.listen({ path, exclusive: true }), 'listening')
     return { close }
   } catch (error) {

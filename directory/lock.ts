@@ -1,15 +1,15 @@
 /**
- * One live process a data directory. Held by a listening unix socket, because a socket dies with its process, however that
- * ends, works on Node, Bun and Deno, and between containers that share a volume on one kernel (not over NFS). It must
- * never be taken from a process that lives.
+ * Ensures that only one live process uses a data directory. The lock is a listening unix socket, because a socket closes with its process however
+ * that ends, and works on Node, Bun and Deno, and between containers that share a volume on one kernel (not over NFS). The lock must never be taken
+ * from a live process.
  *
- * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A starter listens in a directory `lock.<id>`, and
- * renames that directory onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of
- * many starters wins. A dead socket in `lock` is removed first, *by its own name*: a starter that has looked and then
- * slept removes nothing that came since. With one fixed name that remove could hit the next holder's socket.
+ * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A starter listens in a directory `lock.<id>`, and renames that directory
+ * onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of many starters wins. A dead socket in `lock` is
+ * removed first, *by its own name*: a starter that is suspended between its probe and the removal cannot remove a newer socket. With one fixed name
+ * that remove could hit the next holder's socket.
  *
- * On macOS a refused connection does not prove a death (lock-holder.ts), but 0.1.0 believes so and removes the socket. There a guard,
- * `<pid>-<id>.held`, lies beside the socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
+ * On macOS a refused connection does not prove that the holder is dead (lock-holder.ts), but 0.1.0 assumes so and removes the socket. There a
+ * guard, `<pid>-<id>.held`, is created beside the socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
  */
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
@@ -23,9 +23,9 @@ import { StorageError } from './storage-error.ts'
 const LOCK_FOLDER = 'lock'
 const SOCKET = '.sock'
 const GUARD = '.held'
-/** sun_path holds 108 bytes on Linux, 104 on macOS. Node cuts a longer one silently, Deno throws. */
+/** sun_path holds 108 bytes on Linux, 104 on macOS. Node truncates a longer path silently, Deno throws. */
 const SOCKET_PATH_BYTES_MAX = 100
-/** In each lost round another process took the lock. This many in a row have another cause. */
+/** A round is lost only when another process takes the lock first. Losing this many in a row means that something else is wrong. */
 const ROUNDS_MAX = 1_000
 
 export interface DirectoryLock {
@@ -36,7 +36,7 @@ export interface DirectoryLock {
 
 interface Candidate {
   readonly folder: string
-  /** Of the socket and the guard, without their endings. */
+  /** The file name of the socket and the guard, without their extensions. */
   readonly name: string
   readonly server: LockSocket
 }
@@ -108,7 +108,7 @@ function holding(disk: HostDisk, place: string, candidate: Candidate): Directory
   }
 }
 
-/** True when a live holder is there; otherwise the sockets of dead ones are gone. */
+/** Returns true when a live process holds the lock. Otherwise it removes the entries of dead holders. */
 async function clearDead(disk: HostDisk, lock: string): Promise<boolean> {
   for (const name of entries(disk, lock)) {
     const path = `${lock}/${name}`
@@ -119,7 +119,7 @@ async function clearDead(disk: HostDisk, lock: string): Promise<boolean> {
   return false
 }
 
-/** Sockets first: they answer without a look at the process. */
+/** Lists sockets before guards, because a socket can be probed without inspecting the process. */
 function entries(disk: HostDisk, folder: string): string[] {
   const names = disk.list(folder)
   return [SOCKET, GUARD].flatMap((kind) => names.filter((name) => name.endsWith(kind)))
@@ -130,24 +130,24 @@ function removeEntry(disk: HostDisk, path: string): void {
   else if (disk.stat(path) !== null) disk.remove(path)
 }
 
-/** Null when another process removed the directory before the socket was in it. */
+/** Listens in a new `lock.<id>` directory. Returns null when another process removed the directory before the socket was in it. */
 async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate | null> {
   const id = randomBytes(8).toString('hex')
   const folder = `${LOCK_FOLDER}.${id}`
-  // As long as the id: a longer path would need the folder for temporary files sooner.
+  // The name is cut to the length of the id, because a longer path would need the symlink of `withShortPath` more often.
   const name = `${process.pid}-${id}`.slice(0, id.length)
   try {
     disk.makeEphemeralDirectory(`${place}/${folder}`)
   } catch (error) {
     if ((error as StorageError).code !== 'disk-full') throw error
-    // The empty `lock` of the last holder takes as much room as the new folder.
+    // Removing the last holder's empty `lock` folder frees as much space as the new folder needs.
     disk.removeIfEmpty(`${place}/${LOCK_FOLDER}`)
     disk.makeEphemeralDirectory(`${place}/${folder}`)
   }
   const server = await listenIn(disk, `${place}/${folder}/${name}`).catch((error: Error) => error)
   if ('close' in server) return { folder, name, server }
   const failure = server
-  // The code is no help here: libuv calls a missing directory EACCES.
+  // The error code does not help here, because libuv reports a missing directory as EACCES.
   if (disk.stat(`${place}/${folder}`) === null) return null
   disk.remove(`${place}/${folder}`)
   throw new StorageError('io', `Could not make the lock in ${place}: ${failure.message}`, {
@@ -163,7 +163,10 @@ function listenIn(disk: HostDisk, path: string): Promise<LockSocket> {
   })
 }
 
-/** `dead`: its holder has ended. `gone`: the socket does not exist. Every unclear case counts as live, such as a socket of another user. */
+/**
+ * Returns `dead` when the holder has ended, and `gone` when the socket does not exist. Every unclear case counts as live, such as a socket of
+ * another user.
+ */
 async function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> {
   const answer = path.endsWith(SOCKET) ? await knock(disk, path) : 'refused'
   if (answer !== 'refused') return answer

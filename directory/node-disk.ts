@@ -1,6 +1,6 @@
 /**
- * The disk of the machine: the only file of the project's node that imports node:fs. It must never report a write as
- * durable that fdatasync has not confirmed, and never retry a failed sync (the kernel may have dropped the dirty pages).
+ * Implements Disk with node:fs. It must never report a write as durable that fdatasync has not confirmed, and never retry a failed sync (the kernel
+ * may have dropped the dirty pages).
  */
 import fs from 'node:fs'
 import path from 'node:path'
@@ -9,7 +9,7 @@ import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/own
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
 import { StorageError } from './storage-error.ts'
 
-/** Zeros are written and synced in pieces of this size, so that the saves of the log get their turn between them. */
+/** Zeros are written and synced in pieces of this size, so that the saves of the log can run between them. */
 const ZERO_CHUNK_BYTES = 1 << 20
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -18,13 +18,13 @@ const DESCRIPTOR_MS_MAX = 60_000
 const DESCRIPTOR_PAUSE_MS = 50
 const { O_CREAT, O_DSYNC, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants
 /**
- * On Linux a write to such a file is durable when it ends, as after an fdatasync, and costs a thread of the pool and this one a wake-up
- * less. On macOS the flag leaves the bytes in the cache of the drive.
+ * On Linux, O_DSYNC makes each write as durable as an fdatasync would, and saves one wake-up of a pool thread and one of the main thread. On macOS
+ * the flag leaves the bytes in the drive's cache, so it is not used there.
  */
 const DURABLE_WRITES = process.platform === 'linux' ? O_DSYNC : 0
 
 type Cause = NodeJS.ErrnoException
-// A call that succeeds hands over null on Node and Bun, undefined on Deno: callbacks here ask only whether it is an error.
+// On success, Node and Bun pass null as the error and Deno passes undefined, so the callbacks here test only whether it is truthy.
 
 export const nodeDisk: HostDisk = {
   stat(target): FileStat | null {
@@ -189,7 +189,7 @@ export const nodeDisk: HostDisk = {
   },
 }
 
-/** What this user may still write to the disk of `target`. Null when the system does not tell. */
+/** Returns how many bytes this user may still write to the disk of `target`, or null when the system does not tell. */
 export async function freeBytesAt(target: string): Promise<number | null> {
   try {
     const { bavail, bsize } = await fs.promises.statfs(target)
@@ -331,7 +331,7 @@ function fillWithZeros(
   step(0, head)
 }
 
-/** To a file that was opened with DURABLE_WRITES. */
+/** The file must have been opened with DURABLE_WRITES. */
 function writeDurably(
   { fd, target }: { readonly fd: number; readonly target: string },
   buffers: readonly Uint8Array[],
@@ -415,7 +415,7 @@ function unlessMissing<T>(work: () => T, missing: T): T {
   }
 }
 
-/** After a sync that failed it is unknown what is on the disk, even if there was no room. */
+/** A failed sync is always `io`, even on a full disk, because the contents of the file are unknown afterwards. */
 function storageError(call: string, target: string, cause: Cause): StorageError {
   const isFull = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
   const place = { path: target, cause }

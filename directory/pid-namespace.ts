@@ -2,7 +2,7 @@
 import { readlinkSync } from 'node:fs'
 import type { Endpoint } from './directory.ts'
 
-/** Undefined where the system has none, or does not tell. */
+/** Returns undefined where the system has no PID namespaces, or does not reveal them. */
 export function ownPidNamespace(): string | undefined {
   try {
     return readlinkSync('/proc/self/ns/pid')
@@ -11,7 +11,7 @@ export function ownPidNamespace(): string | undefined {
   }
 }
 
-/** False when that is not known. */
+/** Returns false when either PID namespace is unknown. */
 export function runsInOtherContainer({ pidNamespace }: Endpoint): boolean {
   return pidNamespace !== undefined && pidNamespace !== (ownPidNamespace() ?? pidNamespace)
 }

@@ -1,6 +1,7 @@
 /**
- * Chooses between the two readings of a written topic (protocol/secure/written-topic.ts) by the data on this machine. A data directory
- * that was made under the former reading keeps it: under the other one its node would start blank, in another cluster.
+ * A topic with text around it, such as quotes, can be read in two ways (protocol/secure/written-topic.ts): the meant reading strips it, and the
+ * former reading of version 0.1.0 does not. This module chooses by the data on this host. A data directory that was made under the former reading keeps
+ * it, because under the other one its node would start blank, in another cluster.
  */
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -27,18 +28,18 @@ export interface Place {
 export interface SettledTopic {
   /** In the grammar of `parseTopic`. */
   readonly topic: string
-  /** `plain`: there is only one. */
+  /** The reading that was chosen. It is `plain` when there is only one. */
   readonly reading: 'plain' | 'meant' | 'former'
 }
 
-/** A topic that was given as a text, in which case it may be the name of a topic file by mistake. */
+/** Reads a topic that was given directly as a string, and detects the mistake of passing the name of a topic file instead. */
 export function topicInText(text: string): WrittenTopic {
   const written = writtenTopic(text)
   const isMistake = written.meant === text && parseTopic(text).isPhrase && namesTopicFile(text)
   return isMistake ? { text, meant: fileNameError(), former: text } : written
 }
 
-/** A script that happens to be called like the phrase is none. */
+/** Whether `path` looks like a topic file. An unrelated file that happens to be named like the phrase, such as a script, does not count. */
 function namesTopicFile(path: string): boolean {
   try {
     if (!statSync(path).isFile()) return false
@@ -58,7 +59,7 @@ export async function settleTopic(written: WrittenTopic, place: Place): Promise<
   return { topic: meantTopic(written), reading: former === null ? 'plain' : 'meant' }
 }
 
-/** A named directory that has a topic decides alone. */
+/** Whether this host has data of the topic. If the `data` directory has a topic, only that directory counts. */
 export async function hasDataOf(topic: string, { data, dataRoot }: Place): Promise<boolean> {
   const { text } = parseTopic(topic)
   const own = data === null ? null : topicOfDirectory(resolve(data))
@@ -66,7 +67,7 @@ export async function hasDataOf(topic: string, { data, dataRoot }: Place): Promi
   return (await listNodes(nodeDisk, dataRoot)).some(({ path }) => topicOfDirectory(path) === text)
 }
 
-/** Null also for a directory that cannot be read: whoever opens it says why. */
+/** Also returns null for a directory that cannot be read. The code that opens it later reports the error. */
 function topicOfDirectory(path: string): string | null {
   try {
     return readTopic(nodeDisk, path)

@@ -1,24 +1,24 @@
 /** The error of every operation on a data directory. */
 
 export type StorageErrorCode =
-  /** No room. Nothing of the batch counts; the log is as before. */
+  /** The disk is full. The batch was not saved, and the log is unchanged. */
   | 'disk-full'
   /** fsync or another I/O call failed. The process must end. */
   | 'io'
   /** A bad record before the last batch: file and offset are in the message. */
   | 'corrupt-log'
-  /** The identity is bound but the log is missing, empty, or of another storageId. */
+  /** The identity is bound but the log is missing, empty, or belongs to another storageId. */
   | 'storage-lost'
   /** The log belongs to a cluster that runs another state machine. */
   | 'wrong-machine'
   /** A later version wrote the data, at a feature level that this one does not support. */
   | 'version'
-  /** A snapshot file is not what it says, or none goes with the log. */
+  /** A snapshot file is damaged, or no snapshot matches the log. */
   | 'corrupt-snapshot'
   /** Another live process holds the directory. */
   | 'locked'
 
-/** `path` and `offset` (bytes) name the place when there is one. */
+/** `path` and `offset` (bytes) locate the fault, when they are known. */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
   /** Stable, unlike the message. */

@@ -18,9 +18,9 @@ import { openSnapshots } from '../storage/snapshots/snapshot-folder.ts'
 import { createWal } from '../storage/wal/wal.ts'
 import { type NewCluster, type OldState, writeCluster } from './reseed.ts'
 
-/** Holds the new files until the old ones are archived. */
+/** The folder that holds the new files until the old ones are archived. */
 const WRITING = RESEEDING_FOLDER
-/** Holds the new files while they move in. */
+/** The folder that holds the new files while they are moved into the data directory. */
 const MOVING = RESEEDED_FOLDER
 
 export interface ReseedParts {
@@ -57,7 +57,7 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
     old,
   )
   const { members } = made.record.configuration
-  // The pledge stays, because a pledge is never taken back. A bound node never founds again.
+  // The founding pledge is kept, because a pledge is never withdrawn. It has no effect: a bound node never forms a cluster again.
   const bound = { clusterId, foundingSet: [nodeKey], how: 'joined' } as const
   const { isCopy: _, ...kept } = identity
   writeIdentity(disk, work, {

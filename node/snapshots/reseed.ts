@@ -27,10 +27,13 @@ import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
  * old (rule 14).
  */
 export const INDEX_GAP = 1_000_000
-/** The same for revisions and ids that are above the floor (revision-floor.ts). One entry may hold thousands of writes; a cluster makes so many in months. */
+/**
+ * The jump of revisions and ids that are already above the floor (revision-floor.ts). It is larger than INDEX_GAP because one entry may hold
+ * thousands of writes. A cluster needs months for this many writes.
+ */
 export const REVISION_GAP = 1_000_000_000_000
 
-/** What one disk knows of a cluster. */
+/** The state of a cluster, as far as one node's disk has it. */
 export interface OldState {
   readonly applied: AppliedState
   /** The last entry that is in the state. */
@@ -39,8 +42,8 @@ export interface OldState {
 }
 
 /**
- * Applies every entry of the log, committed or not, because this disk may not know that an entry was committed. Some entries that
- * never were may be kept too. Rejects with StorageError.
+ * Applies every entry of the log, committed or not, because this disk may not know that an entry was committed. So the result may include entries
+ * that were never committed. Rejects with StorageError.
  */
 export async function readState(
   log: Pick<LogStorage, 'recovered'>,
@@ -96,7 +99,7 @@ export function loadSnapshot(
 
 export interface NewClusterParts {
   readonly snapshots: SnapshotStorage
-  /** A new, empty log; nothing of the old one is where it is made. */
+  /** Creates a new, empty log, in a folder that holds nothing of the old one. */
   readonly createLog: () => LogStorage
   /** 32 lower-case hex digits, random. */
   readonly clusterId: string
@@ -108,9 +111,9 @@ export interface NewClusterParts {
 
 export interface NewCluster {
   readonly record: ConfigurationRecord
-  /** The first entry of the new cluster; its log starts behind it. */
+  /** The first entry of the new cluster; its log starts after it. */
   readonly start: EntryId
-  /** False: the old numbers had passed the floor, so an earlier restore may have issued the new ones. */
+  /** It is false when the old numbers had passed the floor, so an earlier restore may have issued the new ones. */
   readonly isAtFloor: boolean
 }
 
@@ -126,7 +129,7 @@ export async function writeCluster(parts: NewClusterParts, old: OldState): Promi
     ...kept,
     clusterId,
     foundingSet: [self.nodeKey],
-    // This node is the only member, so no write of the new cluster need run at a lower level.
+    // This node is the only member, so the new cluster can start at the highest feature level.
     featureLevel: FEATURE_LEVEL,
     reason,
     configuration: {

@@ -9,10 +9,10 @@ const NUMBERS_PER_MS = 1000
 /** A clock outside these years is wrong, as on a machine without a battery. The last floor is 5.7e15. */
 const PLAUSIBLE_MS = { min: Date.UTC(2026, 0, 1), max: Date.UTC(2200, 0, 1) }
 
-/** Leaves room for 3,000 gaps below the ids of shared leases and 2^53. */
+/** The highest floor that is accepted. Above it there is room for 3,000 jumps of REVISION_GAP before the ids of shared leases and 2^53. */
 export const FLOOR_MAX = 6e15
 
-/** 0 when the clock is of no use. */
+/** Returns the floor for a wall-clock time, or 0 when that time is implausible. */
 export function floorAt(wallClockMs: number): number {
   if (wallClockMs < PLAUSIBLE_MS.min || wallClockMs > PLAUSIBLE_MS.max) return 0
   return Math.floor(wallClockMs - EPOCH_MS) * NUMBERS_PER_MS

@@ -1,6 +1,6 @@
 /**
- * Builds the newest state that a damaged data directory still holds: a snapshot that can be read, and the intact entries that continue it.
- * It must never apply an entry behind a gap, because that state would never have existed.
+ * Builds the newest state that a damaged data directory still holds: a snapshot that can be read, and the intact entries that continue it. It must
+ * never apply an entry after a gap, because that state would never have existed.
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -45,7 +45,7 @@ function continues(run: readonly Entry[], { term, index }: EntryId): boolean {
   return first.index === index + 1 ? first.term >= term : run[index - first.index]?.term === term
 }
 
-/** Null when the file is damaged. */
+/** Returns null when the file is damaged. */
 async function load(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,

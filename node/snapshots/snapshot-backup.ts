@@ -30,7 +30,7 @@ export class Backups {
     this.#storage = storage
   }
 
-  /** A request waits for a snapshot. */
+  /** Whether any request is waiting for a snapshot. */
   get isRequested(): boolean {
     return this.#waiting.length > 0
   }
@@ -38,7 +38,12 @@ export class Backups {
   /** `answer` gets a snapshot at `index` or later. Returns a function that cancels. */
   request(index: Index, answer: (backup: Backup | ErrorBody) => void): () => void {
     if (this.#waiting.length >= WAITING_MAX) {
-      answer(errorBody('overloaded', 'too many backups are being made'))
+      answer(
+        errorBody(
+          'overloaded',
+          `too many backups are being made: at most ${WAITING_MAX} may wait, try again later`,
+        ),
+      )
       return () => {}
     }
     const waiting = { index, answer }
@@ -48,7 +53,7 @@ export class Backups {
     }
   }
 
-  /** This snapshot is whole and durable. */
+  /** Answers the requests that this snapshot covers. It must be complete and durable. */
   serve(info: SnapshotInfo): void {
     const served = this.#waiting.filter(({ index }) => index <= info.index)
     this.#waiting = this.#waiting.filter(({ index }) => index > info.index)

@@ -1,7 +1,7 @@
 /**
- * Decides for the runtime when to take a snapshot and which log entries may go then, sends and fetches snapshot files, and loads the
- * state at a start. Callbacks, no promises, no clock: the simulator drives it too. It must never remove a file or entries before their
- * replacement is durable and was read back (rule 54).
+ * Decides for the runtime when to take a snapshot and which log entries to compact, sends and fetches snapshot files, and loads the state at a
+ * start. It uses neither promises nor a clock, so that the simulator can drive it. It must never remove a file or entries before their replacement
+ * is durable and was read back (rule 54).
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -26,7 +26,7 @@ import { type Loaded, loadNewest, SnapshotFetching } from './snapshot-fetching.t
 import { SnapshotSending } from './snapshot-sending.ts'
 import { SnapshotTaking } from './snapshot-taking.ts'
 
-/** Each as in limits.ts. */
+/** The `snapshot*` limits, which options/limits.ts documents. */
 export type SnapshotLimits = Record<Extract<keyof typeof LIMITS, `snapshot${string}`>, number>
 
 export interface SnapshotDriverParts {
@@ -35,7 +35,7 @@ export interface SnapshotDriverParts {
   readonly clusterId: string
   readonly limits: SnapshotLimits
   readonly tickMs: number
-  /** Of the disk; null: unknown. */
+  /** Returns the free bytes on the disk, or null when they are unknown. */
   readonly freeBytes: () => number | null
   readonly restorer: (use: RestorerUse) => StateRestorer
   readonly alarms: {
@@ -45,7 +45,7 @@ export interface SnapshotDriverParts {
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
   /** As in FetchingParts. */
   readonly servesMany?: (peer: PeerId) => boolean
-  /** There is something to drain. */
+  /** Asks the runtime to drain the replica, which has new output. */
   readonly wake: () => void
   readonly note: (level: 'info' | 'warn' | 'error', event: string, fields: object) => void
   readonly fatal: (code: string, message: string) => void
@@ -57,11 +57,11 @@ export interface Restored {
   readonly applied: AppliedState | null
 }
 
-/** The alarm of a state that can be written and not read, or not even written. */
+/** The alarm for a snapshot that cannot be read back, or a state that cannot be serialised. */
 const UNREADABLE = 'snapshot-unreadable'
-/** So many times `snapshotEntries` make a snapshot due, however few bytes they have: each entry takes memory beside its bytes. */
+/** At this multiple of `snapshotEntries` a snapshot is due however small the entries are, because each entry has a fixed memory overhead. */
 const ENTRIES_MAX_TIMES = 4
-/** From 10 s to 21 minutes, with the default of `snapshotRetryMs`. */
+/** The retry delay doubles this many times: from 10 s to 21 minutes with the default `snapshotRetryMs`. */
 const RETRY_DOUBLINGS_MAX = 7
 
 export class SnapshotDriver {
@@ -75,20 +75,20 @@ export class SnapshotDriver {
   #stopChecking: (() => void) | null = null
   /** Bytes of the log that the newest snapshot covers. */
   #bytesBefore = 0
-  /** The size of the log when the state was captured that is being written. */
+  /** The size of the applied log when the snapshot that is being written was captured. */
   #bytesAtCapture = 0
   /** How many ticks to wait before the next snapshot. */
   #restTicks = 0
   /** How many snapshots in a row could not be written and read back. */
   #failuresInRow = 0
-  /** The newest file is damaged: take another snapshot, even if little has changed. */
+  /** Whether the newest file is damaged. Then another snapshot is due, even if little has changed. */
   #needsAnother = false
-  /** An entry that could not be read from the disk. While the log holds it, no tail is kept. */
+  /** The index of an entry that could not be read from disk. While the log holds it, compaction keeps no tail before the snapshot. */
   #unreadableIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
   readonly #backups: Backups
-  /** In use, but the log does not name it durably yet. Until then the previous snapshot must stay. */
+  /** A received snapshot that is in use, but whose base is not yet durable in the log. Until then the previous snapshot must stay. */
   #installing: SnapshotInfo | null = null
   #isClosed = false
 
@@ -138,7 +138,7 @@ export class SnapshotDriver {
     return this.#fetching.progress ?? this.#taking.progress ?? this.#sending.progress ?? idle
   }
 
-  /** The snapshot that this follower has begun, or else the one that it is offered. */
+  /** Returns the progress of the snapshot that this follower has begun to fetch, or else of the one that it is offered. */
   transferTo(peer: PeerId): { index: Index; sizeBytes: number; sentBytes: number } | null {
     const { info = this.#newest, sentBytes = 0 } = this.#sending.fileOf(peer) ?? {}
     return info && { index: info.index, sizeBytes: info.sizeBytes, sentBytes }
@@ -147,8 +147,8 @@ export class SnapshotDriver {
   // --- starting -----------------------------------------------------------------------------------------------------
 
   /**
-   * Loads the newest snapshot that the recovered log knows; calls back at once when there is none. Throws StorageError
-   * `corrupt-snapshot` when the log needs one and there is none; later that is fatal.
+   * Loads the newest snapshot that matches the recovered log; calls back at once when there is none. Throws StorageError `corrupt-snapshot` when
+   * the log needs one and there is none; a failure during loading goes to `fatal`.
    */
   restore(done: (restored: Restored) => void): void {
     const { storage, clusterId, logStorage, restorer, fatal, note } = this.#parts
@@ -198,7 +198,7 @@ export class SnapshotDriver {
     this.#fetching.linkClosed(peer)
   }
 
-  /** Once a turn, after the replica was drained. */
+  /** Called once per event-loop turn, after the replica was drained. */
   step(offers: readonly SnapshotOffer[]): void {
     const replica = this.#replica
     if (replica === null || this.#isClosed) return
@@ -209,7 +209,7 @@ export class SnapshotDriver {
     if (this.#isDue(replica)) this.#take(replica)
   }
 
-  /** A save of the log is durable. */
+  /** Called when a save of the log is durable. */
   saved(batch: Save): void {
     const info = this.#installing
     if (info === null || batch.base?.index !== info.index) return
@@ -219,7 +219,7 @@ export class SnapshotDriver {
     this.#parts.note('info', 'snapshot.installed', { index, term, sizeBytes })
   }
 
-  /** A follower needs an entry that this disk does not give back. Once the log is compacted beyond it, the follower gets a snapshot. */
+  /** Called when a follower needs an entry that cannot be read from this disk. Once the log is compacted beyond it, the follower gets a snapshot. */
   replaceUnreadable(index: Index, { message: reason }: StorageError): void {
     if (this.#replica === null || this.#isClosed || index <= this.#unreadableIndex) return
     this.#parts.note('warn', 'log.unreadable', { index, reason })
@@ -230,7 +230,7 @@ export class SnapshotDriver {
   /** Answers with a snapshot that holds everything applied by now. Returns a function that cancels. */
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {
     const index = this.#replica?.raft.log.appliedIndex ?? 0
-    // An operator asks: try again now.
+    // An operator's request skips the retry delay.
     if (this.#failuresInRow > 0) this.#restTicks = 0
     const giveUp = this.#backups.request(index, answer)
     // The newest snapshot is recent enough.
@@ -301,7 +301,7 @@ export class SnapshotDriver {
     if (logBytes >= bytesMax) return true
     if (logBytes < limits.snapshotLogBytes) return false
     const { bytes } = quota.size
-    // A long log must not take the room of the snapshot that would shorten it.
+    // A long log must not use up the disk space for the snapshot that would shorten it.
     const hasRoom = (freeBytes() ?? Number.POSITIVE_INFINITY) > bytesMax + 2 * bytes
     if (!hasRoom && logBytes >= limits.snapshotLogBytesMax) return true
     return logBytes >= bytes * (hasRoom ? limits.snapshotLogFactor : limits.snapshotLogShare)
@@ -331,7 +331,7 @@ export class SnapshotDriver {
     this.#parts.alarms.clear('snapshot')
     this.#parts.alarms.clear(UNREADABLE)
     this.#failuresInRow = 0
-    // By now a newer snapshot has come from the leader.
+    // A newer snapshot from the leader was installed while this one was being written.
     if (info.index < replica.raft.log.snapshotIndex) return this.#removeUnneeded()
     const { sizeBytes, checksum } = info
     replica.raft.snapshotSaved({ id, configuration, sizeBytes, checksum })
@@ -354,7 +354,7 @@ export class SnapshotDriver {
       bytes += log.bytesAt(index)
       if (bytes > snapshotTailBytes) to = index
     }
-    // Without the entries behind its snapshot a follower would need the next one, again and again.
+    // Keep the entries after the snapshot that a follower is fetching, or it would need the next snapshot too, again and again.
     const held = this.#sending.heldIndex
     if (held !== null && held < to && log.payloadBytes < snapshotPinnedBytesMax) to = held
     if (this.#unreadableIndex > log.base.index) to = log.snapshotIndex
@@ -372,12 +372,12 @@ export class SnapshotDriver {
     if (replica === null) return
     this.#parts.alarms.clear('snapshot')
     if (!replica.installed(snapshot, applied)) return this.#removeUnneeded()
-    // A snapshot that this node was writing is of the replaced state.
+    // Any snapshot that this node is writing holds the state that was just replaced.
     this.#taking.abort()
     this.#installing = info
     this.#newest = info
     this.#sending.setNewest(info)
-    // It is newer than every requested backup, and perhaps no further snapshot follows.
+    // This snapshot is newer than every requested backup, and no further one may follow, so it answers them.
     this.#backups.serve(info)
     this.#bytesBefore = 0
     this.#parts.wake()
@@ -406,7 +406,7 @@ export class SnapshotDriver {
     alarms.raise(
       UNREADABLE,
       `A new snapshot cannot be read back, so this node keeps its log and the older snapshot. Nothing is lost, but the log grows: ${reason}. ` +
-        'Restart this node. If the alarm comes back, make room on its disk, keep its data directory, and install a version that mends this.',
+        'Restart this node. If the alarm comes back, make room on its disk, keep its data directory, and install a version that fixes this.',
     )
     this.#backups.failed(errorBody('internal', `the backup cannot be read back: ${reason}`))
     note('error', 'snapshot.unreadable', { index, code, reason })

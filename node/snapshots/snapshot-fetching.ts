@@ -23,7 +23,7 @@ import type { LogStorage } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }
 
-/** Unanswered pulls at the start of a transfer, and the most that a node of feature level 1 serves. */
+/** The number of pulls in flight at the start of a transfer. It is also the most that a node of feature level 1 serves. */
 const PULLS_FIRST = 4
 
 export interface FetchingParts {
@@ -33,14 +33,14 @@ export interface FetchingParts {
   readonly restorer: () => StateRestorer
   readonly chunkBytes: number
   readonly pullsMax: number
-  /** The node serves more than PULLS_FIRST at a time. Default: every node does. */
+  /** Whether the peer serves more than PULLS_FIRST pulls at a time. By default every peer does. */
   readonly servesMany?: ((peer: PeerId) => boolean) | undefined
   readonly pullAgainTicks: number
   readonly patienceTicks: number
   readonly retryTicks: number
-  /** Another file is being received; parts of earlier ones may be removed. */
+  /** Called when the transfer of a file begins, so that the partial files of earlier ones can be removed. */
   readonly began: () => void
-  /** Its state is loaded and verified. */
+  /** Called when the state in the file is loaded and verified. */
   readonly loaded: (loaded: Loaded, info: SnapshotInfo) => void
   readonly failed: (error: StorageError) => void
 }
@@ -51,17 +51,17 @@ interface Receiving {
   readonly receiver: SnapshotReceiver
   /** The offsets of unanswered pulls. */
   readonly pulls: Set<number>
-  /** Chunks that arrived before the ones in front of them. */
+  /** The chunks that are not written yet, by offset. They may arrive out of order. */
   readonly chunks: Map<number, Uint8Array>
   /** Everything before this offset was pulled. */
   nextOffset: number
   /** Everything before this offset was given to the disk. */
   position: number
   writing: boolean
-  /** A chunk has come since this attempt began. */
+  /** Whether any chunk has arrived since this attempt began. */
   hasMoved: boolean
   quietTicks: number
-  /** About how many chunks came in half the time after which a pull is repeated. */
+  /** A decaying count of the chunks that arrived within about half of `pullAgainTicks`. It sets the number of pulls in flight. */
   recentChunks: number
 }
 
@@ -94,8 +94,8 @@ export class SnapshotFetching {
   }
 
   /**
-   * Finishes the file that was begun: a leader may offer a newer snapshot every minute, and a bad line would never carry one whole. The
-   * sender holds the older file and the log after it, or says that the file is gone. Another leader holds neither.
+   * Prefers to finish a file that was already begun: a leader may offer a newer snapshot every minute, and a slow link would never complete one.
+   * The sender keeps the older file and the log after it, or says that the file is gone. A different leader has neither.
    */
   onOffer(offer: SnapshotOffer): void {
     if (this.#loading !== null || this.#restTicks > 0) return
@@ -137,7 +137,7 @@ export class SnapshotFetching {
     this.#interrupt(this.#receiving)
   }
 
-  /** The log of this node has reached `index` without the snapshot. */
+  /** Cancels a transfer that is no longer needed, because this node's log is committed up to `index` without the snapshot. */
   committed(index: Index): void {
     if (this.#interrupted !== null && this.#interrupted.id.index <= index) this.#interrupted = null
     if (this.#receiving === null || this.#receiving.offer.id.index > index) return
@@ -151,12 +151,12 @@ export class SnapshotFetching {
     if (receiving === null) return
     if (++receiving.quietTicks >= this.#parts.patienceTicks) {
       mark('snapshots: a transfer stalls')
-      // A sender that cannot read the file answers nothing, so an attempt without a chunk is the last.
+      // A sender that cannot read the file answers nothing, so a transfer that got no chunk in this attempt is not resumed.
       return receiving.hasMoved ? this.#interrupt(receiving) : this.#stopReceiving()
     }
     const { pullAgainTicks } = this.#parts
     receiving.recentChunks *= Math.max(0, 1 - 2 / pullAgainTicks)
-    // While chunks come, the other pulls only wait for their turn on a slow line: repeating them would send each chunk twice.
+    // While chunks arrive, the other pulls are only queued on a slow link, and repeating them would send each chunk twice.
     if (receiving.quietTicks % pullAgainTicks === 0) this.#askAgain(receiving)
   }
 
@@ -217,8 +217,8 @@ export class SnapshotFetching {
   }
 
   /**
-   * Pulls what the line has lately carried in about a second: that fills a long line, and little is repeated on a slow one. Chunks that
-   * wait for the disk count as pulls, so that a slow disk bounds what comes.
+   * Keeps about as many pulls in flight as the link has lately carried in a second. That fills a high-latency link, and little is repeated on a
+   * slow one. Chunks that wait for the disk count as pulls, so a slow disk applies backpressure.
    */
   #pump(receiving: Receiving): void {
     const { pullsMax, servesMany = () => true } = this.#parts
@@ -278,7 +278,7 @@ export interface Loaded {
   readonly applied: AppliedState
 }
 
-/** Reads a snapshot back into a state; `corrupt-snapshot` when it is none. Returns what cancels it. */
+/** Restores a state from a snapshot file, and reports `corrupt-snapshot` when it cannot be restored. Returns a function that cancels. */
 export function loadState(
   storage: SnapshotStorage,
   info: SnapshotInfo,
@@ -322,8 +322,8 @@ interface NewestParts {
 }
 
 /**
- * Loads the newest snapshot that the recovered log knows; null when the log needs none. When the newest is damaged, an older one or the log
- * from its beginning holds the same state. May call back at once. Returns what cancels it.
+ * Loads the newest snapshot that matches the recovered log, or reports null when the log needs none. When the newest is damaged, an older one or
+ * the log from its beginning holds the same state. May call back at once. Returns a function that cancels.
  */
 export function loadNewest(
   { storage, recovered, clusterId, restorer, damaged }: NewestParts,
@@ -358,7 +358,7 @@ function unreadable(info: SnapshotInfo, why: string): StorageError {
   )
 }
 
-/** Null when the configuration in it is malformed. */
+/** Returns null when the snapshot's configuration is malformed. */
 function snapshotAtOf(info: SnapshotInfo): SnapshotAt | null {
   const { term, index, configuration, sizeBytes, checksum } = info
   const record = decodeConfigurationRecord(configuration.payload)

@@ -1,6 +1,7 @@
 /**
- * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a file gets a *hold*: the file stays, even
- * after a newer snapshot and while the link is down, and so does the log that the follower needs next. It must never queue more for a peer than that peer has asked for.
+ * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a file gets a *hold*: the file stays, even after a
+ * newer snapshot and while the link is down, and so does the log that the follower needs next. The sender must never queue more for a peer than
+ * that peer has asked for.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -23,14 +24,14 @@ export interface SendingParts {
   readonly pullsMax: number
   readonly idleTicks: number
   readonly holdTicks: number
-  /** Its bytes could not be read. */
+  /** Called when a snapshot file cannot be read, or fails its verification. */
   readonly broken: (info: SnapshotInfo, error: StorageError) => void
 }
 
 interface Served {
   readonly info: SnapshotInfo
   reader: SnapshotReader | null
-  /** Since the last pull. */
+  /** The ticks since the last pull. */
   quietTicks: number
   /** The offset of the last pull. */
   offset: number
@@ -41,15 +42,15 @@ interface Served {
 }
 
 interface Hold {
-  /** Null once the follower has installed it. */
+  /** The file that the follower is fetching; null once it has installed the snapshot. */
   file: { readonly info: SnapshotInfo; readonly sentBytes: number } | null
   /** The follower needs the entries after this one. */
   index: Index
-  /** Since it last made progress. */
+  /** The ticks since the follower last made progress. */
   quietTicks: number
 }
 
-/** What a leader knows; on another node no follower has a matchIndex. */
+/** The replication progress as the leader sees it. On any other node `matchIndexOf` returns null. */
 export interface Replication {
   readonly commitIndex: Index
   readonly matchIndexOf: (peer: PeerId) => Index | null
@@ -64,7 +65,9 @@ export class SnapshotSending {
   readonly #reading = new Map<PeerId, number>()
   readonly #holds = new Map<PeerId, Hold>()
   #newest: string | null = null
-  /** As of the last tick: a follower under load is always a few entries behind the present one. */
+  /**
+   * The commit index at the previous tick. A follower has caught up when it reaches this one, because under load it always trails the current one.
+   */
   #commitIndex: Index = 0
 
   constructor(parts: SendingParts) {
@@ -76,7 +79,7 @@ export class SnapshotSending {
     return [...this.#served.values()].map(({ info }) => info)
   }
 
-  /** The log is needed after this entry; null without a hold. */
+  /** The lowest index after which some follower still needs the log; null when there is no hold. */
   get heldIndex(): Index | null {
     const indexes = [...this.#holds.values()].map(({ index }) => index)
     return indexes.length === 0 ? null : Math.min(...indexes)
@@ -97,7 +100,7 @@ export class SnapshotSending {
   /** Followers are offered this snapshot from now on. */
   setNewest(info: SnapshotInfo): void {
     this.#newest = info.checksum
-    // A file that replaces a damaged one may have its name. What is open still reads the damaged one.
+    // A file that replaces a damaged one may have its name. An open reader would still read the damaged one.
     const replaced = this.#served.get(info.checksum)
     replaced?.reader?.close()
     replaced?.stopCheck?.()

@@ -1,9 +1,9 @@
 /**
- * Writes a snapshot of the applied state, piece by piece, while applying goes on: the state is captured copy-on-write in one turn,
- * and pieces are made only when those before are written. It runs beside the saves of the log, so that no write waits for it.
+ * Writes a snapshot of the applied state, piece by piece, while applying goes on: the state is captured copy-on-write in one turn, and pieces are
+ * made only when those before are written. It runs concurrently with the saves of the log, so that no write waits for it.
  *
- * Then the whole file is read back, by the code that a start uses. A snapshot must never be reported before that: the log and the older
- * snapshot are removed then, and a snapshot that cannot be read would be all that is left.
+ * Then the whole file is read back, by the code that a start uses. A snapshot must never be reported before that: the log and the older snapshot
+ * are removed then, and a snapshot that cannot be read would be all that is left.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -23,26 +23,26 @@ import type {
 import { loadState } from './snapshot-fetching.ts'
 
 /**
- * The snapshot is written so many times as fast as the log grows, if the disk allows. The state keeps what it overwrites until then, so a
- * slow snapshot costs memory.
+ * The snapshot is written this many times as fast as the log grows, if the disk allows. The state keeps what it overwrites until then, so a slow
+ * snapshot costs memory.
  */
 const PACE = 8
-/** Of the pieces that one turn makes: a few milliseconds. */
+/** The most bytes of pieces that one event-loop turn produces, which takes a few milliseconds. */
 const TURN_BYTES_MAX = 4 * 1024 * 1024
 
 export interface TakingParts {
   readonly storage: SnapshotStorage
   readonly clusterId: string
-  /** The log of this node is durable up to here. */
+  /** Returns the index up to which this node's log is durable. */
   readonly durableIndex: () => Index
-  /** Of the applied entries in the log. */
+  /** Returns the size of the applied entries in the log. */
   readonly logBytes: () => number
   /** Restores a state from a file, only to check that it works. */
   readonly checker: () => StateRestorer
-  /** The file is whole and durable, and was read back; `captured` is what it holds. */
+  /** Called when the file is complete and durable, and was read back; `captured` is what it holds. */
   readonly taken: (info: SnapshotInfo, captured: Captured) => void
   readonly failed: (error: StorageError) => void
-  /** This state cannot be written or cannot be read back. Its file is useless. */
+  /** Called when the state cannot be serialised, or its file cannot be read back. The file is useless. */
   readonly unusable: (index: Index, error: StorageError) => void
 }
 
@@ -57,11 +57,11 @@ interface Taking {
   readonly writer: SnapshotWriter
   readonly pieces: Iterator<Uint8Array>
   bytes: number
-  /** Pieces that the writer has not answered yet. */
+  /** The number of appended pieces whose callback has not run yet. */
   unanswered: number
-  /** When the last pieces were made. */
+  /** The size of the applied log when the last pieces were made. */
   logBytes: number
-  /** Every piece is written; the file is not finished before the log of this node is durable up to its index. */
+  /** Whether every piece is written and the file waits to be finished, until this node's log is durable up to the snapshot's index. */
   complete: boolean
   /** The file, while it is read back. */
   written: SnapshotInfo | null
@@ -105,7 +105,7 @@ export class SnapshotTaking {
     this.#next(taking)
   }
 
-  /** Called once a turn: finishes a snapshot that waited for the log to become durable. */
+  /** Called once per event-loop turn: finishes a snapshot that waited for the log to become durable. */
   step(): void {
     if (this.#taking?.complete === true) this.#finish(this.#taking)
   }
@@ -118,7 +118,7 @@ export class SnapshotTaking {
     this.#taking = null
   }
 
-  /** One piece, and more if the log has grown since the last ones. */
+  /** Appends at least one piece, and more in proportion to the growth of the log since the last call. */
   #next(taking: Taking): void {
     const logBytes = this.#parts.logBytes()
     const dueBytes = Math.min(PACE * (logBytes - taking.logBytes), TURN_BYTES_MAX)
@@ -140,7 +140,7 @@ export class SnapshotTaking {
     this.#finish(taking)
   }
 
-  /** Null behind the last one, and when the state cannot be written. */
+  /** Returns null after the last piece, and when the state cannot be serialised. */
   #nextPiece(taking: Taking): Uint8Array | null {
     try {
       const { value, done } = taking.pieces.next()
@@ -152,7 +152,10 @@ export class SnapshotTaking {
     }
   }
 
-  /** Rule 45: followers may commit entries before the leader's own disk has them. A crash would leave a gap behind the snapshot. */
+  /**
+   * Finishes the file only once the log is durable up to its index (rule 45). Followers may commit entries before the leader's own disk has them,
+   * and a crash would then leave a gap between the log and the snapshot.
+   */
   #finish(taking: Taking): void {
     if (taking.index > this.#parts.durableIndex())
       return mark('snapshots: a snapshot waits for the log')

@@ -1,6 +1,6 @@
 /**
- * The frames that travel between nodes, above links and below consensus. A row names the fields of a frame in the order of their bytes;
- * the types follow from the rows, so that the pure replica can speak of frames without knowing what a link is.
+ * The frames that travel between nodes, above links and below consensus. Each entry of PEER_FRAMES lists the fields of a frame in wire order. The
+ * types are derived from that table, so that the pure replica can use frames without depending on links.
  */
 import { type Field, type FrameOf, flag, hex, oneOf, rest, u32, u64 } from './raft/fields.ts'
 import type { RaftMessage } from './raft/messages.ts'
@@ -17,17 +17,17 @@ const OUTCOMES = [
 ] as const
 
 export interface ForwardReply {
-  /** That of the forward. */
+  /** The `requestId` of the `forward` frame that this answers. */
   readonly requestId: number
-  /** Which write of the run; 0 for other requests. */
+  /** The position of the write in its batch; 0 for other requests. */
   readonly position: number
   readonly outcome: (typeof OUTCOMES)[number]
   readonly index: number
-  /** For a command the encoded outcome (and its index), for readIndex nothing (and the index), for a change its ChangeAnswer. */
+  /** The encoded outcome for a command, nothing for readIndex, and the ChangeAnswer for a change. The first two also set `index`. */
   readonly body: Uint8Array
 }
 
-/** A run of them fills the rest of the frame. u64 request, u32 position, u8 outcome, u64 index, u32 length and bytes of the body. */
+/** Replies fill the rest of the frame. Each is u64 request, u32 position, u8 outcome, u64 index, u32 body length, and the body. */
 const REPLY_HEADER_BYTES = 8 + 4 + 1 + 8 + 4
 const replyOutcome = oneOf(OUTCOMES)
 const replies: Field<readonly ForwardReply[]> = {
@@ -68,14 +68,14 @@ export const PEER_FRAMES = {
   /** JSON text of a founding message (founding/record.ts): records and soft fields. */
   founding: { code: 16, fields: { body: rest } },
   /**
-   * Requests forwarded to the leader; never forwarded again. `command`: a run of client writes (command-batch.ts). `readIndex`: empty
-   * body. `change`: an encoded ChangeRequest.
+   * Requests forwarded to the leader; never forwarded again. `command`: a batch of client writes (command-batch.ts). `readIndex`: empty body.
+   * `change`: an encoded ChangeRequest.
    */
   forward: {
     code: 17,
     fields: { requestId: u64, request: oneOf(['command', 'readIndex', 'change']), body: rest },
   },
-  /** The answers that became ready in a turn, to requests of any forwards. */
+  /** The answers that became ready in one event-loop turn. They may belong to different `forward` frames. */
   forwardReply: { code: 18, fields: { replies } },
   /** The leader's view of the members, sent with heartbeats at a low rate; JSON, shown by `status`. */
   leaderView: { code: 19, fields: { term: u64, body: rest } },
@@ -84,33 +84,33 @@ export const PEER_FRAMES = {
   /** A follower's answer to a view that names missing voters: which of them it has links to; JSON (autopilot-driver.ts). */
   reach: { code: 21, fields: { term: u64, body: rest } },
   /**
-   * Shows that the sender holds the members' secret (member-proof.ts): 32 bytes for each epoch that it knows. None: the sender does
-   * not know the receiver, and asks for its proofs.
+   * Shows that the sender holds the members' secret (member-proof.ts): 32 bytes for each epoch that it knows. An empty list means that the sender
+   * does not know the receiver, and asks for its proofs.
    */
   memberProof: { code: 22, fields: { proofs: rest } },
-  /** What a newcomer was given by `raft-p2p invite`. */
+  /** The invitation key that a newcomer got from `raft-p2p invite`. */
   invitation: { code: 23, fields: { key: hex(16) } },
   /** Asks for bytes of the snapshot file that was offered. */
   snapshotPull: { code: 24, fields: { checksum, offset: u64, lengthBytes: u32 } },
-  /** The answer. No bytes: the file is not here any more. */
+  /** Answers a `snapshotPull`. Empty `bytes` mean that the sender no longer has the file. */
   snapshotChunk: { code: 25, fields: { checksum, offset: u64, bytes: rest } },
-  /** Of a stream between members (member-streams.ts). */
+  /** One event of a byte stream between members (member-streams.ts). */
   stream: {
     code: 27,
     fields: {
       streamId: u32,
-      /** Its sender has opened the stream. */
+      /** Whether the sender of this frame is the side that opened the stream. */
       isOpener: flag,
       /** `open` has the name of the protocol as its body, `reset` the reason. */
       event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset']),
-      /** `open`, `accept`, `more`: how far the receiver may write. `data`: where the body begins. `end`: how long the data was. */
+      /** A stream offset: how far the receiver may write (`open`, `accept`, `more`), where the body begins (`data`), or the total length (`end`). */
       at: u64,
       body: rest,
     },
   },
-  /** To the leader: a hash that the sender noted. From it: the one that a quorum has there, and the receiver has not. */
+  /** A follower sends the leader its state hash at `index`. The leader sends the quorum's hash at that index to a member whose hash differs. */
   stateHash: { code: 26, fields: { index: u64, hashVersion: u32, hash: hex(8) } },
-  /** How the sender is, for the status of the receiver; JSON (member-reports.ts). */
+  /** The sender's health and load, which the receiver shows in its status; JSON (member-reports.ts). */
   report: { code: 28, fields: { body: rest } },
 }
 

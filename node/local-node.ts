@@ -63,17 +63,17 @@ import { addPunchedCarrier } from './transport/carriers/punched-network.ts'
 import { MemberStreams, type StreamHandler } from './transport/member-streams.ts'
 import { createTransport } from './transport/web-socket-transport.ts'
 
-/** What a program that embeds a node hears of it. */
+/** The events that a node emits to the program that embeds it. */
 export interface NodeEvents {
-  /** The node knows its leader and has caught up: it answers. Again after each time when it did not. */
+  /** The node knows its leader and has caught up, so it can serve requests. It is emitted again each time the node becomes ready again. */
   ready: []
-  /** Another node leads, or none. */
+  /** The leader has changed, or there is none. */
   leader: [LeaderInfo]
-  /** A member came, went, or has another role. */
+  /** A member has joined, left, or changed its role. */
   members: [readonly MemberStatus[]]
 }
 
-/** `machine` null: the key-value store. */
+/** Starts a node. It runs the key-value store when `machine` is null. */
 export async function startNode(
   options: NodeOptions,
   {
@@ -144,9 +144,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #port = 0
   #stopping: Promise<void> | null = null
   #failure: { code: number; reason: string } | null = null
-  /** Awaited when the node begins to stop: while the cluster can still be reached through it. */
+  /** A hook that is awaited when the node begins to stop, while the cluster can still be reached through it. */
   beforeStop = async (): Promise<void> => {}
-  /** As `NodeEvents` last told. */
+  /** The readiness and the configuration at the last tick, kept to emit `ready` and `members` only on a change. */
   #wasReady = false
   #committed: ConfigurationRecord | null = null
   /** Resolves when the node has stopped, by itself after a failure (code 1) or by `stop` (code 0). */
@@ -210,12 +210,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  /** ws:// address of the one port. */
+  /** The ws:// or wss:// address of the node's port. */
   get url(): string {
     return this.#urls()[0] as string
   }
 
-  /** Where its data lie. */
+  /** The path of the node's data directory. */
   get directory(): string {
     return this.#directory.path
   }
@@ -248,7 +248,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     if (end !== null) throw new Error(end.reason ?? 'the node was stopped before it was ready')
   }
 
-  /** A client without a socket and without a token, which may do everything. It is closed when the node stops. */
+  /** Returns an in-process client with full rights, which needs no socket and no token. It is closed when the node stops. */
   async client(options: CallOptions = {}): Promise<Client> {
     const { connectTo } = await import('../client/connect-to.ts')
     const WebSocket = this.#gateway.localWebSocket()
@@ -258,8 +258,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   /**
-   * A stream of bytes to the program around another member, which has a handler for this protocol. For data that is too large for the log. It
-   * fails when the link is lost; then connect again.
+   * Opens a byte stream to the program that embeds another member, which must have a handler for this protocol. Use it for data that is too large
+   * for the log. The stream fails when the link is lost; then connect again.
    */
   async connect(to: MemberStatus | number, protocol: string): Promise<Duplex> {
     const memberId = typeof to === 'object' ? to.memberId : to
@@ -268,7 +268,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.#streams.connect(member, protocol)
   }
 
-  /** Calls `handler` for each stream that a member opens with this protocol; null: refuses them from now on. */
+  /** Calls `handler` for each stream that a member opens with this protocol. A null handler refuses further streams. */
   handle(protocol: string, handler: StreamHandler | null): void {
     this.#streams.handle(protocol, handler)
   }
@@ -278,7 +278,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.stop()
   }
 
-  /** @internal `createNode` has called it. */
+  /** @internal `createNode` calls it. */
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
     const { url } = this
@@ -318,7 +318,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
     this.#clock?.stop()
     for (const timer of this.#timers) clearInterval(timer)
-    // Before the port is free: another program may take it, and must not get this node's token.
+    // The endpoint file is removed before the port is freed: another program may take the port, and must not be sent this node's token.
     removeEndpoint(nodeDisk, this.#directory.path)
     await Promise.all([this.#gateway.close(), this.#transport.close().then(linksClosed), discovery])
     await this.#directory.lock.release()
@@ -354,7 +354,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     void this.stop()
   }
 
-  /** The removal that this node has asked for is committed: its slot may be used blank from now on. */
+  /** Stops the node once the removal that it asked for is committed. The next start may reuse its slot for a blank node. */
   #leave(): void {
     this.#runtime.sideFiles.write('the mark of leaving', () => markLeft(nodeDisk, this.directory))
     this.#log('info', 'node.left', {})
@@ -476,7 +476,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  /** Returns whether the cluster's settings were known: they are with the first configuration that is applied, not at the start. */
+  /**
+   * Warns of flags that the cluster's settings override. Returns false while those are unknown, which is until the first configuration is applied.
+   */
   #warnOfOverruled(): boolean {
     const settings = this.#runtime.settings
     if (settings === null) return false
@@ -541,7 +543,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#timers.push(certificate.watch(this.#log, renewed))
   }
 
-  // --- what the program hears ---------------------------------------------------------------------------------------
+  // --- events for the embedding program ---------------------------------------------------------------------------
 
   #tellNews(): void {
     const { ready } = this.#runtime.readiness()
@@ -553,7 +555,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#tell('members', this.members)
   }
 
-  /** In a turn of its own: what a listener throws is not the node's, and must not end a turn of the node in the middle. */
+  /** Emits in a separate event-loop turn, so that a listener's exception cannot interrupt the node's own work or count as its bug. */
   #tell<Name extends keyof NodeEvents>(name: Name, ...news: NodeEvents[Name]): void {
     setImmediate(() => this.emit(name as string, ...(news as never)))
   }

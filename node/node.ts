@@ -33,11 +33,11 @@ export type { Restorer, StateMachine } from './state/machine.ts'
 export { UsageError }
 
 export interface NodeHooks {
-  /** Gets each event from `logLevel` on; false: no log. Default: lines on stderr. */
+  /** Receives each event at `logLevel` or above. `false` turns logging off. By default, lines are written to stderr. */
   readonly log?: LogFunction | false | undefined
   /**
-   * The application; default the key-value store. Every member must run the same one. Clients reach another one through `command`
-   * and `query` of the client library; there are no endpoints for keys then. `defineMachine` makes one from plain functions.
+   * The state machine, by default the key-value store. Every member must run the same one. Clients reach a custom machine through `command` and
+   * `query` of the client library; there are no endpoints for keys then. `defineMachine` makes one from plain functions.
    */
   readonly machine?: StateMachine | (() => StateMachine) | undefined
   /**
@@ -55,7 +55,10 @@ export async function createNode(
   { topic, ...options }: ProgramOptions & { readonly topic: string },
   { log, machine, folders = [], ...others }: NodeHooks = {},
 ): Promise<LocalNode> {
-  if (typeof topic !== 'string') throw new UsageError('createNode needs a "topic", which is a text')
+  if (typeof topic !== 'string')
+    throw new UsageError(
+      `the "topic" of createNode must be a string, but has the type ${typeof topic}`,
+    )
   const [other] = Object.keys(others)
   if (other !== undefined) {
     throw new UsageError(
@@ -63,7 +66,9 @@ export async function createNode(
     )
   }
   if ('log' in options || 'machine' in options) {
-    throw new UsageError('write it so: createNode(options, { log, machine })')
+    throw new UsageError(
+      '"log" and "machine" belong in the second argument: createNode(options, { log, machine })',
+    )
   }
   if (!Array.isArray(folders) || !folders.every(isProgramFolder)) {
     throw new UsageError(
@@ -81,7 +86,7 @@ export async function createNode(
   }
   const nodeLog = logOf(log, resolved)
   logReading(nodeLog, settled)
-  // With native code. A static import would fail without a reason.
+  // local-node.ts needs native addons. They are loaded first, because a static import would fail without saying why.
   await loadNativeCode()
   const { startNode } = await import('./local-node.ts')
   return startNode(resolved, { log: nodeLog, machine: own, folders })
@@ -90,7 +95,8 @@ export async function createNode(
 function logOf(tell: NodeHooks['log'], { logFormat, logLevel }: NodeOptions): Log {
   if (tell === false) return logInto(() => {}, logLevel)
   if (typeof tell === 'function') return logInto(tell, logLevel)
-  if (tell !== undefined) throw new UsageError('"log" takes a function or false')
+  if (tell !== undefined)
+    throw new UsageError(`"log" takes a function or false, but has the type ${typeof tell}`)
   const write = (line: string): void => void process.stderr.write(line)
   return createLog({ format: logFormat, level: logLevel, write })
 }

@@ -1,7 +1,4 @@
-/**
- * What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, the
- * gateway's tests stand in for it.
- */
+/** What the gateway (and an embedding program) asks of a running node. Types only: the runtime implements it, and the gateway's tests fake it. */
 import type {
   ClaimRequest,
   ClaimStatus,
@@ -29,7 +26,7 @@ export type { WatchRead } from './replica/watch-history.ts'
 
 /** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
 export interface CommandBatch {
-  /** They never change: the service may keep them. They fill at least half of their buffer. */
+  /** The bytes never change, so the service may keep them. They fill at least half of their underlying buffer, so that wastes little memory. */
   readonly commands: readonly Uint8Array[]
   /** The same commands, if the caller has decoded them. */
   readonly decoded?: readonly Command[] | undefined
@@ -38,31 +35,30 @@ export interface CommandBatch {
 
 export interface Service {
   /**
-   * Answers exactly once, later in another turn, unless cancelled. Follows the leader and survives its change; after
-   * `timeoutMs` the answer is `timeout` (maybeApplied) or `no-leader`. Returns a function that gives up the request: no
-   * answer comes then.
+   * Answers exactly once, later in another turn, unless cancelled. Follows the leader and survives its change; after `timeoutMs` the answer is
+   * `timeout` (maybeApplied) or `no-leader`. Returns a function that cancels the request, after which no answer comes.
    */
   request(request: ServiceRequest, answer: (answer: ServiceAnswer) => void): () => void
   /**
-   * `request` for many commands at once: the first one is written before the second. Answers exactly once for each position, in any order. The
-   * returned function gives up those that have no answer.
+   * Works like `request` for many commands, which are written in their order. Answers exactly once for each position, in any order. The returned
+   * function cancels those that have no answer.
    */
   requestAll(
     run: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void
-  /** The changes behind a cursor, as many as fit into an answer. */
+  /** Returns the changes after a cursor, as many as fit into one answer. */
   readChanges(cursor: WatchCursor): WatchRead | ErrorBody
   /**
    * After `readChanges` found nothing: calls `wake` once, when it is time to read again, from the revision `from` on. Returns a function
    * that cancels; null when there are too many watches.
    */
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
-  /** For etcd's watches. Null: this node has no history of changes now. */
+  /** Returns the change history for etcd's watches, or null while this node has none. */
   watched?(): Watched | null
   /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody
-  /** After `readClaim` said `waiting`: as `awaitChange`. */
+  /** Works like `awaitChange`, after `readClaim` has returned `waiting`. */
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null
   status(): NodeStatus
   /** In the text format of Prometheus. */
@@ -71,18 +67,18 @@ export interface Service {
   leader(): LeaderInfo
   /** Calls `changed` at every change of leader or term; returns the unsubscribe function. */
   onLeaderChange(changed: (leader: LeaderInfo) => void): () => void
-  /** How old a local read may be, in ms: this node has applied all that the leader had committed so long ago. Null: it does not know. */
+  /** Returns how stale a local read may be, in ms: this node has applied all that the leader had committed that long ago. Null means unknown. */
   lagMs(): number | null
-  /** Of the last change of keys that this node has applied. */
+  /** Returns the revision of the last change of keys that this node has applied. */
   revision(): number
-  /** How often log time has moved in what this node has applied: a keyed command is accepted with it (protocol/protocol.ts). */
+  /** Returns how often log time has advanced in the applied log. A command with an idempotency key carries this count (protocol/protocol.ts). */
   timeMoves(): number
   /**
-   * The whole state at one index, not older than the call. Answers once, usually within seconds; returns a function that cancels. The
-   * caller closes the backup.
+   * Makes a backup of the whole state at one index, no older than the call. Answers once, usually within seconds; returns a function that cancels.
+   * The caller closes the backup.
    */
   backup(answer: (backup: Backup | ErrorBody) => void): () => void
-  /** Privileged verbs by name (`stop`). Rejects with ErrorBody-shaped errors. */
+  /** Runs an admin operation by name, such as `stop`. Rejects with ErrorBody-shaped errors. */
   admin(name: string, args: unknown): Promise<unknown>
 }
 
@@ -94,14 +90,14 @@ export interface Watched {
 
 export type Effect = 'read' | 'write'
 
-/** Makes one request. Returns a function that gives it up. */
+/** Makes one request. Returns a function that cancels it. */
 export type Ask = (answer: (answer: ServiceAnswer) => void) => () => void
 
-/** Puts spans around requests. Exists only when the program around the node collects spans. */
+/** Puts spans around requests. Exists only when the embedding program collects spans. */
 export interface Traces {
   /** The headers may name the parent of the span. */
   ofHttp(effect: Effect, headers: object, ask: Ask): Ask
-  /** The same service, with a span for each run of requests. */
+  /** Returns the same service, with a span around each request or batch of requests. */
   ofClients(service: Service): Service
 }
 
@@ -114,7 +110,7 @@ export interface Backup {
     /** SHA-256 of the file, 64 lower-case hex digits. */
     readonly checksum: string
   }
-  /** At most 1 MiB at a time, none behind the end; null when the file cannot be read. */
+  /** Reads at most 1 MiB, and nothing beyond the end of the file. `done` gets null when the file cannot be read. */
   read(offset: number, length: number, done: (bytes: Uint8Array | null) => void): void
   /** Idempotent. */
   close(): void

@@ -7,7 +7,7 @@ import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
 
 const DAMAGE_CODES: readonly string[] = ['corrupt-log', 'corrupt-snapshot', 'storage-lost']
 
-/** No other node has the data of this one, as far as it knows. */
+/** Whether this node is the only member that it knows of, so that no other node has its data. */
 export function isOnlyMember({ members, publicKey }: IdentityRecord): boolean {
   return members.length === 1 && members[0]?.nodeKey === publicKey
 }

@@ -1,4 +1,4 @@
-/** The node's own client for the HTTP routes of locks, elections and `once`. Most nodes never need it, so it is loaded late. */
+/** The node's own client for the HTTP routes of locks, elections and `once`. Most nodes never need it, so it is loaded lazily. */
 import type { Delegate } from '../../client/coordination/delegate.ts'
 import type { LeaseClient } from '../../client/coordination/lease-client.ts'
 

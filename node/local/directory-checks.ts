@@ -23,6 +23,6 @@ export function checkInvite(clusterId: string | null, topic: string): void {
   throw new StartError(
     'wrong-cluster',
     `This data directory belongs to cluster ${clusterId}, but the invitation is to ${invited}. ` +
-      'Name another directory with --data, or enter that cluster anew with: raft-p2p rejoin',
+      'Name another directory with --data, or archive this data and join that cluster with: raft-p2p rejoin',
   )
 }

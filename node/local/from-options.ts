@@ -1,4 +1,4 @@
-/** What the options of a node mean for its gateway, its founding and its discovery. */
+/** Derives the settings of the gateway, of founding and of discovery from the options of a node. */
 import { randomBytes } from 'node:crypto'
 import { toHex } from '../../base/pure/hex.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
@@ -37,7 +37,7 @@ export function foundingOptions(
   }
 }
 
-/** A node that listens on loopback alone is not to be reached from outside. */
+/** Whether the node may use NAT hole punching. One that listens only on loopback must not become reachable from outside. */
 export function mayPunch(options: NodeOptions, log: Log): boolean {
   if (!options.punch || isLoopback(options.listen.host)) return false
   const detail = parseTopic(options.topic).isPhrase ? whyPhraseMayNotPunch(options) : null

@@ -1,6 +1,6 @@
 /**
- * For all that the event loop calls. An exception is a bug, in the node or in its state machine, and the state may be half changed: the
- * node halts, and tells no one anything any more. The program around it goes on.
+ * Wraps every callback that the event loop makes into the node. An exception is a bug in the node or in its state machine, and the state may be
+ * half changed, so the node halts and sends nothing more. The embedding program keeps running.
  */
 import type { storageIn } from '../storage/open-storage.ts'
 import type { TransportEvents } from '../transport/transport.ts'

@@ -1,4 +1,4 @@
-/** What a leader does before it stops. */
+/** Transfers leadership before a leader stops. */
 import type { Runtime } from '../runtime/runtime.ts'
 
 /** How long a leader waits for a follower to take over before it stops anyway. */

@@ -1,4 +1,4 @@
-/** Chooses the one port of a node. */
+/** Chooses the single port on which a node serves both clients and peers. */
 
 import type { NodeOptions } from '../../options/config.ts'
 import type { Gateway } from '../gateway/gateway.ts'
@@ -6,7 +6,7 @@ import type { IdentityRecord } from '../storage/identity.ts'
 import { lastPort } from './local-endpoint.ts'
 import { StartError } from './start-error.ts'
 
-/** An explicit port is taken or the start fails; otherwise the port of last time, then the default, then any. */
+/** An explicit port must be free, or the start fails. Otherwise it tries the node's previous port, then the default, then any free port. */
 export async function listenOnPort(
   gateway: Gateway,
   options: NodeOptions,

@@ -1,5 +1,5 @@
 /**
- * What a node leaves for the commands of its own user: its address and the admin token in its data directory (0600), and, for a
+ * Writes the files by which commands of the same user find a node: its address and the admin token in its data directory (0600), and, for a
  * directory that `--data` named, a record of where that is. A failure here must never end the node.
  */
 
@@ -48,7 +48,7 @@ export function leaveEndpoint({ path, slot }: DataDirectory, left: LocalEndpoint
   sideFiles.write('the record of the data directory', record, { isElsewhere: true })
 }
 
-/** The port of this node's last address that the members know. Null when they know none. */
+/** Returns the port of this node's address in the last known configuration, or null when it has none. */
 export function lastPort({ members, publicKey, storageId }: IdentityRecord): number | null {
   const self = members.find(
     (member) => member.nodeKey === publicKey && member.storageId === storageId,

@@ -1,4 +1,4 @@
-/** The privileged verbs that are about this node alone. Those that change the cluster are in runtime/member-admin.ts. */
+/** The admin operations that concern only this node. Those that change the cluster are in runtime/member-admin.ts. */
 import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'
 
 interface AdminTarget {
@@ -17,13 +17,13 @@ export async function runNodeOperation(
     return { role, epoch, token: tokens[role] }
   }
   if (name !== 'stop') {
-    throw Object.assign(new Error(`no such verb: ${name}`), {
+    throw Object.assign(new Error(`unknown admin operation: ${name}`), {
       code: 'bad-request',
       retriable: false,
       maybeApplied: false,
     })
   }
-  // After the answer has left.
+  // The delay lets the answer be sent first.
   setTimeout(() => void node.stop(), 50)
   return { stopping: true }
 }

@@ -1,7 +1,7 @@
 /** Replaces the command line of this process in the list of processes, which every user of the machine can read. */
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 
-/** Places in /proc/self/stat, counted behind the name of the process: where the arguments begin and end in its memory. */
+/** The indexes of `arg_start` and `arg_end` in /proc/self/stat, counted after the process name. They give the memory range of the arguments. */
 const ARGUMENTS_START = 45
 const ARGUMENTS_END = 46
 

@@ -2,7 +2,7 @@
 import { BOUNDS_MS, type Histogram } from './histogram.ts'
 
 type Labels = Readonly<Record<string, string | number>>
-/** Null: unknown, so the sample is left out. */
+/** A null value is unknown, and its sample is omitted. */
 type Value = number | boolean | null
 type Samples = Value | readonly (readonly [Labels, Value])[]
 
@@ -25,7 +25,7 @@ export class Exposition {
     this.#samples(name, samples)
   }
 
-  /** In seconds. */
+  /** Writes a histogram, converted from milliseconds to seconds. */
   histogram(name: string, help: string, { counts, sumMs }: Histogram): void {
     this.#head(name, 'histogram', help)
     let total = 0
@@ -55,7 +55,7 @@ export class Exposition {
   }
 }
 
-/** Each member chooses its own name, and must not add samples with it. */
+/** Escapes a label value. Members choose their own names, and a name must not be able to inject samples. */
 function escaped(text: string): string {
   return text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')
 }

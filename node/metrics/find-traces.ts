@@ -1,13 +1,13 @@
-/** Loads OpenTelemetry only if the program around the node has registered a tracer provider. */
+/** Loads OpenTelemetry only if the embedding program has registered a tracer provider. */
 import type { Traces } from '../service.ts'
 import type { Meter } from './meter.ts'
 
 export type MakeTraces = (meter: Meter, nodeName: string) => Traces
 
-/** Every copy of version 1 of the API keeps what is registered under this global name. */
+/** Every copy of @opentelemetry/api 1.x keeps its registered providers under this global symbol. */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1')
 
-/** Null: nothing is traced. `failed`: there is a provider, but the API cannot be loaded. */
+/** Resolves with null when tracing is off. Calls `failed` when a provider is registered but the API cannot be loaded. */
 export async function findTraces(failed: (reason: string) => void): Promise<MakeTraces | null> {
   if (Reflect.get(globalThis, REGISTRY)?.trace === undefined) return null
   try {

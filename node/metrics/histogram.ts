@@ -1,10 +1,10 @@
 /** Counts durations in fixed buckets. Counting allocates nothing. */
 
-/** The upper bounds, from 0.125 ms to 8.192 s. From 1 ms on they are those of etcd. */
+/** The upper bounds of the buckets, from 0.125 ms to 8.192 s. From 1 ms on they equal etcd's. */
 export const BOUNDS_MS: readonly number[] = Array.from({ length: 17 }, (_, at) => 2 ** (at - 3))
 
 export class Histogram {
-  /** By bound, each duration in one place only. The last place is for longer durations. */
+  /** The count of each bucket, not cumulative. The last bucket counts the durations above the highest bound. */
   readonly counts = new Float64Array(BOUNDS_MS.length + 1)
   sumMs = 0
 

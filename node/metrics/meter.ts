@@ -1,17 +1,17 @@
 /**
- * Counts and times what one node does. The clock is read a few times a turn, never for each
- * request. The meter must never influence the node: a simulated node runs without one.
+ * Counts and times what one node does. The clock is read a few times per event-loop turn, never for each request. The meter must never influence
+ * the node: a simulated node runs without one.
  */
 import type { Save } from '../raft/ready.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { Histogram } from './histogram.ts'
 
-/** Shared by all writes that came in one turn. */
+/** The arrival time that all writes of one event-loop turn share. */
 export interface Arrival {
   readonly atMs: number
 }
 
-/** What the node did with some entries, and when. */
+/** The timing of one fsync or one apply pass over a range of entries. */
 export interface Step {
   readonly name: 'fsync' | 'apply'
   readonly firstIndex: number
@@ -36,7 +36,7 @@ export class Meter {
   #arrival: Arrival | null = null
   #drainBeganMs = 0
   #appliedBefore = 0
-  /** When the last turn that applied entries or gave answers had done so. */
+  /** The time at which the last turn that applied entries or produced answers finished doing so. */
   #drainedMs = 0
   #saveBeganMs = 0
 
@@ -45,7 +45,7 @@ export class Meter {
     this.#nowMs = nowMs
   }
 
-  /** For a request, or for the first of a run of writes. Null: it is no write. */
+  /** Called for a request, or for the first write of a batch. Returns the arrival time, or null when the request is not a write. */
   asked(request: ServiceRequest | undefined): Arrival | null {
     if (request?.type !== 'command') return null
     this.#arrival ??= { atMs: this.#nowMs() }
@@ -72,7 +72,7 @@ export class Meter {
     })
   }
 
-  /** For each write that the turn answers, after `drained`. */
+  /** Called after `drained`, for each write that is answered in this turn. */
   answered({ atMs }: Arrival, answer: ServiceAnswer): void {
     if (answer.ok) {
       this.writes++
@@ -80,12 +80,12 @@ export class Meter {
     } else this.failedWrites++
   }
 
-  /** For each other request that has succeeded. */
+  /** Called for each successful request that is not a write. */
   served(request: ServiceRequest | undefined): void {
     if (request?.type === 'query') this.reads[request.consistency] += request.reads ?? 1
   }
 
-  /** At most one save is in flight. */
+  /** One start time is enough, because at most one save is in flight. */
   saveBegins(): void {
     this.#saveBeganMs = this.#nowMs()
   }
@@ -99,7 +99,7 @@ export class Meter {
     this.onStep?.({ name: 'fsync', firstIndex, lastIndex, beganMs: this.#saveBeganMs, endedMs })
   }
 
-  /** For each event of the runtime, whatever the log level. */
+  /** Called for each log event of the runtime, whatever the log level. */
   logged(event: string, fields: Readonly<Record<string, unknown>>): void {
     this.#events.set(event, this.countOf(event) + 1)
     if (event === 'leader.changed' && fields.leaderId !== null) this.leaderChanges++

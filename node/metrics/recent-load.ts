@@ -3,7 +3,7 @@ import type { Durations, Load } from '../../protocol/status.ts'
 import { BOUNDS_MS, type Histogram } from './histogram.ts'
 import type { Meter } from './meter.ts'
 
-/** Durations cover this time: a cluster with few writes should have some to show. */
+/** Durations are summarised over this window, so that a cluster with few writes still has some to show. */
 const WINDOW_MS = 10_000
 
 type Counted = Pick<Histogram, 'counts' | 'sumMs'>

@@ -8,7 +8,7 @@ import type { RelayLoad } from '../transport/transport.ts'
 import { Exposition } from './exposition.ts'
 import type { Meter } from './meter.ts'
 
-/** What the runtime knows at the moment of a scrape. */
+/** The values that the runtime reports at the moment of a scrape. */
 export interface Readings {
   readonly status: NodeStatus
   readonly isReady: boolean
@@ -17,7 +17,7 @@ export interface Readings {
   /** The carrier of each link. */
   readonly links: readonly Carrier[]
   readonly relaying: RelayLoad | undefined
-  /** Null: the state machine has none, or the node has no cluster. */
+  /** Null when the state machine has no revisions, or the node has no cluster. */
   readonly revision: number | null
   readonly counts: { readonly keys: number; readonly leases: number } | null
 }
@@ -48,10 +48,14 @@ function addHealth(out: Exposition, meter: Meter, { status, isReady }: NodeReadi
   const kinds = [...new Set(status.alarms.map(({ kind }) => kind))]
   out.gauge(
     'server_alarm',
-    '1 for each kind of alarm that stands.',
+    '1 for each kind of alarm that is active.',
     kinds.map((kind) => [{ kind }, 1]),
   )
-  out.histogram('event_loop_lag_seconds', 'How late each tick came.', meter.eventLoopLag)
+  out.histogram(
+    'event_loop_lag_seconds',
+    'Event-loop lag: how late each timer tick ran.',
+    meter.eventLoopLag,
+  )
 }
 
 function addRequests(out: Exposition, meter: Meter, readings: NodeReadings): void {
@@ -63,25 +67,37 @@ function addRequests(out: Exposition, meter: Meter, readings: NodeReadings): voi
   )
   out.gauge('server_proposals_pending', 'Writes without an answer yet.', readings.pendingWrites)
   out.counter('server_proposals_failed_total', 'Writes refused or timed out.', meter.failedWrites)
-  out.histogram('server_commit_duration_seconds', 'From a write to its answer.', meter.commit)
-  out.histogram('server_apply_duration_seconds', 'Turns that applied entries.', meter.apply)
+  out.histogram(
+    'server_commit_duration_seconds',
+    'Time from the arrival of a write to its answer.',
+    meter.commit,
+  )
+  out.histogram(
+    'server_apply_duration_seconds',
+    'Duration of the event-loop turns that applied entries.',
+    meter.apply,
+  )
   out.gauge('server_clients', 'Connections of clients.', readings.clients)
   out.gauge('server_watchers', 'Watches that wait for a change.', readings.watchers)
 }
 
 function addStorage(out: Exposition, meter: Meter, readings: NodeReadings): void {
   const { status, revision, counts } = readings
-  out.histogram('disk_wal_fsync_duration_seconds', 'Writing and syncing the log.', meter.fsync)
+  out.histogram(
+    'disk_wal_fsync_duration_seconds',
+    'Time to write and sync a batch of the log.',
+    meter.fsync,
+  )
   out.gauge('snapshot_index', 'The last entry in the newest snapshot.', status.snapshotIndex)
   const failures = ['snapshot.not-saved', 'snapshot.not-installed', 'snapshot.unreadable']
-  out.counter('snapshots_total', 'Snapshots, by what became of them.', [
+  out.counter('snapshots_total', 'Snapshots, by result.', [
     [{ result: 'saved' }, meter.countOf('snapshot.saved')],
     [{ result: 'installed' }, meter.countOf('snapshot.installed')],
     [{ result: 'failed' }, failures.reduce((sum, event) => sum + meter.countOf(event), 0)],
   ])
-  out.gauge('state_size_bytes', 'What the state takes.', status.state?.bytes ?? null)
-  out.gauge('state_quota_bytes', 'The most that it may take.', status.state?.bytesMax ?? null)
-  out.gauge('state_revision', 'The last change of keys, through any node.', revision)
+  out.gauge('state_size_bytes', 'Size of the state.', status.state?.bytes ?? null)
+  out.gauge('state_quota_bytes', 'Size limit of the state.', status.state?.bytesMax ?? null)
+  out.gauge('state_revision', 'Revision of the last change of keys.', revision)
   out.gauge('state_keys', 'Keys in the store.', counts?.keys ?? null)
   out.gauge('state_leases', 'Leases that have not ended.', counts?.leases ?? null)
 }
@@ -115,7 +131,7 @@ function addNetwork(
   )
   out.counter(
     'network_relay_bytes_total',
-    'Bytes that it has relayed.',
+    'Bytes that this node has relayed.',
     relaying?.forwardedBytes ?? 0,
   )
   out.counter(
@@ -131,7 +147,7 @@ function addNetwork(
   )
   out.gauge(
     'network_peer_round_trip_time_seconds',
-    'From a ping to its answer, smoothed.',
+    'Smoothed round-trip time to the member.',
     byPeer(({ rttMs }) => (rttMs === null ? null : rttMs / 1000)),
   )
   out.gauge(
@@ -141,13 +157,17 @@ function addNetwork(
   )
 }
 
-/** Under the names that every client of Prometheus gives them. */
+/** Reports the process metrics under the standard names of the Prometheus client libraries. */
 function reportProcess(): string {
   const out = new Exposition('process_')
   const { user, system } = process.cpuUsage()
-  out.counter('cpu_seconds_total', 'Processor time, user and system.', (user + system) / 1e6)
+  out.counter('cpu_seconds_total', 'CPU time, user and system.', (user + system) / 1e6)
   out.gauge('resident_memory_bytes', 'Resident memory.', residentBytes())
-  out.gauge('start_time_seconds', 'The start, since 1970.', performance.timeOrigin / 1000)
+  out.gauge(
+    'start_time_seconds',
+    'Start time of the process since the Unix epoch.',
+    performance.timeOrigin / 1000,
+  )
   return out.text
 }
 
@@ -155,7 +175,7 @@ function residentBytes(): number | null {
   try {
     return process.memoryUsage.rss()
   } catch {
-    // Linux tells it in a file, and the process may have no descriptor left.
+    // On Linux the value is read from /proc, and the process may have no file descriptor left.
     return null
   }
 }

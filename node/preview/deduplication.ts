@@ -1,6 +1,6 @@
 /**
- * Which commands of the preview's log ran: a retried write stands in the log twice, and must be applied once. These are the preview's
- * rules for sessions and idempotency keys, with its limits, and without the replies. They must never follow changes of node/state/. Pure.
+ * Decides which commands of the preview's log ran: a retried write is in the log twice, and must be applied once. These are the preview's rules for
+ * sessions and idempotency keys, with its limits, and without the replies. They must never follow changes of node/state/. The module does no I/O.
  */
 
 import { toHex } from '../../base/pure/hex.ts'
@@ -22,12 +22,12 @@ const RECORD = { session: 1, reply: 2 } as const
 export type RunOperation = (operation: Uint8Array) => number
 
 interface Expiring {
-  /** The log time of the first time entry after the last use; null: none has come yet. */
+  /** The log time of the first time entry after the last use, or null until such an entry comes. */
   lastUsedMs: number | null
 }
 
 interface Session extends Expiring {
-  /** Every sequence below has run, or never will. */
+  /** Every lower sequence number has run, or never will. */
   floor: number
   /** The sequences that have run and still have a reply, in the order of the log. */
   readonly ran: Set<number>
@@ -38,9 +38,9 @@ interface Key extends Expiring {
 }
 
 export class Deduplication {
-  /** By the index that opened it, least recently used first. */
+  /** The sessions by the index of the entry that opened them, least recently used first. */
   readonly #sessions = new Map<number, Session>()
-  /** By the hash of its name. */
+  /** The idempotency keys by the hash of their names. */
   readonly #keys = new Map<string, Key>()
   #keyBytes = 0
   #logTimeMs = 0
@@ -65,7 +65,7 @@ export class Deduplication {
     else throw new MalformedError(`unknown command kind ${kind}`)
   }
 
-  /** A time entry. */
+  /** Applies a time entry: advances log time, and expires sessions and idempotency keys. */
   advance(timeMs: number): void {
     if (timeMs <= this.#logTimeMs) return
     this.#logTimeMs = timeMs
@@ -87,7 +87,7 @@ export class Deduplication {
     this.#sessions.set(id, { floor: 0, lastUsedMs: null, ran: new Set() })
   }
 
-  /** Whether the operation runs now. */
+  /** Records the write in its session, and returns whether it runs. It does not if it is a retry or its session is gone. */
   #admit(
     id: number,
     { sequence, firstOutstanding }: Readonly<Record<'sequence' | 'firstOutstanding', number>>,
@@ -104,7 +104,10 @@ export class Deduplication {
     return true
   }
 
-  /** The hashes of name and request stand before the operation. `moves`: as the node that accepted the write knew them. */
+  /**
+   * Applies a write with an idempotency key. The hashes of key and request precede the operation. `moves` is how often log time had advanced on the
+   * node that accepted the write.
+   */
   #keyed(reader: ByteReader, moves: number, run: RunOperation): void {
     const name = toHex(reader.raw(HASH_BYTES))
     reader.raw(HASH_BYTES)
@@ -138,7 +141,7 @@ export class Deduplication {
       } else if (type === RECORD.reply && this.#restoring !== null) {
         this.#restoring.ran.add(reader.u64())
         reader.bytes()
-      } else throw new MalformedError(`record ${type} is no session`)
+      } else throw new MalformedError(`record type ${type} is neither a session nor a reply of one`)
     }
   }
 
@@ -162,7 +165,10 @@ function first([number]: Iterable<number>): number {
   return number as number
 }
 
-/** Stops at the first sequence that is still wanted, as the preview did: one that a retry put out of order stays a little longer. */
+/**
+ * Drops the sequence numbers below `floor`. Like the preview, it stops at the first one that is still needed, so one that a retry put out of order
+ * stays a little longer.
+ */
 function raiseFloor(session: Session, floor: number): void {
   if (floor <= session.floor) return
   session.floor = floor

@@ -9,7 +9,7 @@ import { dataFlag } from '../../options/data-flag.ts'
 import { readIdentity } from '../storage/identity.ts'
 import { isPreviewLog } from './log.ts'
 
-/** False for a node that never belonged to a cluster: it has no data, and this version uses its identity as it is. */
+/** Returns false for a node that never belonged to a cluster: it has no data, and this version uses its identity as it is. */
 export function isPreviewDirectory(disk: Disk, path: string): boolean {
   if (!isPreviewLog(disk, `${path}/${LOG_FOLDER}`)) return false
   try {
@@ -25,7 +25,10 @@ export function importCommand(path: string): string {
   return `raft-p2p recover ${dataFlag(path)}`
 }
 
-/** Why no node may start in the directory. Null also when it is locked or its node has left: `takeDirectory` deals with both. */
+/**
+ * Returns why no node may start in the directory, or null. It is also null when the directory is locked or its node has left: `takeDirectory`
+ * handles both.
+ */
 export async function previewRefusal(disk: HostDisk, path: string): Promise<string | null> {
   if (!isPreviewDirectory(disk, path) || hasLeft(disk, path)) return null
   if (await isLocked(disk, path)) return null

@@ -35,7 +35,7 @@ interface Source {
   readonly entries: readonly Entry[]
 }
 
-/** `options.machine` is the machine that the user has named. Rejects with StorageError, or UsageError when the data is of another one. */
+/** `options.machine` is the machine that the user has named. Rejects with StorageError, or UsageError when the data belongs to another machine. */
 export function importBackup(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,
@@ -44,7 +44,10 @@ export function importBackup(
   return importSource({ snapshots, info, entries: [] }, options)
 }
 
-/** As `importBackup`. Applies every entry, committed or not, as `readState` does. An older snapshot stands in for a damaged one. */
+/**
+ * Imports a data directory, and rejects like `importBackup`. Applies every entry, committed or not, as `readState` does. An older snapshot stands
+ * in for a damaged one.
+ */
 export async function importDirectory(
   disk: Disk,
   { path, storageId, clusterId }: Readonly<Record<'path' | 'storageId' | 'clusterId', string>>,
@@ -80,7 +83,7 @@ async function importSource(source: Source, options: AppliedStateOptions): Promi
   }
 }
 
-/** The preview numbered its feature levels differently: all that it had is level 1 today. */
+/** The preview numbered its feature levels differently: all its features are level 1 in the releases. */
 function translated(record: ConfigurationRecord, own: StateMachine | null): ConfigurationRecord {
   const { featureLevel: _ofPreview, ...kept } = record
   const machine = own === null ? {} : { machine: own.name ?? 'unnamed' }
@@ -136,7 +139,7 @@ function applyEntry(
     if (kind === 'command') deduplication.command(payload, index, run)
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error
-    const what = `Entry ${index} of the log is no command of the preview: ${error.message}.`
+    const what = `Entry ${index} of the log is not a valid command of the preview: ${error.message}.`
     throw new StorageError('corrupt-log', what)
   }
 }

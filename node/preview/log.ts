@@ -1,6 +1,6 @@
 /**
- * The write-ahead log of the preview (commit d75d589). Its records are laid out as today's. Its segments say version 2, which no release
- * writes, are never reused, and start every checksum from the storageId alone. Reads only: a torn last batch is left out, not repaired.
+ * Reads the write-ahead log of the preview (commit d75d589). Its records have the released layout. Its segments have version 2, which no release
+ * writes, are never reused, and seed every checksum from the storageId alone. It only reads: a torn last batch is skipped, not repaired.
  */
 import { crc32 } from 'node:zlib'
 import { toHex } from '../../base/pure/hex.ts'
@@ -44,7 +44,7 @@ export function readPreviewLog(
   const segments = listSegments(disk, folder)
   for (const { path, number } of segments) {
     const file = disk.read(path) ?? new Uint8Array(0)
-    // Not a Buffer, whose `slice` is no copy.
+    // Convert to a plain Uint8Array, because `Buffer.slice` does not copy.
     const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
     const header = decodeHeader(bytes)
     if (typeof header === 'string') throw corrupt(path, 0, header)
@@ -60,7 +60,7 @@ export function readPreviewLog(
   return replay.result(segments.at(-1)?.path ?? folder)
 }
 
-/** A sentence fragment when the bytes begin with no header of the preview. */
+/** Returns the header, or a sentence fragment that says why the bytes are not a header of the preview. */
 function decodeHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return 'it ends in its header'
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -68,7 +68,7 @@ function decodeHeader(bytes: Uint8Array): SegmentHeader | string {
   if (!isIntact || view.getBigUint64(0) !== MAGIC) return 'its header is damaged'
   const [version, number, sizeBytes] = [view.getUint16(8), readU64(view, 32), readU64(view, 40)]
   if (version !== VERSION || number === null || sizeBytes === null) {
-    return 'it was written by another version than the segments beside it'
+    return 'it was written by a different version than the other segments'
   }
   return { version, storageId: toHex(bytes.subarray(16, 32)), number, sizeBytes, isReused: false }
 }

@@ -1,6 +1,6 @@
 /**
- * Feeds what the preview's state machine was given, snapshot records and operations, to a state machine of this version. The preview did
- * not record which machine a cluster ran: data is of the key-value store when all of it can be read as such. Pure.
+ * Feeds the preview's snapshot records and operations to a state machine of this version. The preview did not record which machine a cluster ran,
+ * so data counts as the key-value store's when all of it can be read as such. The module does no I/O.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
@@ -23,7 +23,7 @@ export interface MachineImport {
   apply(machine: StateMachine, operation: Uint8Array, index: number): number
 }
 
-/** The records and operations of an application's machine are its own. The preview also told it the log index. */
+/** Imports into an application's own machine, which gets records and operations untranslated. As in the preview, `apply` also gets the log index. */
 export function importOwn(empty: StateMachine): MachineImport {
   type WithIndex = { apply(operation: Uint8Array, meta: { readonly index: number }): Uint8Array }
   return {
@@ -36,7 +36,7 @@ export function importOwn(empty: StateMachine): MachineImport {
 const RESULT_BYTES = 1 + 8 + 1
 const OPERATION = { put: 1, delete: 2 } as const
 const CONDITIONS = ['none', 'value', 'revision', 'absent', 'exists'] as const
-/** The first byte of a snapshot record: in the preview, and today (KvMachine.pieces). */
+/** The first byte of a snapshot record: OLD in the preview, NEW in this version (KvMachine.pieces). */
 const OLD = { items: 0, end: 1 } as const
 const NEW = { leases: 0, items: 2, end: 3 } as const
 
@@ -54,7 +54,7 @@ export function importKeys(): MachineImport {
   }
 }
 
-/** u8 type, u8 condition and its operand, key as bytes, and for a put the value. The preview let no other operation into the log. */
+/** The layout is u8 type, u8 condition and its operand, key as bytes, and for a put the value. The preview let no other operation into the log. */
 function decodeOperation(bytes: Uint8Array): KvOperation {
   const reader = new ByteReader(bytes)
   const type = reader.u8()

@@ -1,6 +1,6 @@
 /**
- * Snapshots and backups of the preview. The file format and its version number are today's; the pieces in it are not. They are told apart
- * by the fields of the first piece: every release writes `movedMs` and `maxStateBytes` there.
+ * Reads snapshots and backups of the preview. They have the released file format and version number, but different pieces. The fields of the first
+ * piece tell them apart: every release writes `movedMs` and `maxStateBytes` there.
  */
 
 import { decodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -47,7 +47,7 @@ export function inMachine<T>(run: () => T): T {
   }
 }
 
-/** Reads up to the first piece. False also when the file is damaged before its end. */
+/** Reads the file only as far as its first piece. Also returns false when it is damaged before the end of that piece. */
 export function isPreviewSnapshot(disk: Disk, path: string): boolean {
   const sizeBytes = disk.stat(path)?.sizeBytes ?? 0
   const reading = new SnapshotReading(sizeBytes)
@@ -114,7 +114,7 @@ function pieceReader(restorer: Restorer): {
         return deduplication.restoreTime(meta)
       }
       const joiner = joiners.get(piece[0])
-      if (joiner === undefined) throw new MalformedError(`it has no part ${piece[0]}`)
+      if (joiner === undefined) throw new MalformedError(`a piece has the unknown type ${piece[0]}`)
       joiner.write(piece.subarray(1))
     },
     finish() {

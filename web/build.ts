@@ -1,9 +1,9 @@
 /**
- * Builds each page into one file that loads nothing else: web/NAME/index.html, web/NAME/main.tsx
- * and all that it imports become dist/web/NAME.html. `tsx web/build.ts NAME` builds one page.
+ * Builds each page into one file that loads nothing else: web/NAME/index.html, web/NAME/main.tsx and all that it imports become dist/web/NAME.html.
+ * `tsx web/build.ts NAME` builds one page.
  *
- * index.html has the places `<!-- style -->` and `<!-- script -->`. `%script-hash%` becomes the
- * hash by which a Content-Security-Policy allows the script.
+ * index.html has the placeholders `<!-- style -->` and `<!-- script -->`. `%script-hash%` becomes the hash by which a Content-Security-Policy
+ * allows the script.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -43,7 +43,7 @@ async function buildPage(name: string): Promise<void> {
   writeFileSync(join(OUTPUT, `${name}.html`), `${page}<!--\n${licences(metafile)}-->\n`)
 }
 
-/** The licences of the bundled packages ask that their text comes with each copy. */
+/** The licences of the bundled packages require their text to be included in each copy. */
 function licences({ inputs }: Metafile): string {
   const folders = Object.keys(inputs).flatMap(
     (path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? [],

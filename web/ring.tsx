@@ -1,6 +1,6 @@
 /**
- * A cluster as a ring: nodes with role, term and votes, the links between them, and messages on
- * their way. It draws its props and knows no cluster. A screen reader gets the facts as a list.
+ * A cluster as a ring: nodes with role, term and votes, the links between them, and messages on their way. It only draws its props, and depends on
+ * no data source. A screen reader gets the facts as a list.
  */
 import type { NodeStatus } from '../protocol/status.ts'
 import './ring.css'
@@ -16,7 +16,7 @@ export interface RingNode {
   readonly votedFor?: string | null
   /** A few words beside the role: `frozen`, `lag 12`. */
   readonly note?: string | null
-  /** The process stands still. */
+  /** Whether the process is suspended. */
   readonly isFrozen?: boolean
 }
 
@@ -46,7 +46,7 @@ export interface RingProps {
   readonly onSelect?: (id: string) => void
 }
 
-/** In hundredths of the ring's width. */
+/** A position, in percent of the ring's width. */
 interface Point {
   readonly x: number
   readonly y: number

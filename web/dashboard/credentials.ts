@@ -4,16 +4,16 @@
  */
 
 export interface Credentials {
-  /** Null: the page tries without one, which a node allows its own user. */
+  /** When it is null, the page sends no token, which a node accepts from its own local user. */
   readonly token: string | null
-  /** Named by the link that brought the token, or allowed by the person since. */
+  /** The addresses that the token's link named, or that the user has allowed since. */
   readonly addresses: readonly string[]
 }
 
 export const NO_CREDENTIALS: Credentials = { token: null, addresses: [] }
 const STORAGE_KEY = 'raft-p2p'
 
-/** The HTTP address of a node, without a slash at its end. Null: `url` is no such address. */
+/** Returns the HTTP address of a node without a trailing slash, or null when `url` is not a WebSocket or HTTP URL. */
 export function addressOf(url: string | null): string | null {
   const http = url?.replace(/^ws/, 'http') ?? ''
   if (!/^https?:\/\//.test(http) || !URL.canParse(http)) return null
@@ -21,7 +21,7 @@ export function addressOf(url: string | null): string | null {
   return origin + pathname.replace(/\/$/, '')
 }
 
-/** Reads `token=T&nodes=A,B`. Null: it holds no token. */
+/** Parses `token=T&nodes=A,B`. Returns null when it holds no valid token. */
 export function parseCredentials(text: string): Credentials | null {
   const fields = new URLSearchParams(text)
   const token = fields.get('token') ?? ''
@@ -30,7 +30,7 @@ export function parseCredentials(text: string): Credentials | null {
   return { token, addresses: urls.flatMap((url) => addressOf(url) ?? []) }
 }
 
-/** Removes them from the address bar, where a screenshot or a bookmark would keep them. */
+/** Reads the credentials from the URL fragment and removes them from the address bar, where a screenshot or a bookmark would keep them. */
 export function takeLinkCredentials(): Credentials | null {
   const given = parseCredentials(location.hash.slice(1))
   if (given !== null) history.replaceState(null, '', location.pathname)
@@ -45,7 +45,7 @@ export function storedCredentials(): Credentials {
   }
 }
 
-/** Not in a cookie: a browser sends cookies to all ports of a host, and for other pages too. */
+/** Uses sessionStorage, not a cookie: a browser sends cookies to all ports of a host, and with the requests of other pages too. */
 export function storeCredentials({ token, addresses }: Credentials): void {
   const fields = new URLSearchParams({ token: token ?? '', nodes: addresses.join(',') })
   try {

@@ -1,4 +1,4 @@
-/** Small elements that several views share, and how they write numbers. */
+/** Small elements that several views share, and the formatting of numbers and times. */
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 
@@ -18,7 +18,7 @@ export function Card({ title, aside, children }: Titled & { aside?: ComponentChi
 
 export function Table(props: {
   heads: readonly string[]
-  /** Undefined while they are read. */
+  /** The rows are undefined while they are loading. */
   rows: readonly (readonly ComponentChildren[])[] | undefined
   empty: ComponentChildren
 }) {
@@ -65,7 +65,7 @@ export function Problem({ text }: { text: string | null }) {
   )
 }
 
-/** A browser has a clipboard only for localhost and HTTPS. Elsewhere a click selects the text. */
+/** Shows a command with a copy button. The clipboard API exists only on localhost and HTTPS; elsewhere a click selects the text. */
 export function Command({ text }: { text: string }) {
   const [copied, setCopied] = useState<string | null>(null)
   const copy = () => navigator.clipboard.writeText(text).then(() => setCopied(text))
@@ -81,7 +81,7 @@ export function Command({ text }: { text: string }) {
   )
 }
 
-/** Asks before a change. `onConfirm` null: the change is not possible now. */
+/** A dialog that confirms a change. When `onConfirm` is null, the confirming button is disabled. */
 export function Confirmation(
   props: Titled & { verb: string; onConfirm: (() => void) | null; onClose: () => void },
 ) {
@@ -116,7 +116,7 @@ export function numberText(value: number | null, unit = ''): string {
   return `${value.toLocaleString('en', { maximumFractionDigits })} ${unit}`.trim()
 }
 
-/** In the browser's time zone, with the date unless it is today. */
+/** Formats a time in the browser's time zone, with the date unless it is today. */
 export function timeText(time: number | string): string {
   const date = new Date(time)
   const isToday = date.toDateString() === new Date().toDateString()

@@ -25,7 +25,7 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
   }
   if (status === null) return <Banner tone="muted" headline="Connecting" summary="" />
   const { health, nextFailure, findings } = diagnose(status)
-  // Enough votes must not reassure an operator while data is in danger.
+  // A critical finding turns the banner red even while the cluster has a quorum, because data is in danger.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   return (
     <Banner
@@ -90,7 +90,7 @@ function Alarm({ finding: { severity, problem, since, steps } }: { finding: Find
   )
 }
 
-/** Offers to ask the other members too, so that the page outlives its own node. */
+/** Offers to poll the other members too, so that the page keeps working when the node that served it fails. */
 export function Reach({ cluster }: { cluster: LiveCluster }) {
   // A page from an https: address cannot call http: ones.
   const addresses = cluster.unasked.value.filter((one) => one.startsWith(location.protocol))

@@ -1,4 +1,4 @@
-/** How views read from the cluster. Each read ends when its view goes. */
+/** The hooks by which views read from the cluster. Each read is aborted when its view unmounts. */
 import { useEffect, useState } from 'preact/hooks'
 import { type Client, RaftError, type ReadOptions, type WatchEvent } from '../../client/client.ts'
 import type { ClientRole } from '../../protocol/secure/client-hello.ts'
@@ -8,7 +8,7 @@ const READ_EVERY_MS = 2000
 const DRAW_EVERY_MS = 200
 export const CHANGES_MAX = 100
 
-/** What the views of keys need. */
+/** The client and the facts that the key-value views need. */
 export interface Store {
   readonly client: Client
   readonly role: ClientRole
@@ -52,7 +52,7 @@ export function useReading<T>(
 export interface Change {
   readonly revision: number
   readonly key: string
-  /** Null: the key was deleted. */
+  /** The start of the new value, or null when the key was deleted. */
   readonly preview: string | null
 }
 

@@ -1,6 +1,6 @@
 /**
- * One key: its value, and its history. Each write compares the revision that the person saw, so
- * the page never overwrites the change of another client.
+ * The panel of one key: its value and its history. Each write is conditional on the revision that the user saw, so the page never overwrites
+ * another client's change.
  */
 import { useMemo, useState } from 'preact/hooks'
 import type { Client, KvItem, Step } from '../../client/client.ts'
@@ -14,7 +14,7 @@ import { ChangedValue } from './watch.tsx'
 const EMPTY = new Uint8Array(0)
 const CONFLICT = 'Another client has changed this key first. Discard your edit to see its value.'
 
-/** `base`: the item that the person saw; null when the key was absent. `value` null deletes. */
+/** `base` is the item that the user saw, or null when the key was absent. A null `value` deletes the key. */
 type Write = (base: KvItem | null, value: Uint8Array | null) => void
 
 interface Draft {

@@ -7,12 +7,12 @@ const SLASH = 0x2f
 const PAGE = 100
 
 export interface Branch {
-  /** A whole key, or what all keys of a folder begin with. */
+  /** A whole key, or the common prefix of the keys in a folder. */
   readonly path: Uint8Array
   readonly isFolder: boolean
 }
 
-/** The first keys and folders below `prefix`. A folder of a million keys costs one request. */
+/** Reads the first keys and folders directly below `prefix`. It skips over each folder, so one with a million keys costs one request. */
 export async function readLevel(
   client: Client,
   prefix: Uint8Array,
@@ -36,13 +36,13 @@ export async function readLevel(
   }
 }
 
-/** The changes of a key that the cluster remembers, and then each new one. */
+/** Yields the changes of a key that are still in the cluster's history, and then each new one. */
 export async function* historyOf(
   client: Client,
   { key, revision }: { readonly key: Uint8Array; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  // A busy cluster may forget the oldest revision before the watch begins.
+  // A busy cluster may compact the oldest revision before the watch begins.
   for (const from of [await oldestRemembered(client, revision, signal), revision]) {
     try {
       yield* client.watch({ key }, { from, signal })
@@ -53,7 +53,7 @@ export async function* historyOf(
   yield* client.watch({ key }, { initial: true, signal })
 }
 
-/** Searches up to `newest`, a revision that exists. Each revision has at least one change. */
+/** Finds the oldest uncompacted revision by binary search up to `newest`, which exists. A probe never blocks, because each revision has a change. */
 async function oldestRemembered(client: Client, newest: number, signal: AbortSignal) {
   let [low, high] = [1, newest]
   for (let from = 1; low < high; from = Math.floor((low + high) / 2)) {

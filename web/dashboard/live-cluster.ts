@@ -1,6 +1,6 @@
 /**
- * Asks each allowed node for its status and its metrics, again and again. Each node has a loop of
- * its own, so a frozen node holds up no other. No question here needs a leader.
+ * Polls each allowed node for its status and its metrics. Each node has its own loop, so a frozen node delays no other. None of these requests
+ * needs a leader.
  */
 import { batch, computed, signal } from '@preact/signals'
 import { Client, type NodeStatus } from '../../client/client.ts'
@@ -13,7 +13,7 @@ import { steadyNowMs } from './steady-clock.ts'
 const STATUS_EVERY_MS = 500
 const METRICS_EVERY_MS = 1000
 const ANSWER_MS_MAX = 3000
-/** The last status of a frozen node must not hide what the other nodes say now. */
+/** After this time a status counts as overdue, so that the last status of a frozen node does not hide what the other nodes report. */
 const OVERDUE_MS = 750
 const POINTS_MAX = 300
 const EVENTS_MAX = 100
@@ -27,16 +27,16 @@ export class LiveCluster {
   /** The last status from the best informed node. It stays when no node answers. */
   readonly status = signal<NodeStatus | null>(null)
   readonly role = signal<ClientRole>('read')
-  /** Null while a node answers. */
+  /** The time since which no node has answered; null while any does. */
   readonly silentSinceMs = signal<number | null>(null)
-  /** No node answers, and the node of this page refuses the credentials. */
+  /** Whether no node answers and the node that served this page refuses the credentials. */
   readonly isRefused = signal(false)
   readonly points = signal<readonly Point[]>([])
   /** The newest first. */
   readonly events = signal<readonly ClusterEvent[]>([])
-  /** For keys and changes. Made at the first answer, and anew when there are more addresses. */
+  /** The client for keys and watches. It is created at the first answer, and again when addresses are added. */
   readonly client = signal<Client | null>(null)
-  /** By address. Null: the node does not answer. */
+  /** The last status from each address, or null when the node does not answer. */
   readonly #answers = signal<ReadonlyMap<string, NodeStatus | null>>(new Map())
   /** Statuses that came late, or whose nodes are late with the next one. */
   readonly #overdue = new WeakSet<NodeStatus>()
@@ -44,7 +44,7 @@ export class LiveCluster {
   readonly #closed = new AbortController()
   #credentials: Credentials
 
-  /** One for each node that answers, though a node may have two addresses. */
+  /** One status for each node that answers, even if it answers at two addresses. */
   readonly statuses = computed(() => {
     const all = [...this.#answers.value.values()].filter((status) => status !== null)
     return [...new Map(all.map((status) => [status.nodeId, status])).values()]
@@ -62,7 +62,7 @@ export class LiveCluster {
       .filter((address) => !answers.has(address))
   })
 
-  /** `home`: the address of the node that served the page. */
+  /** `home` is the address of the node that served the page. */
   constructor(home: string, credentials: Credentials) {
     this.#credentials = credentials
     storeCredentials(credentials)
@@ -77,12 +77,12 @@ export class LiveCluster {
     return this.#credentials.token !== null
   }
 
-  /** The node has answered the page before, and does not now. */
+  /** Whether the node has answered this page before, but does not answer now. */
   isSilent(nodeId: string): boolean {
     return this.#nodeIds.has(nodeId) && !this.statuses.value.some((one) => one.nodeId === nodeId)
   }
 
-  /** The person agrees that the token goes to these addresses. */
+  /** Records that the user allows the token to be sent to these addresses. */
   allow(addresses: readonly string[]): void {
     const { token, addresses: before } = this.#credentials
     this.#credentials = { token, addresses: [...before, ...addresses] }
@@ -95,7 +95,7 @@ export class LiveCluster {
     this.client.value?.close()
   }
 
-  /** As in the library, the token goes to an address that only a node has named over TLS only. */
+  /** Starts polling the allowed addresses. As in the client library, an address that only a node has named gets the token only if it uses TLS. */
   #followAllowed(): void {
     const { token, addresses } = this.#credentials
     const secure = this.unasked.value.filter((address) => address.startsWith('https:'))

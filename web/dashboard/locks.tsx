@@ -6,7 +6,7 @@ import { type Store, useReading } from './hooks.ts'
 import { labelOf, previewOf } from './values.ts'
 
 const LIMIT = 1000
-/** Of one queue. */
+/** The most waiters that are shown per queue. */
 const WAITERS_SHOWN = 10
 
 export function Locks({ store }: { store: Store }) {

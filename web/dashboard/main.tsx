@@ -37,7 +37,7 @@ function Dashboard() {
   const cluster = live.value
   const status = cluster.status.value
   if (cluster.isRefused.value) return <SignIn hadToken={cluster.hasToken} onSignIn={signIn} />
-  // Another state machine than the key-value store has no keys.
+  // A cluster that runs a custom state machine has no keys to show.
   const storeViews = status?.machine === null ? (Object.keys(STORE_VIEWS) as View[]) : []
   const views = [...CLUSTER_VIEWS, ...storeViews]
   const view = views.find((name) => hash.value === `#${name.toLowerCase()}`) ?? 'Overview'

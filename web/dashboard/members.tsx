@@ -38,7 +38,7 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
         </>
       )
     },
-    // Findings name members by it, and member 2 need not be the node called n2.
+    // The id is shown because findings name members by it, and member 2 need not be the node called n2.
     Id: ({ memberId }) => memberId,
     Role: ({ isLeader, role }) => (isLeader ? 'leader' : role === 'voter' ? role : 'stand-by'),
     [`Link from ${status.name}`]: (member) => (

@@ -84,7 +84,7 @@ function Figures({ status }: { status: NodeStatus }) {
   )
 }
 
-/** Members report to each other, so this covers the members that the page does not ask. */
+/** Returns the load columns. Members report to each other, so they also cover the members that the page does not poll. */
 function loadColumns({ reports }: NodeStatus): Columns {
   const of = (member: MemberStatus) => reports?.find(({ memberId }) => memberId === member.memberId)
   return {
@@ -94,7 +94,7 @@ function loadColumns({ reports }: NodeStatus): Columns {
   }
 }
 
-/** A node that answers the page tells its own role and term. */
+/** Prefers the role and term that the node itself reports, if it answers the page. */
 function ringNode(member: MemberStatus, cluster: LiveCluster): RingNode {
   const { memberId, name, lag, link, isLeader } = member
   const own = cluster.statuses.value.find((status) => status.memberId === memberId)

@@ -1,9 +1,9 @@
 /** Turns the answers to `GET /metrics` into the points of the charts. Pure. */
 
-/** Null: nothing was measured. The chart has a gap there, not a zero. */
+/** A null field means that nothing was measured. The chart has a gap there, not a zero. */
 export interface Point {
   readonly atMs: number
-  /** In a second, through the nodes that answered. */
+  /** The writes per second, summed over the nodes that answered. */
   readonly writes: number | null
   readonly reads: number | null
   readonly commitMeanMs: number | null
@@ -12,24 +12,24 @@ export interface Point {
   readonly fsyncP99Ms: number | null
 }
 
-/** By name with labels. */
+/** The sample values by metric name, including its labels. */
 type Samples = ReadonlyMap<string, number>
 
 interface Scrape {
   readonly atMs: number
   readonly samples: Samples
-  /** What each sample grew by in a second. Empty after the first scrape. */
+  /** The growth of each sample per second. It is empty until the second scrape. */
   readonly growth: Samples
 }
 
 const COMMIT = 'raft_p2p_server_commit_duration_seconds'
 const FSYNC = 'raft_p2p_disk_wal_fsync_duration_seconds'
 const FRESH_MS = 1800
-/** A browser lets a hidden tab ask only once a minute. */
+/** Scrapes are kept this long, because a browser lets a hidden tab poll only once a minute. */
 const KEPT_MS = 120_000
 
 export class Rates {
-  /** By process, not by address: counters begin anew at a restart, and a proxy hides the node. */
+  /** The last scrape of each process. The address is not the key: counters reset at a restart, and a proxy hides which node answers. */
   readonly #scrapes = new Map<string, Scrape>()
 
   add(text: string, atMs: number): void {
@@ -67,7 +67,7 @@ export class Rates {
   }
 }
 
-/** Over all labels. */
+/** Sums a metric over all its labels. */
 function total(samples: Samples, metric: string): number | null {
   const found = [...samples].filter(([name]) => name.split('{')[0] === metric)
   return found.length === 0 ? null : found.reduce((sum, [, value]) => sum + value, 0)
@@ -78,7 +78,7 @@ function meanMs(samples: Samples, histogram: string): number | null {
   return count === 0 ? null : ((samples.get(`${histogram}_sum`) ?? 0) * 1000) / count
 }
 
-/** As Prometheus estimates it: evenly within a bucket, and never above the highest bound. */
+/** Estimates the 99th percentile as Prometheus does: linearly within a bucket, and never above the highest bound. */
 function p99Ms(samples: Samples, histogram: string): number | null {
   const rank = 0.99 * (samples.get(`${histogram}_count`) ?? 0)
   if (rank === 0) return null

@@ -2,8 +2,8 @@
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 
 /**
- * Example: n1 is cut off and still leads term 2, while n2 follows n3 in term 3. The page believes
- * n2. Without any leader it believes the node that reaches the most voters.
+ * Chooses the status to show. Example: n1 is cut off and still leads term 2, while n2 follows n3 in term 3. The page believes n2. Without any
+ * leader it believes the node that reaches the most voters.
  */
 export function bestInformed(statuses: readonly NodeStatus[]): NodeStatus | null {
   const leaderTerm = ({ leaderId, term }: NodeStatus) => (leaderId === null ? -1 : term)
@@ -44,7 +44,7 @@ function memberChanges(before: NodeStatus, now: NodeStatus): string[] {
     if (was?.role !== role) return `${name} is a ${role === 'voter' ? 'voter' : 'stand-by'} now`
     if ((was.link === 'down') === (link === 'down')) return []
     if (link === 'down') return `${now.name} has no link to ${name}`
-    // Another node than before may not have noticed the loss yet.
+    // If this status comes from a different node than the last one, that node may just not have noticed the lost link yet.
     return before.nodeId === now.nodeId || link === 'self' ? `${name} is back` : []
   })
   return [...changes, ...[...left.values()].map(({ name }) => `${name} has left`)]

@@ -7,13 +7,13 @@ let last = { steadyMs: 0, monotonicMs: performance.now(), wallMs: Date.now() }
 export function steadyNowMs(): number {
   const [monotonicMs, wallMs] = [performance.now(), Date.now()]
   const [ranMs, passedMs] = [monotonicMs - last.monotonicMs, wallMs - last.wallMs]
-  // The wall clock counts whole milliseconds: the larger of two nearly equal steps would run fast.
+  // The wall clock is used only when it is over a second ahead. It counts whole milliseconds, so always taking the larger step would run fast.
   const stepMs = passedMs > ranMs + 1000 ? passedMs : ranMs
   last = { steadyMs: last.steadyMs + stepMs, monotonicMs, wallMs }
   return last.steadyMs
 }
 
-/** A time of `steadyNowMs` by the wall clock, as that was set at the last reading. */
+/** Converts a time of `steadyNowMs` to the wall clock, as that was set at the last reading. */
 export function wallMsOf(steadyMs: number): number {
   return last.wallMs - last.steadyMs + steadyMs
 }

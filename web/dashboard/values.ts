@@ -4,11 +4,11 @@ export const FORMATS = ['Text', 'JSON', 'Hex'] as const
 export type Format = (typeof FORMATS)[number]
 
 const PREVIEW_BYTES_MAX = 160
-/** A value that is nested deeper would grow with the square of its size. */
+/** Indentation stops at this depth, or the text of a deeply nested value would grow with the square of its size. */
 const INDENT_DEPTH_MAX = 16
 const STRICT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Null: this format cannot show the bytes without a loss. */
+/** Returns null when this format cannot show the bytes without loss. */
 export function formatValue(bytes: Uint8Array, format: Format): string | null {
   if (format === 'Hex') return hexOf(bytes).replace(/(.{47}) /g, '$1\n')
   const text = decode(bytes)
@@ -18,7 +18,7 @@ export function formatValue(bytes: Uint8Array, format: Format): string | null {
   return /[^\P{Cc}\n\t]/u.test(text) ? null : text
 }
 
-/** Null: the text is not of this format. */
+/** Returns null when the text is not valid in this format. */
 export function parseValue(text: string, format: Format): Uint8Array | null {
   if (format !== 'Hex') {
     return format === 'JSON' && !isJson(text) ? null : new TextEncoder().encode(text)
@@ -33,7 +33,7 @@ export function bestFormat(bytes: Uint8Array): Format {
   return formatValue(bytes, 'Text') === null ? 'Hex' : 'Text'
 }
 
-/** One line. Invisible characters are written as escapes, so that no key passes for another. */
+/** Formats bytes as one line. Invisible characters are written as escapes, so that no key passes for another. */
 export function labelOf(bytes: Uint8Array): string {
   const text = decode(bytes)
   if (text === null) return `0x${hexOf(bytes).replaceAll(' ', '')}`

@@ -33,7 +33,7 @@ const BUTTONS: readonly (readonly [Choice, ...Choice[]])[] = [
   [['wipe', 'Wipe', 'Erase the disk and start again']],
 ]
 
-/** A message with several frames looks like the first of these that it has. */
+/** A message with several frames is drawn as the first of these kinds that it contains. */
 const KINDS = ['refusal', 'snapshot', 'vote', 'entries', 'heartbeat', 'other'] as const
 
 const KIND_OF: Partial<Record<(PeerFrame | RaftMessage)['type'], RingMessage['kind']>> = {

@@ -9,7 +9,7 @@ import { decodeCommand } from '../../protocol/protocol.ts'
 import type { Props } from './player.ts'
 
 const CELL_PX = 41
-/** For the name and the value of x. */
+/** The width reserved for the columns of the node's name and the counter x. */
 const MARGINS_PX = 70
 /** Terms that follow each other get hues far apart. */
 const HUES = [20, 215, 266, 168, 65, 320]

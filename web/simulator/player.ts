@@ -17,9 +17,9 @@ import {
 } from '../../node/testing/scenario/scenario.ts'
 import type { Stage } from '../../node/testing/scenario/stage.ts'
 
-/** A page without a link opens here, where the logs have entries. */
+/** A page without a scenario in its URL starts at this simulated time, at which the logs already have entries. */
 const OPENING_MS = 2500
-/** On the way to the next scene the clock is the faster, the further that scene is. */
+/** While fast-forwarding to the next scene, the speed is the remaining time divided by this, so it slows down as the scene nears. */
 const HURRY_MS = 700
 const HURRY_SPEED_MIN = 0.08
 /** A step ends after this time if nothing happens. */
@@ -31,11 +31,11 @@ export class Player {
   readonly scenario = signal(PLAIN)
   readonly motion = signal<'paused' | 'playing' | 'hurrying'>('paused')
   readonly speed = signal(0.15)
-  /** With a fraction, so that messages fly smoothly. */
+  /** The simulated time. It has a fractional part, so that messages move smoothly. */
   readonly timeMs = signal(0)
   /** The latest time that this run has reached or plans for. */
   readonly horizonMs = signal(0)
-  /** Of the story, also those still to come. */
+  /** All scenes of the story, including those still to come. */
   readonly scenes = signal<readonly Line[]>([])
   /** Why the link or the last action was refused. */
   readonly problem = signal<string | null>(null)
@@ -74,7 +74,7 @@ export class Player {
     this.seek(stopMs ?? 0)
   }
 
-  /** The actions happen in the next millisecond. They replace all that was to happen later. */
+  /** The actions happen in the next millisecond. They replace all actions that were planned for later. */
   act(...wanted: readonly Omit<Action, 'atMs'>[]): void {
     const atMs = this.stage.nowMs + 1
     const added = wanted.map((action) => ({ ...action, atMs }))
@@ -123,7 +123,7 @@ export class Player {
     this.stopAt(playback.stage.nowMs)
   }
 
-  /** A second call on the way skips the rest of the way. */
+  /** Fast-forwards to a scene. A second call while that runs jumps straight there. */
   goToScene({ atMs }: Line): void {
     if (calm.matches || this.motion.value === 'hurrying') this.stopAt(atMs)
     else this.motion.value = 'hurrying'

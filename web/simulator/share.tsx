@@ -9,7 +9,7 @@ import {
 } from '../../node/testing/scenario/scenario.ts'
 import type { Props } from './player.ts'
 
-/** Short enough to be read aloud. */
+/** Random seeds are kept short enough to be read aloud. */
 const NEW_SEED_MAX = 9999
 
 export function Share({ player }: Props) {

@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const INDEX = 'docs/README.md'
 const SIMULATOR = 'dist/web/simulator.html'
 const STYLES = ['web/theme.css', 'web/site/site.css']
-/** Other files that are no Markdown become a page that shows their text. */
+/** Files of these types are copied unchanged. Any other file that is not Markdown becomes a page that shows its text. */
 const COPIED = /\.(png|svg|css|html|json)$/
 
 /** Turns a file of the repository into a link from the present page, and adds it to the site. */
@@ -82,7 +82,7 @@ function render(markdown: string, resolve: (href: string) => string): string {
   return marked.parse(markdown, { async: false }).replace(/<(pre|table)>/g, '<$1 tabindex="0">')
 }
 
-/** As hosts of repositories make them, so that one link works in both places. */
+/** Makes the anchor of a heading as repository hosts such as GitHub do, so that the same link works there and on the site. */
 function anchorOf(html: string): string {
   return withoutTags(html)
     .toLowerCase()
@@ -94,7 +94,7 @@ function withoutTags(html: string): string {
   return html.replace(/<[^>]*>/g, '')
 }
 
-/** Each heading of the index, and the link that begins each row. */
+/** Builds the navigation from each heading of the index, and the link that begins each table row. */
 function navigation(present: string, linkTo: LinkTo): string {
   const lines = read(INDEX)
     .toString()

@@ -1,7 +1,7 @@
 // timeout: 120 s
 /**
- * Commands on a machine without a node ask discovery, and anybody who has seen the discovery key can answer it. What such a machine gets
- * must be worth nothing: no token, and nothing to test words with.
+ * Commands on a host without a node use discovery, which anybody who has seen the discovery key can answer. Such an impostor must learn nothing
+ * useful: no token, and nothing to check guesses of the topic phrase against.
  */
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -37,7 +37,7 @@ interface Place {
   readonly env: Readonly<Record<string, string>>
 }
 
-/** A network of its own, and the environment of a machine in it that runs no node. */
+/** Creates an isolated network, and the environment of a host in it that runs no node. */
 async function newPlace(): Promise<Place> {
   const topic = randomTopic()
   const port = await freeUdpPort()

@@ -1,5 +1,5 @@
 // timeout: 90 s
-/** A node inside a program: its options are checked, it tells what happens, and nothing that goes wrong in it ends the program. */
+/** A node inside a program: its options are checked, it emits events, and nothing that goes wrong in it ends the program. */
 import { readdirSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -90,7 +90,7 @@ embedded('a folder of the program stays with the data of its node', async () => 
 
   await run()
   writeFileSync(`${data}/blobs/second`, '')
-  // As the `rejoin` of 0.1.0 does, which knows no such folders.
+  // This imitates the `rejoin` of 0.1.0, which does not know program folders.
   archive(nodeDisk, data, [])
   await run()
   assert.equal([blobsIn(), blobsIn('archive-2')], [[], ['second']])

@@ -1,4 +1,4 @@
-/** What a node says of itself: it is ready as soon as it can serve, and names a disk that keeps it from that. In virtual time. */
+/** Tests, in virtual time, the status that a node reports: it is ready as soon as it can serve, and names a disk fault that prevents that. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../node/state/kv/kv.ts'

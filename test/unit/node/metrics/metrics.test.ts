@@ -1,4 +1,4 @@
-/** The meter under a clock that the test moves, and the text that is made of it. */
+/** Tests the meter under a fake clock, and the Prometheus text that is made from it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Exposition } from '../../../../node/metrics/exposition.ts'

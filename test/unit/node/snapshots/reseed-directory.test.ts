@@ -1,6 +1,6 @@
 // timeout: 120 s
 // long
-/** `recover` that is cut short at every step: it can be ended, the old data stays, and no start in between forgets the cluster. */
+/** Interrupts `recover` at every step: it can be completed, the old data stays, and no start in between forgets the cluster. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { failureOf } from '../../../../cli/command.ts'
@@ -29,7 +29,7 @@ const OLD = 'a'.repeat(32)
 const NEW = 'b'.repeat(32)
 const options = () => ({ machine: new KvMachine(), hashEveryEntries: 1024, hashesKept: 16 })
 
-/** A node's data: it has acknowledged entries 1 to 5. */
+/** Creates the data directory of a node that has acknowledged entries 1 to 5. */
 async function oldDirectory(): Promise<string> {
   const directory = temporaryDirectory()
   const identity = { ...newIdentity({ makeKeyPair: newKeyPair }), clusterId: OLD, bootCounter: 3 }
@@ -69,28 +69,28 @@ function identityOf(directory: string) {
   return identity
 }
 
-/** What the command does, on this disk. */
+/** Does what `raft-p2p recover` does, on this disk. */
 async function recover(directory: string, disk: HostDisk): Promise<void> {
   if (isReseedOpen(disk, directory)) return finishReseed(disk, directory)
   const parts = { disk, directory, clusterId: NEW, urls: [], reason: 'lost' }
   await reseed({ ...parts, identity: identityOf(directory) }, await stateOf(directory))
 }
 
-/** Whatever a start finds, it is one of the two clusters or is refused: it never becomes somebody new. */
+/** Checks that a start finds the old cluster or the new one, or is refused. It must never create a new identity. */
 function start(directory: string, when: string): void {
   try {
     const { clusterId } = openIdentity(nodeDisk, directory, { makeKeyPair: newKeyPair }).record
     assert.ok(clusterId === OLD || clusterId === NEW, `${when}: a start forgets the cluster`)
   } catch (error) {
     assert.is((error as { code?: string }).code, 'storage-lost')
-    // `rejoin` would put away what is about to move in: whoever is told of that first has lost the cluster.
+    // The message must not advise `rejoin`, which would archive the new files and so lose the cluster.
     const { message } = error as Error
     if (isReseedOpen(nodeDisk, directory)) assert.match(message, /raft-p2p recover/, when)
     assert.is(failureOf(error).hint, null, when)
   }
 }
 
-/** The process dies before the `nth` of these effects. */
+/** Returns a disk whose process dies before its `nth` write operation. */
 function dyingDisk(nth: number): { disk: HostDisk; died: () => boolean } {
   let count = 0
   const dies = (): void => {

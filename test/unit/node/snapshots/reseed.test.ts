@@ -1,4 +1,4 @@
-/** A new cluster from an old state: everything is kept, nothing that was given out comes again, and only this node counts. */
+/** Tests making a new cluster from an old state: all data is kept, no number is issued twice, and this node is the only voter. */
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -32,7 +32,7 @@ const OPENING = encodeCommandBatch([
   }),
 ])
 
-/** A backup is the list of what was done to an empty state: a restore at a time, or null for a use. */
+/** Models a backup as the steps applied to an empty state: a number is a restore at that time, and null is a round of client writes. */
 type History = readonly (number | null)[]
 
 /** The revision, the lease id and the session id of the last use. */

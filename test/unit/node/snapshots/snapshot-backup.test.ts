@@ -1,4 +1,4 @@
-/** Who waits for a backup: it is never older than the question, and nobody waits for ever. */
+/** Tests the queue of backup requests: a backup is never older than its request, and no request waits forever. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Backup } from '../../../../node/service.ts'

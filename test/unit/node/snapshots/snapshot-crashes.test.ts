@@ -1,8 +1,8 @@
 // timeout: 120 s
 // long
 /**
- * Snapshot files on a cruel disk: the process dies at every effect, or the disk fails there. A file that has its name is whole, what was
- * acknowledged is there, what was removed may be, and what was received in part is continued.
+ * Tests snapshot files under fault injection: the process dies, or the disk fails, at every disk operation. A file with its final name is complete,
+ * acknowledged files exist, removed ones may still exist, and partial transfers resume.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -71,7 +71,7 @@ class Machine {
     this.disk = new SimDisk(new Dice(seed))
   }
 
-  /** Dies at the `nth` effect (0: never), or the disk fails at the `failsAt`th thing in the background. */
+  /** Runs a process that dies at its `nth` disk operation (never for 0), or whose `failsAt`th background operation fails. */
   process(
     how: Death,
     run: () => void,
@@ -120,7 +120,7 @@ function write(
   next(null)
 }
 
-/** Chunk after chunk, with a link that breaks in the middle of it. */
+/** Receives a file chunk by chunk, over a link that breaks halfway. */
 function receive(
   storage: SnapshotStorage,
   { info, bytes }: Foreign,
@@ -147,7 +147,7 @@ interface Expected {
   may: Set<number>
 }
 
-/** Writes 5, receives 20, forgets 5, begins 30 and gives it up, and writes 40. */
+/** Writes the snapshot at index 5, receives 20, removes 5, begins and aborts 30, and writes 40. */
 function script(storage: SnapshotStorage, other: Foreign, expected: Expected): void {
   const succeeds = (error: StorageError | null) => assert.is(error, null)
   expected.may.add(5)
@@ -172,7 +172,7 @@ function script(storage: SnapshotStorage, other: Foreign, expected: Expected): v
   })
 }
 
-/** Each file that is found holds what it must. */
+/** Checks that each snapshot file that is found has the right contents. */
 function check(machine: Machine, expected: Expected, place: string): void {
   machine.process('killed', () => {
     const storage = machine.open()
@@ -265,7 +265,7 @@ crashes('what a start has found stays, also when the power goes then', async () 
       const before = indexes('powerCut')
       found += before.length
       const after = indexes('killed')
-      // The log may have forgotten what they hold.
+      // These files must survive, because the log may have been compacted up to them.
       for (const index of before)
         assert.ok(after.includes(index), `seed ${seed}, effect ${nth}: ${index}`)
     }

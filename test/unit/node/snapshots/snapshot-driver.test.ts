@@ -1,4 +1,4 @@
-/** Taking, sending and fetching snapshots: how much is under way, and what breaks in the middle of it. Frames are moved by hand. */
+/** Taking, sending and fetching snapshots: how much is in flight, and failures during a transfer. The test delivers the frames itself. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StorageError } from '../../../../directory/storage-error.ts'
@@ -33,12 +33,12 @@ class Later {
     this.#waiting.push(run)
   }
 
-  /** Until nothing comes of it any more. */
+  /** Runs callbacks until none is left. */
   run(): void {
     for (let run = this.#waiting.shift(); run !== undefined; run = this.#waiting.shift()) run()
   }
 
-  /** So many callbacks. */
+  /** Runs `count` callbacks. */
   step(count: number): void {
     for (let i = 0; i < count; i++) this.#waiting.shift()?.()
   }
@@ -61,7 +61,7 @@ function captured(index: number, texts: readonly string[]): Captured {
   }
 }
 
-/** These pieces are no state: what reads them back only has to take them. */
+/** A restorer that accepts any pieces, because the pieces of these tests are not a real state. */
 const UNCHECKED = {
   logBytes: () => 0,
   checker: () => ({ write: () => {}, finish: () => null }) as unknown as StateRestorer,
@@ -226,7 +226,7 @@ fetching('another leader with another file does not start it anew while bytes co
   target.fetching.onOffer(newer)
   assert.is(target.fetching.progress?.index, 9)
   assert.not.ok(target.frames.some(({ to }) => to === 'n'))
-  // The old leader is silent now, and for longer than there is patience.
+  // The old leader stays silent for longer than `patienceTicks`.
   for (let tick = 0; tick < 5; tick++) target.fetching.tick()
   assert.not.ok(target.fetching.progress)
   target.frames.length = 0

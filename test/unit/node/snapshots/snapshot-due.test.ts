@@ -1,4 +1,4 @@
-/** When a snapshot is due: by how much the log has grown, beside what the last snapshot has cost. */
+/** Tests when a snapshot is due, which depends on the growth of the log relative to the size of the last snapshot. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { StorageError } from '../../../../directory/storage-error.ts'
@@ -7,7 +7,7 @@ import { type FollowerOptions, settled } from '../../../support/storage/snapshot
 
 const due = suite('a snapshot is due')
 
-/** A node with a snapshot at 20, and how many bytes that has. */
+/** Returns a node with a snapshot at index 20, and the size of that snapshot. */
 function grown(limits: FollowerOptions['limits'] = {}) {
   const lab = settled({ limits: { snapshotLogShare: 0.5, ...limits } })
   const [file] = lab.storage.files.whole.values()

@@ -83,7 +83,7 @@ kept('whoever waits for a backup gets what a leader has sent meanwhile', () => {
   }
   for (let turns = 0; turns < 10; turns++) turn()
   assert.is(replica.raft.log.appliedIndex, 40)
-  // Nothing more is written: nobody else would take another snapshot for it.
+  // No further writes follow, so no other snapshot would be taken for this backup.
   assert.equal(given, [40])
   assert.is(storage.files.whole.size, 1)
 })
@@ -167,7 +167,7 @@ kept('damage in an older file does not call off the repair of the newest', () =>
   assert.equal(lab.chunks.at(-1), newest.right)
 })
 
-/** What a start begins with, given whole and damaged files and a log that starts behind `base`. */
+/** Returns the state that a start restores, given intact and damaged files and a log that starts after `base`. */
 function restored(files: { readonly whole: number[]; readonly damaged: number[] }, base: number) {
   const later = new Later()
   const made = new MemorySnapshots({ soon: later.soon })
@@ -223,7 +223,7 @@ kept('a start takes the whole file that was written to replace a damaged one of 
   assert.equal(restored({ whole: [15], damaged: [15] }, 15), [15])
 })
 
-/** A folder on a disk that gives files their names at once, and tells it when the test says so. */
+/** A snapshot folder whose disk renames files at once, but reports each rename only when the test says so. */
 function folder(): { open: () => SnapshotStorage; moves: (() => void)[] } {
   const directory = `${temporaryDirectory()}/snapshots`
   const moves: (() => void)[] = []
@@ -253,7 +253,7 @@ kept('one that has just got its name, before the disk has said so', async () => 
   while (moves.length === 0) await turn()
   storage.keepOnly([])
   moves.shift()?.()
-  // What keepOnly removes goes before the next file gets its name.
+  // The removals of keepOnly run before the next file is renamed.
   storage.write({ ...META, index: 10 }).finish(() => {})
   while (moves.length === 0) await turn()
   assert.not.equal(info, null)

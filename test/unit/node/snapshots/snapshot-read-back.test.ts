@@ -1,4 +1,4 @@
-/** Nothing is thrown away before its replacement was read back: no log behind a snapshot, no old snapshot behind a new one. */
+/** Neither the log nor an old snapshot is removed before the snapshot that replaces it was read back. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
@@ -126,7 +126,7 @@ readBack('a file that is being read back stays when another one comes from a lea
   storage.held.shift()?.()
   later.runUntil(() => storage.files.whole.size > 0)
   assert.is(driver.progress.state, 'writing')
-  // The leader's offer lets go of every file that is of no use.
+  // The leader's offer triggers the removal of all unneeded files.
   driver.step([{ from: leader, id: { term, index }, sizeBytes, checksum }])
   assert.equal(files(), [20])
   later.runUntil(() => replica.raft.log.snapshotIndex === 20)

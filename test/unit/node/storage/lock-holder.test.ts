@@ -1,4 +1,4 @@
-/** A lock whose socket refuses connections: whose process is alive, and whose id has gone to another process. */
+/** Tests a lock whose socket refuses connections: its holder may be alive, or its process id may have been reused. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'

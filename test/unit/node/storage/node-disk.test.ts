@@ -1,6 +1,6 @@
 /**
- * What the disk of the machine asks of the system, call by call: nothing is reported as done before the fsync that makes it durable, and
- * a failed fsync is reported, never tried again. No other test would notice: whatever was not synced is there until the power goes.
+ * Checks the system calls of the real disk, one by one: nothing is reported as done before the fsync that makes it durable, and a failed fsync is
+ * reported, never retried. No other test would notice, because unsynced data is lost only in a power cut.
  */
 import fs from 'node:fs'
 import { suite } from 'uvu'
@@ -18,8 +18,8 @@ const CHANGES = ['write', 'writev', 'rename', 'unlink', 'rm', 'mkdir', ...SYNCS]
 const root = temporaryDirectory()
 
 /**
- * Runs `work` and returns what it called, by the names of files; `fails`: the fsync of that name does. A write to a file that was opened
- * with O_DSYNC counts as a write and an fdatasync.
+ * Runs `work` and returns its system calls, with file names. The fsync of the file named `fails` fails. A write to a file that was opened with
+ * O_DSYNC counts as a write and an fdatasync.
  */
 async function calls(work: (done: Done) => void, fails = ''): Promise<string[]> {
   const system = fs as unknown as Record<string, Call>
@@ -85,7 +85,7 @@ async function calls(work: (done: Done) => void, fails = ''): Promise<string[]> 
 
 const BYTES = Uint8Array.of(1, 2, 3)
 
-/** In a file that is there, whose descriptor was opened under the same watch. */
+/** Runs `run` on an existing file, which is opened while the calls are being recorded. */
 function inFile(run: (file: DiskFile, done: Done) => void): (done: Done) => void {
   return (done) => {
     const file = nodeDisk.open(`${root}/file`)
@@ -100,7 +100,7 @@ const now =
     done(null)
   }
 
-/** What is done, and what the system is asked for, in order. */
+/** Each operation, and the system calls that it must make, in order. */
 const TABLE: readonly [name: string, work: (done: Done) => void, wanted: string[]][] = [
   [
     'a write to the log',

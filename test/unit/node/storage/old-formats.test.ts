@@ -1,6 +1,6 @@
 /**
- * What earlier versions have written (test/fixtures/v1, docs/operating/upgrades.md) is read by this one, and whatever they could read this one
- * writes byte by byte as they did: a change of either would lock them out of the cluster or their users out of their data.
+ * This version reads what earlier versions wrote (test/fixtures/v1, docs/operating/upgrades.md), and writes whatever they could read with identical
+ * bytes. Breaking either would lock old nodes out of the cluster, or users out of their data.
  */
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
@@ -37,7 +37,7 @@ function revived(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, revived(one)]))
 }
 
-/** A copy that may be written to, with the names of the time. */
+/** Returns a writable copy of the fixture, with the file names that its version used. */
 function dataDirectory(): string {
   const directory = join(temporaryDirectory(), 'data')
   mkdirSync(directory)
@@ -120,7 +120,7 @@ old('every frame between nodes', () => {
     const decoded = decodeBatch(bytes)
     assert.is(decoded.clusterId, clusterId)
     const [found] = decoded.frames as [WireFrame]
-    // What is new in a frame has a value that says what its absence said.
+    // A field that was added to a frame decodes to the value that its absence meant.
     assert.equal({ ...flat(found), ...flat(revived(frame)) }, flat(found))
     assert.equal(encodeBatch(clusterId, [found]), bytes, `${found.type} is written as it was`)
   }

@@ -1,4 +1,4 @@
-/** Forgetting in the log on disk: whole old segments, a base in place of everything, and logs that an older format has begun. */
+/** Tests compaction of the log on disk: removing old segments, replacing the log by a base, and logs begun in an older format. */
 import fs from 'node:fs'
 import path from 'node:path'
 import { suite } from 'uvu'
@@ -224,7 +224,7 @@ compaction.run()
 
 const reuse = suite('segments that are used again')
 
-/** Nine entries in five segments; the first four segments are compacted, and stand behind the fifth as 6 to 9. */
+/** Nine entries in five segments; the first four segments are compacted, and reused as spares 6 to 9. */
 async function reused(): Promise<{ directory: string; log: LogStorage }> {
   const { directory, log } = await long(9)
   log.compact(8)
@@ -241,7 +241,7 @@ reuse('hold new batches, and their old ones are never read', async () => {
   assert.equal(sizes, Array(sizes.length).fill(SMALL_SEGMENT_BYTES))
   let again = await reopened(log, directory)
   assert.equal([again.recovered.tornTailCut, contents(again).length], [false, 1])
-  // As long as the old ones, so that they end where old batches begin.
+  // The new batches are as long as the old ones, so that they end where stale batches begin.
   for (let index = 10; index <= 14; index++) {
     await saved(again, { entries: entries(index, index, 1, 1500) })
     again = await reopened(again, directory)

@@ -1,7 +1,7 @@
 // timeout: 120 s
 /**
- * The process dies at every effect that the log asks of its disk, with and without a power cut, and the next one at every effect
- * of its recovery: what was acknowledged is there, and nothing but the batch that was under way beside it.
+ * The process dies at every disk operation of the log, with and without a power cut, and the next process at every operation of its recovery. Every
+ * acknowledged batch must survive, and nothing else except the batch that was in flight.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -29,7 +29,7 @@ import {
 type Step = Partial<Save> | { readonly compact: number }
 type Death = 'killed' | 'powerCut'
 
-/** Segments of two or three batches; terms that rewrite, compaction in the middle of it, and a snapshot that arrives. */
+/** The script fills segments of two or three batches, overwrites entries in later terms, compacts in between, and installs a snapshot. */
 const SCRIPT: readonly Step[] = [
   { hardState: hardState(1, 0, 'n.s'), entries: entries(1, 2, 1, 700) },
   { entries: entries(3, 4, 1, 900) },
@@ -55,7 +55,7 @@ class Machine {
   readonly #timeline = new Timeline()
   held: LogImage = EMPTY_LOG
   pending: Save | null = null
-  /** Effects that a process has had so far. */
+  /** The number of disk operations of the current process so far. */
   effects = 0
   died = false
 
@@ -63,7 +63,7 @@ class Machine {
     this.disk = new SimDisk(new Dice(seed))
   }
 
-  /** A process that dies at the `nth` effect; 0: it lives to the end. */
+  /** Runs a process that dies at its `nth` disk operation, or never for 0. */
   process(nth: number, how: Death, run: () => void): void {
     let alive = true
     this.effects = 0
@@ -85,7 +85,7 @@ class Machine {
     try {
       run()
     } catch (error) {
-      // Who has died finds a disk that is not its own any more.
+      // A dead process may throw, because it has lost access to the disk.
       if (!this.died) throw error
     }
     this.#timeline.runUntil(this.#timeline.nowUs + 10_000_000)
@@ -103,7 +103,7 @@ class Machine {
     })
   }
 
-  /** The script from where the log is, one step after the other. */
+  /** Runs the script step by step, beginning at step `from`. */
   play(log: LogStorage, from: number): void {
     const step = SCRIPT[from]
     if (step === undefined || this.died) return
@@ -208,7 +208,7 @@ crashes('a killed process, and then the power goes at every effect of the next o
   }
 })
 
-/** The log takes batches, forgets, and is read once more. */
+/** Checks that the log still accepts batches, compacts, and can be reopened. */
 function goesOn(machine: Machine, place: string): void {
   machine.process(0, 'powerCut', () => {
     const log = machine.open()

@@ -85,7 +85,7 @@ declare('a file that cannot be replaced for want of room stays as it was', () =>
   try {
     fs.writeFileSync(filler, Buffer.alloc(9 << 20))
   } catch {
-    // That is the point: now there is no room.
+    // This failure is expected: the disk is full.
   }
   try {
     nodeDisk.replace(path, Buffer.alloc(100_000))

@@ -100,7 +100,7 @@ identity('any flipped bit, cut or foreign text is refused and left as it is', ()
   opened.update({ members: [member(3)], clusterId: 'd'.repeat(32), memberId: 1 })
   const whole = fs.readFileSync(path)
   const refused = (bytes: Uint8Array) => {
-    // In place: a file system may flush a file that is emptied and written again.
+    // The file is overwritten in place, because a file system may flush a file that is truncated and written again.
     fs.writeFileSync(path, bytes, { flag: 'r+' })
     fs.truncateSync(path, bytes.length)
     const error = refusal(() => openIdentity(nodeDisk, directory, { makeKeyPair }))

@@ -88,7 +88,7 @@ function start(): Starter {
   }
 }
 
-/** What a holder that was killed leaves: a socket file nobody listens on. */
+/** Leaves what a killed holder leaves: a socket file that nobody listens on. */
 async function leaveDeadLock(directory: string): Promise<void> {
   fs.mkdirSync(`${directory}/lock`, { recursive: true })
   const server = net.createServer()

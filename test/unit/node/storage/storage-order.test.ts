@@ -9,7 +9,7 @@ import { type Fate, SimDisk } from '../../../../node/testing/sim-disk.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'
 import { entries, SMALL_SEGMENT_BYTES, STORAGE_ID } from '../../../support/storage/storage.ts'
 
-/** Everything in the background, a later turn included, takes this much longer. */
+/** Every background operation, including `soon`, takes this much longer. */
 const TURN_US = 10
 
 function lab() {
@@ -66,7 +66,7 @@ test('a save after a failure that nobody has seen ends once, with that failure',
   const { timeline, log, fates } = lab()
   const first = begin(log, { entries: entries(1, 1) })
   timeline.runUntil(2000)
-  // The preparation of the next segment fails while a batch is being written, and another one begins behind it.
+  // The preparation of the next segment fails while a batch is being written, and another one begins after it.
   fates.allocation = 'io'
   begin(log, { entries: entries(2, 2, 1, 2000) })
   timeline.runUntil(2000 + 100 + TURN_US)

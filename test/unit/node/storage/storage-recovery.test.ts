@@ -1,4 +1,4 @@
-/** What the log on disk makes of a damaged one: only a torn last batch is cut, anything else is refused by file and offset. */
+/** Tests recovery of a damaged log: only a torn last batch is truncated, and any other damage is refused with file and offset. */
 
 import fs from 'node:fs'
 import { crc32 } from 'node:zlib'
@@ -153,7 +153,7 @@ torn('is cut when it was the first one of a new segment', async () => {
       .subarray(HEADER_BYTES)
       .every((byte) => byte === 0),
   )
-  // A small batch fits behind the second entry, the one behind it opens the segment again.
+  // A small batch fits after the second entry, and the batch after it starts the next segment again.
   await saved(log, { entries: entries(3, 3, 2) })
   await saved(log, { entries: entries(4, 5, 2, 1500) })
   await close(log)
@@ -291,7 +291,7 @@ damage('sectors lost in the middle, a segment with its end, or a whole segment',
   fs.writeFileSync(first, zeroed)
   await refusedAt(directory, { file: first, offset: HEADER_BYTES })
 
-  // The last batch of a segment, with the proof in the next one.
+  // Damage the last batch of a segment. The next segment proves that it was not a torn write.
   const last = Buffer.from(wholeFirst)
   last.fill(0, offsets[1] as number)
   fs.writeFileSync(first, last)
@@ -348,7 +348,7 @@ hostile('a value that is itself a piece of a log is never taken for a record', a
   const last = records(directory).at(-1)
   if (last === undefined) throw new Error('no record')
   assert.is(last.sequence, 4)
-  // The batch is torn in front of both pieces: they stand there whole, and the batch is cut all the same.
+  // The batch is torn before both embedded pieces. They stay intact, and the batch is still truncated.
   const bytes = fs.readFileSync(file)
   bytes[last.offset + 33] = (bytes[last.offset + 33] ?? 0) ^ 1
   fs.writeFileSync(file, bytes)

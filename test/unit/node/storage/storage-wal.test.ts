@@ -1,4 +1,4 @@
-/** The writer of the log: segments, preallocation, and what a disk that refuses does to it. */
+/** Tests the writer of the log: segments, preallocation, and disk errors. */
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -206,7 +206,7 @@ full('the same the other way round: the failed one is in the next segment', asyn
   await saved(log, { entries: entries(2, 2, 1, 1000) })
   faults.nextWrite = { code: 'disk-full', prefixBytes: 10_000 }
   assert.is(await failed(log, { entries: entries(3, 3, 9, 3500) }), 'disk-full')
-  // Erasing what was left may fail for want of room as well.
+  // Erasing the failed batch may hit a full disk too.
   faults.nextWrite = { code: 'disk-full', prefixBytes: 0 }
   assert.is(await failed(log, { entries: entries(3, 3, 4) }), 'disk-full')
   await saved(log, { entries: entries(3, 3, 5) })

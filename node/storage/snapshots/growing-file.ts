@@ -2,6 +2,7 @@
  * An append-only file. Small parts are gathered into writes of about half a MiB, which run one at a time and are each synced: many small syncs
  * delay the log's own syncs less than one large sync at the end would. It uses callbacks, not promises.
  */
+import { invariant } from '../../../base/pure/assert.ts'
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
 import type { StorageError } from '../../../directory/storage-error.ts'
 import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
@@ -126,6 +127,7 @@ export class GrowingFile {
       for (const { buffer } of taken) {
         if (buffer.byteLength === SPARE_BYTES) this.#spares.push(new Uint8Array(buffer))
       }
+      invariant(size <= this.#unwrittenBytes, 'a write must not exceed the unwritten bytes')
       this.#unwrittenBytes -= size
       this.#position += size
       this.#ended(error)

@@ -4,6 +4,7 @@
  * batch that failed on a full disk replace a later one at recovery.
  */
 
+import { invariant } from '../../../base/pure/assert.ts'
 import { mark } from '../../../base/pure/marks.ts'
 import type { Disk, DiskFile } from '../../../directory/disk.ts'
 import type { StorageError } from '../../../directory/storage-error.ts'
@@ -357,6 +358,7 @@ class Wal implements LogStorage {
   }
 
   #addSpare(place: SegmentLocation, file: DiskFile): void {
+    invariant(place.number === this.#newest + 1, 'a new segment must have the next number')
     this.#newest = place.number
     this.#spares.push({ ...place, file, position: SEGMENT_HEADER_BYTES })
   }
@@ -420,6 +422,7 @@ class Wal implements LogStorage {
   }
 
   #advance(pending: PendingSave, segment: Segment): void {
+    invariant(pending === this.#pending, 'only the pending save may advance the log')
     const { batch, bytes, checksum, seed } = pending
     const { path, position: at } = segment
     segment.position += bytes.length
@@ -439,6 +442,7 @@ class Wal implements LogStorage {
   }
 
   #take(segment: Segment): void {
+    invariant(segment === this.#spares[0], 'only the first spare may become the active segment')
     const full = this.#active
     this.#active = segment
     this.#spares.shift()

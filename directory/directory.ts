@@ -108,7 +108,7 @@ export async function takeDirectory(
         path,
       })
     }
-    makePlace(disk, path)
+    makeDataDirectory(disk, path)
     await check?.(path)
     const lock = await lockAnew(disk, path)
     return { path, lock, slot: null, archived: false, left: hasLeft(disk, path) }
@@ -116,7 +116,7 @@ export async function takeDirectory(
   const topicFolder = slotsFolder(wanted.dataRoot, wanted.discoveryKey)
   for (let slot = 1; slot <= SLOTS_MAX; slot++) {
     const path = `${topicFolder}/${slot}`
-    makePlace(disk, path)
+    makeDataDirectory(disk, path)
     // Example: n1 has left. After a reboot n2 and n3 must take slots 2 and 3, and not the blank slot 1.
     if (disk.list(path).some((name) => name.startsWith(RETIRED_PREFIX))) continue
     await check?.(path)
@@ -136,7 +136,7 @@ export async function takeDirectory(
   })
 }
 
-function makePlace(disk: HostDisk, path: string): void {
+function makeDataDirectory(disk: HostDisk, path: string): void {
   try {
     disk.makeDirectory(path)
   } catch (failure) {
@@ -204,11 +204,11 @@ export async function listSlots(
 export async function directoryAt(
   disk: HostDisk,
   path: string,
-  place: { readonly discovery: string; readonly slot: number | null },
+  location: { readonly discovery: string; readonly slot: number | null },
 ): Promise<NodeDirectory> {
   const live = await isLocked(disk, path)
   const endpoint = live ? readEndpoint(disk, path) : null
-  return { path, ...place, live, left: hasLeft(disk, path), endpoint }
+  return { path, ...location, live, left: hasLeft(disk, path), endpoint }
 }
 
 /** Called when the node's own removal is committed: the next start may reuse its slot for a blank node. */

@@ -43,19 +43,21 @@ interface Candidate {
 
 /** Throws StorageError `locked` when a live process holds the directory, which must exist. */
 export async function acquireLock(disk: HostDisk, directory: string): Promise<DirectoryLock> {
-  const place = resolve(directory)
-  const lock = `${place}/${LOCK_FOLDER}`
+  const dataPath = resolve(directory)
+  const lock = `${dataPath}/${LOCK_FOLDER}`
   let candidate: Candidate | null = null
   try {
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      if (await clearDead(disk, lock)) throw locked(place)
-      candidate ??= await makeCandidate(disk, place)
+      if (await clearDead(disk, lock)) throw locked(dataPath)
+      candidate ??= await makeCandidate(disk, dataPath)
       const moved =
-        candidate === null ? 'vanished' : disk.moveOntoEmpty(`${place}/${candidate.folder}`, lock)
+        candidate === null
+          ? 'vanished'
+          : disk.moveOntoEmpty(`${dataPath}/${candidate.folder}`, lock)
       if (moved === 'moved' && candidate !== null) {
-        const held = holding(disk, place, candidate)
+        const held = holding(disk, dataPath, candidate)
         candidate = null
-        await removeStrays(disk, place)
+        await removeStrays(disk, dataPath)
         return held
       }
       if (moved === 'vanished' && candidate !== null) {
@@ -63,12 +65,16 @@ export async function acquireLock(disk: HostDisk, directory: string): Promise<Di
         candidate = null
       }
     }
-    throw new StorageError('io', `Could not lock ${place}: other processes keep moving its lock.`, {
-      path: lock,
-    })
+    throw new StorageError(
+      'io',
+      `Could not lock ${dataPath}: other processes keep moving its lock.`,
+      {
+        path: lock,
+      },
+    )
   } finally {
     if (candidate !== null) {
-      disk.remove(`${place}/${candidate.folder}`)
+      disk.remove(`${dataPath}/${candidate.folder}`)
       await candidate.server.close()
     }
   }
@@ -83,22 +89,22 @@ export async function isLocked(disk: HostDisk, directory: string): Promise<boole
   return false
 }
 
-function locked(place: string): StorageError {
+function locked(dataPath: string): StorageError {
   return new StorageError(
     'locked',
-    `Another live process uses the data directory ${place}. Stop it first (\`raft-p2p stop\`), or name another directory ` +
+    `Another live process uses the data directory ${dataPath}. Stop it first (\`raft-p2p stop\`), or name another directory ` +
       'with --data.',
-    { path: place },
+    { path: dataPath },
   )
 }
 
-function holding(disk: HostDisk, place: string, candidate: Candidate): DirectoryLock {
+function holding(disk: HostDisk, dataPath: string, candidate: Candidate): DirectoryLock {
   let release: Promise<void> | null = null
   return {
-    directory: place,
+    directory: dataPath,
     release() {
       release ??= (async () => {
-        const path = `${place}/${LOCK_FOLDER}/${candidate.name}`
+        const path = `${dataPath}/${LOCK_FOLDER}/${candidate.name}`
         removeEntry(disk, path + GUARD)
         removeEntry(disk, path + SOCKET)
         await candidate.server.close()
@@ -131,27 +137,29 @@ function removeEntry(disk: HostDisk, path: string): void {
 }
 
 /** Listens in a new `lock.<id>` directory. Returns null when another process removed the directory before the socket was in it. */
-async function makeCandidate(disk: HostDisk, place: string): Promise<Candidate | null> {
+async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidate | null> {
   const id = randomBytes(8).toString('hex')
   const folder = `${LOCK_FOLDER}.${id}`
   // The name is cut to the length of the id, because a longer path would need the symlink of `withShortPath` more often.
   const name = `${process.pid}-${id}`.slice(0, id.length)
   try {
-    disk.makeEphemeralDirectory(`${place}/${folder}`)
+    disk.makeEphemeralDirectory(`${dataPath}/${folder}`)
   } catch (error) {
     if ((error as StorageError).code !== 'disk-full') throw error
     // Removing the last holder's empty `lock` folder frees as much space as the new folder needs.
-    disk.removeIfEmpty(`${place}/${LOCK_FOLDER}`)
-    disk.makeEphemeralDirectory(`${place}/${folder}`)
+    disk.removeIfEmpty(`${dataPath}/${LOCK_FOLDER}`)
+    disk.makeEphemeralDirectory(`${dataPath}/${folder}`)
   }
-  const server = await listenIn(disk, `${place}/${folder}/${name}`).catch((error: Error) => error)
+  const server = await listenIn(disk, `${dataPath}/${folder}/${name}`).catch(
+    (error: Error) => error,
+  )
   if ('close' in server) return { folder, name, server }
   const failure = server
   // The error code does not help here, because libuv reports a missing directory as EACCES.
-  if (disk.stat(`${place}/${folder}`) === null) return null
-  disk.remove(`${place}/${folder}`)
-  throw new StorageError('io', `Could not make the lock in ${place}: ${failure.message}`, {
-    path: `${place}/${folder}`,
+  if (disk.stat(`${dataPath}/${folder}`) === null) return null
+  disk.remove(`${dataPath}/${folder}`)
+  throw new StorageError('io', `Could not make the lock in ${dataPath}: ${failure.message}`, {
+    path: `${dataPath}/${folder}`,
     cause: failure,
   })
 }
@@ -216,15 +224,15 @@ async function withShortPath<T>(
 }
 
 /** Removes the files of killed starters. A starter that still lives fails to rename, and tries again. */
-async function removeStrays(disk: HostDisk, place: string): Promise<void> {
-  for (const name of disk.list(place)) {
+async function removeStrays(disk: HostDisk, dataPath: string): Promise<void> {
+  for (const name of disk.list(dataPath)) {
     if (!name.startsWith(`${LOCK_FOLDER}.`)) continue
     const states: string[] = []
-    for (const socket of entries(disk, `${place}/${name}`)) {
-      states.push(await probe(disk, `${place}/${name}/${socket}`))
+    for (const socket of entries(disk, `${dataPath}/${name}`)) {
+      states.push(await probe(disk, `${dataPath}/${name}/${socket}`))
     }
     try {
-      if (!states.includes('live')) disk.remove(`${place}/${name}`)
+      if (!states.includes('live')) disk.remove(`${dataPath}/${name}`)
     } catch (error) {
       // A live starter has bound its socket meanwhile, and removes its folder itself.
       if (!(error instanceof StorageError)) throw error

@@ -418,15 +418,15 @@ function unlessMissing<T>(work: () => T, missing: T): T {
 /** A failed sync is always `io`, even on a full disk, because the contents of the file are unknown afterwards. */
 function storageError(call: string, target: string, cause: Cause): StorageError {
   const isFull = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
-  const place = { path: target, cause }
+  const details = { path: target, cause }
   if (isFull && call !== 'fsync' && call !== 'fdatasync') {
     return new StorageError(
       'disk-full',
       `No room on the disk for ${target} (${cause.code}).`,
-      place,
+      details,
     )
   }
   const advice = cause.code === 'EACCES' ? ownerAdvice(target) : null
   const what = `Could not ${call} ${target}: ${cause.message}`
-  return new StorageError('io', advice === null ? what : `${what}. ${advice}`, place)
+  return new StorageError('io', advice === null ? what : `${what}. ${advice}`, details)
 }

@@ -19,7 +19,7 @@ import { readTopic } from './directory.ts'
 import { listNodes } from './local-nodes.ts'
 import { nodeDisk } from './node-disk.ts'
 
-export interface Place {
+export interface DataLocation {
   /** The directory that the user named. */
   readonly data: string | null
   readonly dataRoot: string
@@ -52,15 +52,18 @@ function namesTopicFile(path: string): boolean {
 }
 
 /** Throws TopicError. */
-export async function settleTopic(written: WrittenTopic, place: Place): Promise<SettledTopic> {
+export async function settleTopic(
+  written: WrittenTopic,
+  location: DataLocation,
+): Promise<SettledTopic> {
   const { former } = written
-  if (former !== null && (await hasDataOf(former, place)))
+  if (former !== null && (await hasDataOf(former, location)))
     return { topic: former, reading: 'former' }
   return { topic: meantTopic(written), reading: former === null ? 'plain' : 'meant' }
 }
 
 /** Whether this host has data of the topic. If the `data` directory has a topic, only that directory counts. */
-export async function hasDataOf(topic: string, { data, dataRoot }: Place): Promise<boolean> {
+export async function hasDataOf(topic: string, { data, dataRoot }: DataLocation): Promise<boolean> {
   const { text } = parseTopic(topic)
   const own = data === null ? null : topicOfDirectory(resolve(data))
   if (own !== null) return own === text

@@ -31,11 +31,11 @@ export class StorageError extends Error {
   constructor(
     code: StorageErrorCode,
     message: string,
-    place: { path?: string; offset?: number; cause?: unknown } = {},
+    details: { path?: string; offset?: number; cause?: unknown } = {},
   ) {
-    super(message, place.cause === undefined ? undefined : { cause: place.cause })
+    super(message, details.cause === undefined ? undefined : { cause: details.cause })
     this.code = code
-    this.path = place.path ?? null
-    this.offset = place.offset ?? null
+    this.path = details.path ?? null
+    this.offset = details.offset ?? null
   }
 }

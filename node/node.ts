@@ -76,8 +76,8 @@ export async function createNode(
     )
   }
   const given = withLocalPaths(gatherProgramOptions(options, process.env))
-  const place = { data: given.get('data')?.text ?? null, dataRoot: dataRoot() }
-  const settled = await settleTopic(topicInText(topic), place)
+  const location = { data: given.get('data')?.text ?? null, dataRoot: dataRoot() }
+  const settled = await settleTopic(topicInText(topic), location)
   const { isPhrase } = parseTopic(settled.topic)
   const resolved = resolveOptions(given, { topic: settled.topic, isPhrase, isTty: false })
   const own = (machine ?? null) === null ? null : machineOf(machine)

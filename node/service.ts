@@ -44,7 +44,7 @@ export interface Service {
    * function cancels those that have no answer.
    */
   requestAll(
-    run: CommandBatch,
+    batch: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void
   /** Returns the changes after a cursor, as many as fit into one answer. */

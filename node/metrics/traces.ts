@@ -41,12 +41,12 @@ export class OpenTelemetryTraces implements Traces {
         if (request.type !== 'query') return this.#traced('write', ROOT_CONTEXT, 1, ask)(answer)
         return this.#traced('read', ROOT_CONTEXT, request.reads ?? 1, ask)(answer)
       },
-      requestAll: (run, answer) => {
-        const count = run.commands.length
+      requestAll: (batch, answer) => {
+        const count = batch.commands.length
         const askAll: Ask = (done) => {
           let left = count
           let failure: ServiceAnswer | null = null
-          return service.requestAll(run, (position, given) => {
+          return service.requestAll(batch, (position, given) => {
             if (!given.ok) failure = given
             if (--left === 0) done(failure ?? given)
             answer(position, given)

@@ -24,7 +24,7 @@ type Done = (error: StorageError | null) => void
 type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 
 /** The path and the operations that the snapshot folder provides for one partial file. */
-export interface ReceivingPlace {
+export interface ReceivingTarget {
   readonly path: string
   /** Checks header and trailer, and returns the metadata or a sentence fragment that says what is wrong. */
   readonly meta: () => SnapshotMeta | string
@@ -38,7 +38,7 @@ export interface ReceivingPlace {
 export class Receiving {
   readonly #disk: Disk
   readonly #offer: SnapshotOffer
-  readonly #place: ReceivingPlace
+  readonly #target: ReceivingTarget
   readonly #file: GrowingFile
   /** The offset of the next byte to receive. Invariant: it is at most `#offer.sizeBytes`. */
   #position: number
@@ -51,16 +51,20 @@ export class Receiving {
   #error: StorageError | null = null
 
   /** Throws `io` when an existing partial file cannot be opened. */
-  constructor(disk: Disk, offer: SnapshotOffer, place: ReceivingPlace) {
+  constructor(disk: Disk, offer: SnapshotOffer, target: ReceivingTarget) {
     this.#disk = disk
     this.#offer = offer
-    this.#place = place
-    const there = disk.stat(place.path)?.sizeBytes ?? 0
+    this.#target = target
+    const there = disk.stat(target.path)?.sizeBytes ?? 0
     this.#position = there > offer.sizeBytes ? 0 : Math.max(0, there - IN_DOUBT_BYTES)
     const isNew = this.#position === 0
     if (!isNew) mark('snapshots: a part was received before a restart')
     this.#hash = isNew ? createHash('sha256') : null
-    this.#file = new GrowingFile(disk, place.path, isNew ? { head: EMPTY } : { at: this.#position })
+    this.#file = new GrowingFile(
+      disk,
+      target.path,
+      isNew ? { head: EMPTY } : { at: this.#position },
+    )
   }
 
   /** Whether the file is being received, verified or renamed, and so must not be removed. */
@@ -120,7 +124,7 @@ export class Receiving {
     const error = this.#error
     if (error !== null) return this.#disk.soon(() => done(error))
     if (this.#position + bytes.length > this.#offer.sizeBytes) {
-      const refusal = corrupt(this.#place.path, 'more bytes were received than were offered')
+      const refusal = corrupt(this.#target.path, 'more bytes were received than were offered')
       return this.#disk.soon(() => done(refusal))
     }
     this.#position += bytes.length
@@ -155,7 +159,7 @@ export class Receiving {
       return this.#refuse(`${sizeBytes} bytes were offered, but ${this.#position} were received`)
     }
     if (this.#hash === null) {
-      readSnapshot(this.#disk, this.#place.path, {
+      readSnapshot(this.#disk, this.#target.path, {
         piece: () => {},
         done: (error, content) => {
           if (content !== null) this.#judge(content)
@@ -166,7 +170,7 @@ export class Receiving {
       return
     }
     const checksum = this.#hash.digest('hex')
-    const meta = this.#place.meta()
+    const meta = this.#target.meta()
     if (typeof meta === 'string') this.#refuse(meta)
     else this.#judge({ meta, checksum })
   }
@@ -179,16 +183,16 @@ export class Receiving {
       return this.#refuse('its cluster, index or term differs from the offer')
     }
     const info = snapshotInfo(meta, sizeBytes, checksum)
-    this.#place.keep(info, (error) => {
+    this.#target.keep(info, (error) => {
       if (error !== null) return this.#fail(error)
       this.#end(null, info)
     })
   }
 
   #refuse(what: string): void {
-    const error = corrupt(this.#place.path, what)
+    const error = corrupt(this.#target.path, what)
     try {
-      this.#disk.remove(this.#place.path)
+      this.#disk.remove(this.#target.path)
     } catch {
       // If the file stays, the next attempt refuses it again.
     }
@@ -204,7 +208,7 @@ export class Receiving {
 
   #end(error: StorageError | null, info: SnapshotInfo | null): void {
     this.#isDropped = true
-    this.#place.dropped()
+    this.#target.dropped()
     // The callbacks of `finish` run in a later turn, after those of the writes that failed with the same error.
     const finishers = this.#finishers ?? []
     this.#disk.soon(() => {

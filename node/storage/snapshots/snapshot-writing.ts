@@ -27,7 +27,7 @@ type Done = (error: StorageError | null) => void
 type Finished = (error: StorageError | null, info: SnapshotInfo | null) => void
 
 /** The path and the operations that the snapshot folder provides for the file that is being written. */
-export interface WritingPlace {
+export interface WritingTarget {
   readonly path: string
   /** Tells the folder that another snapshot may be written. */
   readonly ended: () => void
@@ -39,7 +39,7 @@ export interface WritingPlace {
 export class Writing implements SnapshotWriter {
   readonly #disk: Disk
   readonly #meta: SnapshotMeta
-  readonly #place: WritingPlace
+  readonly #target: WritingTarget
   readonly #file: GrowingFile
   readonly #hash: Hash = createHash('sha256')
   /** The size of the file so far. Invariant: it and `#hash` cover exactly the bytes that were given to `#file`. */
@@ -53,15 +53,15 @@ export class Writing implements SnapshotWriter {
   #error: StorageError | null = null
   #finished: Finished | null = null
 
-  constructor(disk: Disk, meta: SnapshotMeta, place: WritingPlace) {
+  constructor(disk: Disk, meta: SnapshotMeta, target: WritingTarget) {
     const { bytes, checksum } = encodeSnapshotHeader(meta)
     this.#disk = disk
     this.#meta = meta
-    this.#place = place
+    this.#target = target
     this.#hash.update(bytes)
     this.#sizeBytes = bytes.length
     this.#checksum = checksum
-    this.#file = new GrowingFile(disk, place.path, { head: bytes }, WRITE_BYTES)
+    this.#file = new GrowingFile(disk, target.path, { head: bytes }, WRITE_BYTES)
   }
 
   append(piece: Uint8Array, done: Done): void {
@@ -93,17 +93,17 @@ export class Writing implements SnapshotWriter {
     if (this.#isAborted) return
     this.#isAborted = true
     // The rename is under way and cannot be stopped. The next `keepOnly` removes the file.
-    if (this.#isKept) this.#place.ended()
+    if (this.#isKept) this.#target.ended()
     else if (this.#error === null) this.#giveUp()
   }
 
   #keep(info: SnapshotInfo): void {
     if (this.#isAborted) return
     this.#isKept = true
-    this.#place.keep(info, (error) => {
+    this.#target.keep(info, (error) => {
       if (error !== null) return this.#fail(error)
       if (this.#isAborted) return
-      this.#place.ended()
+      this.#target.ended()
       this.#finished?.(null, info)
     })
   }
@@ -131,8 +131,8 @@ export class Writing implements SnapshotWriter {
 
   /** Removes the file without waiting for `keepOnly`, because it may be what fills the disk. */
   #giveUp(): void {
-    this.#place.ended()
-    this.#file.close(() => this.#place.discard())
+    this.#target.ended()
+    this.#file.close(() => this.#target.discard())
   }
 
   #later(answer: () => void): void {

@@ -24,59 +24,59 @@ export interface BatchLocation {
 }
 
 /** Adjacent batches are merged into one location up to this size, so that one read fetches them all and many small batches need few locations. */
-const PLACE_BYTES = 2 * 1024 * 1024
+const LOCATION_BYTES_MAX = 2 * 1024 * 1024
 
 export class BatchLocations {
   /** Invariant: sorted by index, without gaps or overlaps. Each `firstIndex` is the previous `lastIndex` + 1. */
-  #places: BatchLocation[] = []
+  #locations: BatchLocation[] = []
 
   /** Records a durable batch, and drops the locations of the entries that it replaces. */
   add(batch: BatchLocation): void {
-    const places = this.#places
-    const newest = places.at(-1)
+    const locations = this.#locations
+    const newest = locations.at(-1)
     if (newest !== undefined && continues(newest, batch)) {
       newest.end = batch.end
       newest.lastIndex = batch.lastIndex
       return
     }
-    while ((places.at(-1)?.firstIndex ?? 0) >= batch.firstIndex) places.pop()
-    const before = places.at(-1)
+    while ((locations.at(-1)?.firstIndex ?? 0) >= batch.firstIndex) locations.pop()
+    const before = locations.at(-1)
     if (before !== undefined) before.lastIndex = batch.firstIndex - 1
-    places.push(batch)
+    locations.push(batch)
   }
 
   forgetUpTo(index: Index): void {
-    this.#places = this.#places.filter(({ lastIndex }) => lastIndex > index)
+    this.#locations = this.#locations.filter(({ lastIndex }) => lastIndex > index)
   }
 
   clear(): void {
-    this.#places = []
+    this.#locations = []
   }
 
   /** Implements LogStorage.read. */
   read(disk: Disk, { from, to }: LogRange, done: EntriesRead): void {
-    const place = this.#places.findLast(({ firstIndex }) => firstIndex <= from)
-    if (place === undefined || from > Math.min(to, place.lastIndex)) {
+    const location = this.#locations.findLast(({ firstIndex }) => firstIndex <= from)
+    if (location === undefined || from > Math.min(to, location.lastIndex)) {
       throw new Error(`bug: entry ${from} is not in the log`)
     }
-    const range = { from, to: Math.min(to, place.lastIndex) }
+    const range = { from, to: Math.min(to, location.lastIndex) }
     let reader: DiskReader
     try {
-      reader = disk.reader(place.path)
+      reader = disk.reader(location.path)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       return disk.soon(() => done(error))
     }
-    reader.read(place.at, place.end - place.at, (error, bytes) => {
+    reader.read(location.at, location.end - location.at, (error, bytes) => {
       reader.close()
-      done(error ?? entriesIn(bytes as Uint8Array, place, range))
+      done(error ?? entriesIn(bytes as Uint8Array, location, range))
     })
   }
 }
 
-function continues(place: BatchLocation, batch: BatchLocation): boolean {
-  const isNext = batch.path === place.path && batch.firstIndex === place.lastIndex + 1
-  return isNext && batch.end - place.at <= PLACE_BYTES
+function continues(location: BatchLocation, batch: BatchLocation): boolean {
+  const isNext = batch.path === location.path && batch.firstIndex === location.lastIndex + 1
+  return isNext && batch.end - location.at <= LOCATION_BYTES_MAX
 }
 
 function entriesIn(

@@ -38,10 +38,10 @@ export function logFolderOf(disk: Disk, directory: string): string {
 
 /** Yields one line for each segment, record, entry and damaged spot. `directory` is as for `logFolderOf`. */
 export function* dumpLog(disk: Disk, directory: string, format = RELEASED) {
-  const place = logFolderOf(disk, directory)
+  const folder = logFolderOf(disk, directory)
   const chain: Chain = { sequence: null, checksum: null }
-  for (const name of disk.list(place)) {
-    if (segmentNumber(name) !== null) yield* dumpSegment(disk, `${place}/${name}`, chain, format)
+  for (const name of disk.list(folder)) {
+    if (segmentNumber(name) !== null) yield* dumpSegment(disk, `${folder}/${name}`, chain, format)
   }
 }
 

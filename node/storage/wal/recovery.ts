@@ -71,29 +71,29 @@ export function recoverLog(
   const { storageId, mayBeEmpty } = expected
   const replay = new Replay(storageId)
   const read = readSegments(disk, directory, storageId, replay)
-  const { places, tail, repairs } = read
-  const lastPath = places.at(-1)?.path ?? directory
+  const { segments, tail, repairs } = read
+  const lastPath = segments.at(-1)?.path ?? directory
   const { base, entries } = replay.result(lastPath)
   if (replay.sequence === 0 && !mayBeEmpty) throw lost(directory)
   if (repairs.some((repair) => repair.cuts)) mark('recovery: a torn batch is cut')
   for (const repair of repairs) disk.overwrite(repair.path, repair.at, repair.bytes)
   removeUnfinished(disk, directory)
   // The newest segment may have been renamed to its name, and the process killed before that was durable.
-  if (places.length > 0) disk.syncDirectory(directory)
+  if (segments.length > 0) disk.syncDirectory(directory)
   const used = tail === null || replay.sequence === 0 ? -1 : tail.segment
-  const active = places[used]
+  const active = segments[used]
   return {
     hardState: replay.hardState,
     base,
     firstIndex: base.index + 1,
     entries,
-    batches: replay.places,
+    batches: replay.batches,
     tornTailCut: repairs.some((repair) => repair.cuts),
     sequence: replay.sequence,
     previous: replay.previous,
-    old: needed(places.slice(0, Math.max(0, used)), replay),
+    old: needed(segments.slice(0, Math.max(0, used)), replay),
     active: active === undefined || tail === null ? null : { position: tail.at, ...active },
-    spares: places.slice(used + 1),
+    spares: segments.slice(used + 1),
   }
 }
 
@@ -102,23 +102,23 @@ function readSegments(
   directory: string,
   storageId: string,
   replay: Replay,
-): { places: SegmentLocation[]; tail: Tail | null; repairs: Repair[] } {
-  const places: SegmentLocation[] = []
+): { segments: SegmentLocation[]; tail: Tail | null; repairs: Repair[] } {
+  const segments: SegmentLocation[] = []
   let tail: Tail | null = null
   let repairs: Repair[] = []
   for (const [position, { path, number }] of listSegments(disk, directory).entries()) {
     const { bytes, header } = loadSegment(disk, path, number, storageId)
-    const place = { path, number, sizeBytes: bytes.length }
+    const location = { path, number, sizeBytes: bytes.length }
     const read = replay.segment(path, bytes, header)
     const seed = recordSeed(storageId, number)
-    places.push({ ...place, lastIndex: read.lastIndex })
+    segments.push({ ...location, lastIndex: read.lastIndex })
     if (read.last !== null || tail === null) {
       tail = { segment: position, at: read.at, last: read.last }
       repairs = []
     }
     if (findLaterRecord(bytes, read.at, seed, replay.sequence + 1) !== null) {
       throw corrupt(
-        places[tail.segment]?.path ?? path,
+        segments[tail.segment]?.path ?? path,
         tail.at,
         `batch ${replay.sequence + 1} is damaged and later batches follow it`,
       )
@@ -132,14 +132,16 @@ function readSegments(
     })
     if (repair !== null) repairs.push(repair)
   }
-  return { places, tail, repairs }
+  return { segments, tail, repairs }
 }
 
 /** Returns the full segments, with `lastIndex` 0 for those before the newest base, because none of their entries is needed. */
 function needed(old: readonly SegmentLocation[], replay: Replay): SegmentLocation[] {
   const base = old.findIndex(({ path }) => path === replay.baseIn)
   const forgotten = base === -1 && replay.baseIn !== null ? old.length : base
-  return old.map((place, position) => (position < forgotten ? { ...place, lastIndex: 0 } : place))
+  return old.map((location, position) =>
+    position < forgotten ? { ...location, lastIndex: 0 } : location,
+  )
 }
 
 interface Named {

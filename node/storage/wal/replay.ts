@@ -27,7 +27,7 @@ export interface SegmentRead {
 
 export class Replay {
   hardState: HardState | null = null
-  readonly places = new BatchLocations()
+  readonly batches = new BatchLocations()
   sequence = 0
   previous: number
   #base: EntryId = { term: 0, index: 0 }
@@ -149,7 +149,7 @@ export class Replay {
       this.#entries = []
       this.#compacted = null
       this.#baseIn = path
-      this.places.clear()
+      this.batches.clear()
     }
     const [first] = record.entries
     if (first !== undefined) {
@@ -165,7 +165,7 @@ export class Replay {
       for (const entry of record.entries) this.#entries.push(entry)
       const { at, end, entries } = record
       const lastIndex = first.index + entries.length - 1
-      this.places.add({ path, seed, at, end, firstIndex: first.index, lastIndex })
+      this.batches.add({ path, seed, at, end, firstIndex: first.index, lastIndex })
     }
     if (record.hardState !== null) this.hardState = record.hardState
     this.sequence = record.sequence

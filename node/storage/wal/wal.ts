@@ -181,7 +181,7 @@ class Wal implements LogStorage {
     this.#pending = { batch, startsSegment, done, progress, bytes, checksum, seed }
     if (this.#fatal !== null) this.#finishSoon(this.#fatal)
     else if (isEmpty(batch)) this.#finishSoon(null)
-    else this.#place(this.#pending)
+    else this.#writeOrWait(this.#pending)
   }
 
   compact(to: Index): void {
@@ -233,7 +233,7 @@ class Wal implements LogStorage {
   }
 
   /** Writes the batch to the active segment if it fits, else to the next one, which may have to be created first. */
-  #place(pending: PendingSave): void {
+  #writeOrWait(pending: PendingSave): void {
     const active = this.#active
     if (active !== null && !pending.startsSegment) return this.#write(pending, active)
     const [spare] = this.#spares
@@ -357,10 +357,10 @@ class Wal implements LogStorage {
     })
   }
 
-  #addSpare(place: SegmentLocation, file: DiskFile): void {
-    invariant(place.number === this.#newest + 1, 'a new segment must have the next number')
-    this.#newest = place.number
-    this.#spares.push({ ...place, file, position: SEGMENT_HEADER_BYTES })
+  #addSpare(location: SegmentLocation, file: DiskFile): void {
+    invariant(location.number === this.#newest + 1, 'a new segment must have the next number')
+    this.#newest = location.number
+    this.#spares.push({ ...location, file, position: SEGMENT_HEADER_BYTES })
   }
 
   /** Ends a background operation on a segment. Continues the save that waited for it, or fails that save on an error. */
@@ -370,7 +370,7 @@ class Wal implements LogStorage {
     const pending = this.#writing ? null : this.#pending
     const failure = this.#fatal ?? error
     if (pending !== null && failure !== null) this.#finish(failure)
-    else if (pending !== null) this.#place(pending)
+    else if (pending !== null) this.#writeOrWait(pending)
     this.#tend()
     if (this.#closing) this.#closeWhenIdle()
   }
@@ -494,8 +494,8 @@ class Wal implements LogStorage {
     for (const segment of files) segment.file.close(closedOne)
   }
 
-  #opened(place: SegmentLocation, position: number): Segment {
-    const { path, number, sizeBytes, lastIndex } = place
+  #opened(location: SegmentLocation, position: number): Segment {
+    const { path, number, sizeBytes, lastIndex } = location
     const file = this.#disk.open(path)
     return { path, number, sizeBytes, file, position, lastIndex }
   }

@@ -30,7 +30,7 @@ discovered.after.each(async () => {
   for (const close of all) await close()
 })
 
-interface Place {
+interface Host {
   readonly topic: string
   readonly derived: DerivedTopic
   readonly port: number
@@ -38,7 +38,7 @@ interface Place {
 }
 
 /** Creates an isolated network, and the environment of a host in it that runs no node. */
-async function newPlace(): Promise<Place> {
+async function newHost(): Promise<Host> {
   const topic = randomTopic()
   const port = await freeUdpPort()
   const env = {
@@ -52,7 +52,7 @@ async function newPlace(): Promise<Place> {
 
 /** Runs a command as the executable does, on that machine. */
 async function run(
-  { topic, env }: Place,
+  { topic, env }: Host,
   load: () => Promise<Run>,
   args: readonly string[],
   flags: Readonly<Record<string, unknown>> = {},
@@ -90,7 +90,7 @@ const commands = {
   snapshotSave: async () => (await import('../../../cli/data/snapshot-save.ts')).save,
 }
 
-async function announce({ derived, port }: Place, url: string, dhtPort: number | null) {
+async function announce({ derived, port }: Host, url: string, dhtPort: number | null) {
   const discovery: CombinedDiscovery = discover({
     ...{ dht: 'private', bootstrap: [`127.0.0.1:${port}`], dhtPort, lan: false, local: null },
     ...{ seeds: [] },
@@ -121,7 +121,7 @@ async function listen(server: Server): Promise<string> {
   return `ws://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-function assertWorthless({ topic, derived }: Place, seen: string): void {
+function assertWorthless({ topic, derived }: Host, seen: string): void {
   for (const role of ['read', 'write', 'admin'] as const) {
     assert.not(seen.includes(derived.tokens(role, 0)), `the ${role} token`)
   }
@@ -131,7 +131,7 @@ function assertWorthless({ topic, derived }: Place, seen: string): void {
 }
 
 discovered('whoever answers discovery gets no token', async () => {
-  const place = await newPlace()
+  const host = await newHost()
   let seen = ''
   const http = createHttpServer((request, response) => {
     seen += `${request.url} ${request.rawHeaders.join('\n')}\n`
@@ -146,7 +146,7 @@ discovered('whoever answers discovery gets no token', async () => {
     seen += request.rawHeaders.join('\n')
     socket.on('error', () => {})
   })
-  await announce(place, await listen(http), place.port)
+  await announce(host, await listen(http), host.port)
   for (const [load, args] of [
     [commands.get, ['k']],
     [commands.put, ['k', 'v']],
@@ -155,20 +155,20 @@ discovered('whoever answers discovery gets no token', async () => {
     [commands.snapshotSave, [`${temporaryDirectory()}/backup`]],
   ] as const) {
     const before = seen.length
-    assert.is.not((await run(place, load, args)).code, 0)
+    assert.is.not((await run(host, load, args)).code, 0)
     assert.ok(seen.length > before, 'the fake node was asked')
   }
-  const token = place.derived.tokens('admin', 0)
-  const told = { ...place, env: { ...place.env, RAFT_P2P_TOKEN: token } }
+  const token = host.derived.tokens('admin', 0)
+  const told = { ...host, env: { ...host.env, RAFT_P2P_TOKEN: token } }
   for (const flags of [{}, { token }]) await run(told, commands.get, ['k'], flags)
-  assertWorthless(place, seen)
+  assertWorthless(host, seen)
 })
 
 discovered('a real cluster is found, and somebody in between reads nothing', async () => {
-  const place = await newPlace()
+  const host = await newHost()
   const node: LocalNode = await createNode(
     {
-      ...{ topic: place.topic, data: temporaryDirectory(), expect: 1, requireToken: true },
+      ...{ topic: host.topic, data: temporaryDirectory(), expect: 1, requireToken: true },
       ...{ dht: 'off', lan: false, local: false, listen: { host: '127.0.0.1', port: 0 } },
     },
     { log: Object.assign(() => {}, { identify: () => {} }) as never },
@@ -190,17 +190,17 @@ discovered('a real cluster is found, and somebody in between reads nothing', asy
       })
     }
   })
-  await announce(place, await listen(middle), place.port)
+  await announce(host, await listen(middle), host.port)
   const [key, value] = ['a very secret key', 'a very secret value']
-  assert.is((await run(place, commands.put, [key, value])).code, 0)
-  assert.equal(await run(place, commands.get, [key]), { code: 0, stdout: value })
-  assert.match((await run(place, commands.status, [])).stdout, /leader/)
-  assert.match((await run(place, commands.members, [])).stdout, /leader/)
-  assert.is((await run(place, commands.config, ['set', 'max-voters=7'])).code, 0)
+  assert.is((await run(host, commands.put, [key, value])).code, 0)
+  assert.equal(await run(host, commands.get, [key]), { code: 0, stdout: value })
+  assert.match((await run(host, commands.status, [])).stdout, /leader/)
+  assert.match((await run(host, commands.members, [])).stdout, /leader/)
+  assert.is((await run(host, commands.config, ['set', 'max-voters=7'])).code, 0)
   const file = `${temporaryDirectory()}/backup`
-  assert.match((await run(place, commands.snapshotSave, [file])).stdout, /^OK .*sha256/)
+  assert.match((await run(host, commands.snapshotSave, [file])).stdout, /^OK .*sha256/)
   assert.ok(seen.length > 0)
-  assertWorthless(place, seen)
+  assertWorthless(host, seen)
   assert.not(/very secret/.test(seen))
 })
 

@@ -79,7 +79,7 @@ embedded('a wrong log or machine is refused too', async () => {
 
 embedded('a folder of the program stays with the data of its node', async () => {
   const data = temporaryDirectory()
-  const blobsIn = (place = '.') => readdirSync(`${data}/${place}/blobs`)
+  const blobsIn = (folder = '.') => readdirSync(`${data}/${folder}/blobs`)
   const run = async (): Promise<void> => (await started({ folders: ['blobs'] }, data)).stop()
   await run()
   writeFileSync(`${data}/blobs/first`, '')

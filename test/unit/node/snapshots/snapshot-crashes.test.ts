@@ -173,22 +173,22 @@ function script(storage: SnapshotStorage, other: Foreign, expected: Expected): v
 }
 
 /** Checks that each snapshot file that is found has the right contents. */
-function check(machine: Machine, expected: Expected, place: string): void {
+function check(machine: Machine, expected: Expected, label: string): void {
   machine.process('killed', () => {
     const storage = machine.open()
     const indexes = storage.found.map(({ index }) => index)
-    for (const index of expected.must) assert.ok(indexes.includes(index), `${place}: ${index}`)
+    for (const index of expected.must) assert.ok(indexes.includes(index), `${label}: ${index}`)
     for (const info of storage.found) {
-      assert.ok(expected.may.has(info.index), `${place}: ${info.index} never was`)
+      assert.ok(expected.may.has(info.index), `${label}: ${info.index} never was`)
       const found: Uint8Array[] = []
       storage.load(info, {
         piece: (bytes) => void found.push(bytes),
         done: (error) => {
-          assert.is(error, null, place)
+          assert.is(error, null, label)
           const wanted = pieces(info.index)
-          assert.is(found.length, wanted.length, place)
+          assert.is(found.length, wanted.length, label)
           for (const [i, piece] of wanted.entries()) {
-            assert.is(Buffer.compare(found[i] as Uint8Array, piece), 0, place)
+            assert.is(Buffer.compare(found[i] as Uint8Array, piece), 0, label)
           }
           loads++
         },
@@ -217,12 +217,12 @@ for (const how of ['killed', 'powerCut'] as const) {
     loads = 0
     for (let nth = 1; nth <= effects; nth++) {
       for (let seed = 1; seed <= 3; seed++) {
-        const place = `seed ${seed}, effect ${nth}`
+        const label = `seed ${seed}, effect ${nth}`
         const machine = new Machine(seed)
         const expected: Expected = { must: new Set(), may: new Set() }
         machine.process(how, () => script(machine.open(), other, expected), { nth })
-        assert.ok(machine.died, place)
-        check(machine, expected, place)
+        assert.ok(machine.died, label)
+        check(machine, expected, label)
         // The next process receives the rest.
         machine.process('killed', () => {
           const storage = machine.open()
@@ -230,14 +230,14 @@ for (const how of ['killed', 'powerCut'] as const) {
           if (begun.position > 0) continued++
           begun.close()
           receive(storage, other, (error) => {
-            assert.is(error, null, place)
+            assert.is(error, null, label)
             expected.must.add(20)
             expected.may.add(20)
           })
         })
-        assert.ok(expected.must.has(20), place)
-        check(machine, expected, `${place}, afterwards`)
-        assert.equal(unfinished(machine), [], place)
+        assert.ok(expected.must.has(20), label)
+        check(machine, expected, `${label}, afterwards`)
+        assert.equal(unfinished(machine), [], label)
       }
     }
     console.log(`${effects} effects, ${loads} files verified, ${continued} receptions continued`)
@@ -298,15 +298,15 @@ crashes(
             })
           }
           machine.process('killed', run, { failsAt, fate })
-          const place = `${fate} at ${failsAt}`
+          const label = `${fate} at ${failsAt}`
           const isFailed = ends.length === 2
           if (isFailed) {
-            assert.equal(ends, [fate === 'full' ? 'disk-full' : 'io', null], place)
+            assert.equal(ends, [fate === 'full' ? 'disk-full' : 'io', null], label)
             failures++
-          } else assert.equal(ends, [null], place)
+          } else assert.equal(ends, [null], label)
           const { background } = machine
-          assert.equal(unfinished(machine), [], place)
-          check(machine, { must: new Set([20]), may: new Set([20]) }, place)
+          assert.equal(unfinished(machine), [], label)
+          check(machine, { must: new Set([20]), may: new Set([20]) }, label)
           if (background < failsAt) break
         }
         assert.ok(failures > 3, `${failures}`)

@@ -122,12 +122,12 @@ class Machine {
     })
   }
 
-  check(log: LogStorage, place: string): void {
+  check(log: LogStorage, label: string): void {
     const kept = difference(this.held, log.recovered)
     const { pending } = this
     if (kept === null) return
     const more = pending === null ? kept : difference(withBatch(this.held, pending), log.recovered)
-    assert.is(more, null, `${place}: ${kept}; with the batch under way: ${more}`)
+    assert.is(more, null, `${label}: ${kept}; with the batch under way: ${more}`)
     if (pending !== null) this.held = withBatch(this.held, pending)
     this.pending = null
   }
@@ -149,10 +149,10 @@ for (const how of ['killed', 'powerCut'] as const) {
     const found = { more: 0, compacted: 0, cut: 0 }
     for (let nth = 1; nth <= effects; nth++) {
       for (let seed = 1; seed <= 12; seed++) {
-        const place = `seed ${seed}, effect ${nth}`
+        const label = `seed ${seed}, effect ${nth}`
         const machine = new Machine(seed)
         machine.process(nth, how, () => machine.play(machine.open(), 0))
-        assert.ok(machine.died, place)
+        assert.ok(machine.died, label)
         // Every other time the next process dies in its recovery, as often as there are effects in it; the last one lives.
         for (let again = seed % 2 === 0 ? 8 : 1; ; again++) {
           let log: LogStorage | null = null
@@ -163,13 +163,13 @@ for (const how of ['killed', 'powerCut'] as const) {
           if (log === null) throw new Error('not opened')
           const { held } = machine
           const opened = log as LogStorage
-          machine.check(opened, place)
+          machine.check(opened, label)
           if (machine.held !== held) found.more++
           if (opened.recovered.base.index > held.base.index) found.compacted++
           if (opened.recovered.tornTailCut) found.cut++
           break
         }
-        goesOn(machine, place)
+        goesOn(machine, label)
       }
     }
     console.log(
@@ -185,12 +185,12 @@ crashes('a killed process, and then the power goes at every effect of the next o
     for (let seed = 1; seed <= 3; seed++) {
       for (let then = 1; ; then++) {
         const machine = new Machine(seed)
-        const place = `seed ${seed}, effect ${nth}, then ${then}`
+        const label = `seed ${seed}, effect ${nth}, then ${then}`
         machine.process(nth, 'killed', () => machine.play(machine.open(), 0))
         machine.process(then, 'powerCut', () => {
           const log = machine.open()
           if (machine.died) return
-          machine.check(log, place)
+          machine.check(log, label)
           const { index } = lastOf(machine.held)
           const batch = { hardState: null, entries: entries(index + 1, index + 2, 9, 1900) }
           machine.pending = batch
@@ -201,7 +201,7 @@ crashes('a killed process, and then the power goes at every effect of the next o
           })
         })
         const isOver = !machine.died
-        machine.process(0, 'killed', () => machine.check(machine.open(), `${place}, afterwards`))
+        machine.process(0, 'killed', () => machine.check(machine.open(), `${label}, afterwards`))
         if (isOver) break
       }
     }
@@ -209,7 +209,7 @@ crashes('a killed process, and then the power goes at every effect of the next o
 })
 
 /** Checks that the log still accepts batches, compacts, and can be reopened. */
-function goesOn(machine: Machine, place: string): void {
+function goesOn(machine: Machine, label: string): void {
   machine.process(0, 'powerCut', () => {
     const log = machine.open()
     const { index } = lastOf(machine.held)
@@ -223,9 +223,9 @@ function goesOn(machine: Machine, place: string): void {
       log.compact(index + 2)
     })
   })
-  machine.process(0, 'killed', () => machine.check(machine.open(), `${place}, afterwards`))
+  machine.process(0, 'killed', () => machine.check(machine.open(), `${label}, afterwards`))
   const damage = [...dumpLog(machine.disk, '/d/wal')].filter(({ type }) => type === 'damage')
-  assert.equal(damage, [], place)
+  assert.equal(damage, [], label)
 }
 
 crashes.run()

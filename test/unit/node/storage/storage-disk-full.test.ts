@@ -18,24 +18,24 @@ const TMPFS_KIB = 1024
 const SEGMENT_BYTES = 64 * 1024
 
 function mounted(): string | null {
-  const place = `${temporaryDirectory()}/tmpfs`
-  fs.mkdirSync(place)
+  const mountPoint = `${temporaryDirectory()}/tmpfs`
+  fs.mkdirSync(mountPoint)
   const size = `size=${TMPFS_KIB}k`
-  const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', size, 'tmpfs', place])
+  const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', size, 'tmpfs', mountPoint])
   if (status !== 0) return null
-  process.prependListener('exit', () => spawnSync('umount', ['-l', place]))
-  return place
+  process.prependListener('exit', () => spawnSync('umount', ['-l', mountPoint]))
+  return mountPoint
 }
 
 const full = suite('a disk that is full')
-const place = mounted()
-if (place === null) console.log('SKIP tmpfs mount: not permitted here')
+const mountPoint = mounted()
+if (mountPoint === null) console.log('SKIP tmpfs mount: not permitted here')
 
-const declare = place === null ? full.skip : full
+const declare = mountPoint === null ? full.skip : full
 declare(
   'refuses saves as disk-full, keeps what was saved, and goes on when there is room',
   async () => {
-    const root = place as string
+    const root = mountPoint as string
     const options = {
       disk: nodeDisk,
       directory: `${root}/wal`,
@@ -76,7 +76,7 @@ declare(
 )
 
 declare('a file that cannot be replaced for want of room stays as it was', () => {
-  const root = place as string
+  const root = mountPoint as string
   const path = `${root}/small.json`
   nodeDisk.replace(path, Buffer.from('old'))
   assert.is(spawnSync('mount', ['-o', 'remount,size=8192k', root]).status, 0)

@@ -3,7 +3,7 @@
  *
  * When V8 resizes a Map, the old table keeps its entries and points to the new one. Once one table of that chain is in the old
  * generation, every later entry survives there too, with all that it refers to, until a full collection. So this map starts a new chain
- * whenever twice as many entries have gone as it holds.
+ * whenever the number of deletions reaches twice its size.
  */
 const DELETIONS_MIN = 8
 
@@ -31,7 +31,7 @@ export class ChurnMap<Key, Value> {
     for (const [key, value] of old) this.#map.set(key, value)
   }
 
-  /** In the order in which their keys were set. */
+  /** Returns the values in insertion order. */
   values(): Value[] {
     return [...this.#map.values()]
   }

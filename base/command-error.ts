@@ -1,7 +1,4 @@
-/**
- * A command that failed, on the command line or in the shell: its code, its exit code, its sentence, and what to try next. The command
- * line, the shell and the options of a node share it.
- */
+/** The failure of a command: its error code, exit code, message and hint. The command line, the shell and the parser of node options share it. */
 import { shareClass } from './shared-class.ts'
 
 export const EXIT = {
@@ -18,7 +15,7 @@ export const EXIT = {
 /** A failure with everything the user needs: what failed and why (`message`), and what to try next (`hint`). */
 export class CommandError extends Error {
   override readonly name: string = 'CommandError'
-  /** Stable, for `--json`. */
+  /** A stable error code, printed by `--json`. */
   readonly code: string
   /** What to try next. */
   readonly hint: string | null
@@ -41,7 +38,7 @@ export class UsageError extends CommandError {
 
 shareClass(UsageError, 'UsageError')
 
-/** Codes of the client library, of storage and of the commands that are not plain errors (1). */
+/** The exit code for each error code. An error code that is not listed exits with 1. */
 const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   usage: EXIT.usage,
   'not-found': EXIT.absent,
@@ -58,7 +55,7 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
 const AFTER_DAMAGE =
   'Use the data of another member or a backup, or keep the intact part with: raft-p2p recover --salvage'
 
-/** What to try next, where the failure does not say it itself. */
+/** The default hint for each error code, used when the error has no hint of its own. */
 const HINT_OF_CODE: Readonly<Record<string, string>> = {
   'no-leader': 'See which members are missing with: raft-p2p status',
   'not-founded': 'See which nodes are missing with: raft-p2p status',
@@ -82,7 +79,7 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   'wrong-cluster': 'Compare the cluster ids with: raft-p2p status',
 }
 
-/** The message names a command itself: two different pieces of advice would confuse. */
+/** Matches a message that already suggests a command. It gets no default hint, because two pieces of advice would confuse. */
 const NAMES_A_COMMAND = /`raft-p2p [a-z]/
 
 export type Failure = Readonly<ReturnType<typeof failureOf>>
@@ -102,7 +99,7 @@ export function failureOf(error: unknown) {
   }
 }
 
-/** The sentence, and the hint on indented lines below it. Print it through `harmless`: names and paths come from elsewhere. */
+/** Formats the message, with the hint indented below it. Print it through `escapeControls`, because names and paths are untrusted. */
 export function failureText({ code, message, hint, maybeApplied }: Failure): string {
   const what = code === 'aborted' ? 'cancelled' : message
   const isDoubtful = maybeApplied && !/may have been applied/i.test(what)

@@ -1,6 +1,6 @@
-/** Durations as people write them, in flags, settings and the shell. */
+/** Parses the human-readable durations of flags, settings and the shell. */
 
-/** From the largest to the smallest. A capital M alone is refused: it often means months. */
+/** The units, from the largest to the smallest. A capital M alone is refused, because it often means months. */
 const UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(d|days?)$/i, 86_400_000],
   [/^(h|hrs?|hours?)$/i, 3_600_000],
@@ -10,7 +10,7 @@ const UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
 ]
 const PART = /(\d+(?:\.\d+)?|\.\d+) *([a-z]+) */giy
 
-/** `250ms`, `2s`, `1.5h`, `7d`, `1h30m`, `10 minutes`, or a bare number of milliseconds. Null when it is none of these. */
+/** Parses `250ms`, `2s`, `1.5h`, `7d`, `1h30m`, `10 minutes`, or a bare number of milliseconds. Returns null for anything else. */
 export function parseDurationMs(text: string): number | null {
   const trimmed = text.trim()
   const whole = /^\d+(\.\d+)?$/.test(trimmed) ? `${trimmed}ms` : trimmed

@@ -10,7 +10,7 @@ const [QUOTE, BACKSLASH, COMMA, LIST, LIST_END, OBJECT, OBJECT_END] = Uint8Array
   (char) => char.charCodeAt(0),
 )
 
-/** The first limit that the text exceeds. Null: none, though it may be malformed. */
+/** Returns the first limit that the text exceeds, or null. It does not check that the text is valid JSON. */
 export function excessOfJson(
   json: Uint8Array,
   { depthMax, valuesMax }: { readonly depthMax: number; readonly valuesMax: number },

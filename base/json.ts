@@ -7,7 +7,7 @@ export function encodeJson(value: unknown): Uint8Array {
   return ENCODER.encode(JSON.stringify(value))
 }
 
-/** Undefined: the bytes are not UTF-8, or not JSON. */
+/** Returns undefined when the bytes are not UTF-8, or not JSON. */
 export function decodeJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(DECODER.decode(bytes))
@@ -16,7 +16,7 @@ export function decodeJson(bytes: Uint8Array): unknown {
   }
 }
 
-/** Null: the bytes are no JSON object. */
+/** Returns null when the bytes are not a JSON object. */
 export function decodeJsonObject(bytes: Uint8Array): Record<string, unknown> | null {
   const value = decodeJson(bytes)
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)

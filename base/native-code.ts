@@ -1,4 +1,4 @@
-/** Encrypted links need native code. Its loader says only that it failed; this says why, and what to do. */
+/** Loads the native code that encrypted links need. Its own loader only says that it failed, so this file adds the cause and the fix. */
 
 const NEEDS =
   'It needs macOS, or Linux with glibc 2.33 or later (Debian 12, Ubuntu 22.04, RHEL 9; not Alpine), on x64 or arm64.'
@@ -11,7 +11,7 @@ interface AddonError {
   readonly code?: unknown
   readonly message?: unknown
   readonly cause?: { readonly message?: unknown }
-  /** The places where it looked. */
+  /** The locations where it searched for the binary. */
   readonly candidates?: readonly unknown[]
 }
 
@@ -40,7 +40,7 @@ function explain(error: unknown): never {
 
 function reasonOf({ code, message, cause, candidates = [] }: AddonError): string | null {
   if (code === 'CANNOT_LOAD') return `${cause?.message ?? message}. ${NEEDS}`
-  // In a bundle that is an ES module, its loader fails before it looks.
+  // In an ES module bundle, the addon loader fails before it searches for the binary.
   if (/^(__filename is not defined|Dynamic require of)/.test(`${message}`)) {
     return `${message}. ${UNBUNDLE}`
   }

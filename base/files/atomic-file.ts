@@ -16,16 +16,19 @@ export interface AtomicFileOptions {
    * mode 0600, and a new one that root writes goes to the owner of its directory.
    */
   readonly isOutput?: boolean
-  /** A file that exists stays, and `commit` throws EEXIST. */
+  /** Never replaces an existing file: `commit` throws EEXIST instead. */
   readonly isExclusive?: boolean
 }
 
 const PRIVATE = 0o600
 const GROUP_BITS = 0o070
 const LINKS_MAX = 40
-/** A drop box cannot be opened, and some network file systems cannot sync a directory. */
+/**
+ * The errors of a directory fsync that an output file tolerates: a write-only directory cannot be opened, and some network file systems cannot
+ * sync one.
+ */
 const CANNOT_SYNC = ['EACCES', 'EINVAL', 'ENOTSUP', 'EPERM']
-/** Host, process id, random. */
+/** The name of a temporary file (a draft): host tag, process id and a random suffix. */
 const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
 /** A draft of another host or container counts as abandoned after this time without a write. */
 const IDLE_MS_MAX = 60 * 60_000
@@ -60,7 +63,7 @@ export class AtomicFile {
     writeAll(this.#open(), bytes)
   }
 
-  /** The file has its name and is durable when this returns. */
+  /** Moves the temporary file to its final name. The file is durable when this returns. */
   commit(): void {
     fs.fsyncSync(this.#open())
     this.#close()
@@ -76,7 +79,7 @@ export class AtomicFile {
     }
   }
 
-  /** Removes the temporary file. Idempotent, harmless after `commit`, and never throws: the next draft removes what stays. */
+  /** Removes the temporary file. It is idempotent, safe after `commit`, and never throws: a later AtomicFile removes any leftover. */
   discard(): void {
     attempt(() => this.#close())
     if (fs.existsSync(this.#path)) attempt(() => fs.unlinkSync(this.#path))
@@ -112,7 +115,7 @@ export function isTemporaryName(name: string): boolean {
   return DRAFT_NAME.test(name)
 }
 
-/** Follows symbolic links, also to a file that does not exist yet. `old`: the file whose owner and mode may be kept. */
+/** Follows symbolic links, also to a file that does not exist yet. `old` is the existing file whose owner and mode may be kept. */
 function destinationOf(path: string): { target: string; old: fs.Stats | null } {
   const self = process.geteuid?.()
   const linkOwners: number[] = []
@@ -134,7 +137,7 @@ function destinationOf(path: string): { target: string; old: fs.Stats | null } {
       throw failure('ELINK', `${path} is another user's symbolic link`)
     }
     const old = regularFileAt(target)
-    // Nor may a file that another user has left in /tmp get the new content.
+    // A file that another user has left in a shared directory such as /tmp must not pass its owner and mode on to the new content.
     return { target, old: old?.uid !== self && isShared(directory) ? null : old }
   }
   throw failure('ELOOP', `${path} is a loop of symbolic links`)
@@ -147,7 +150,10 @@ function regularFileAt(path: string): fs.Stats | null {
   throw failure('EFTYPE', `${path} is not a regular file`)
 }
 
-/** Only root can keep another user as the owner. If the group cannot be kept either, its permissions must not pass to another one. */
+/**
+ * Copies the owner, group and mode of the old file. Only root can keep another user as owner. If the group cannot be kept either, its permission
+ * bits are cleared.
+ */
 function keepAccess(fd: number, old: fs.Stats): void {
   const made = fs.fstatSync(fd)
   const hasGroup = setOwner(fd, old) || setOwner(fd, { uid: made.uid, gid: old.gid })
@@ -155,7 +161,7 @@ function keepAccess(fd: number, old: fs.Stats): void {
   attempt(() => fs.fchmodSync(fd, old.mode & 0o777 & ~(hasGroup ? 0 : GROUP_BITS)))
 }
 
-/** Removes the drafts of killed writers, whatever their targets. A wrong guess costs no data: that writer fails at its rename. */
+/** Removes the temporary files of killed writers, whatever their targets. Removing a live one loses no data: its writer fails at the rename. */
 function removeAbandoned(directory: string): void {
   for (const name of attempt(() => fs.readdirSync(directory)) ?? []) {
     const [, host, pid] = DRAFT_NAME.exec(name) ?? []
@@ -168,7 +174,7 @@ function removeAbandoned(directory: string): void {
   }
 }
 
-/** Equal for processes that see the same process ids. */
+/** Returns a tag that is equal for processes on the same host and in the same PID namespace. */
 function hostTag(): string {
   const namespace = attempt(() => fs.readlinkSync('/proc/self/ns/pid'))
   return createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)

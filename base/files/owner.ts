@@ -1,4 +1,4 @@
-/** File ownership when root works in another user's directory, as `sudo raft-p2p recover` does in that of a service. */
+/** Keeps file ownership right when root works in another user's directory, as `sudo raft-p2p recover` does in a service's data directory. */
 import fs from 'node:fs'
 import { dirname, resolve } from 'node:path'
 
@@ -10,25 +10,25 @@ export interface Owner {
 const STICKY = 0o1000
 const WRITABLE_BY_ALL = 0o002
 
-/** Like /tmp: any user may have put an entry there, and its owner does not own what is in it. */
+/** Whether a directory is sticky and world-writable, like /tmp: any user may have put an entry there. */
 export function isShared({ mode }: fs.Stats): boolean {
   return (mode & STICKY) !== 0 && (mode & WRITABLE_BY_ALL) !== 0
 }
 
-/** Who should own a new entry at `path`. Null: this process. */
+/** Returns who should own a new entry at `path`, or null when it should stay with this process's user. */
 export function heirOf(path: string): Owner | null {
   if (process.geteuid?.() !== 0) return null
   const directory = fs.statSync(dirname(path))
   return directory.uid === 0 || isShared(directory) ? null : directory
 }
 
-/** Gives an entry that root has just created to the owner of its directory. `fd`: the entry, if it is open. */
+/** Gives an entry that root has just created to the owner of its directory. Pass `fd` if the entry is open. */
 export function inheritOwner(path: string, fd?: number): void {
   const owner = heirOf(path)
   if (owner !== null) setOwner(fd ?? path, owner)
 }
 
-/** With its parents, mode 0700. One that exists is fine. `made` is called for each directory that was missing. */
+/** Creates a directory and its missing parents with mode 0700, unless it exists. Calls `made` for each directory that was missing. */
 export function makeOwnedDirectory(path: string, made?: (path: string) => void): void {
   if (fs.existsSync(path)) return
   makeOwnedDirectory(dirname(path), made)
@@ -41,7 +41,7 @@ export function makeOwnedDirectory(path: string, made?: (path: string) => void):
   made?.(path)
 }
 
-/** False where that is not allowed: without CAP_CHOWN, on NFS with root_squash, or on a file system without owners. */
+/** Changes the owner. Returns false where that is not allowed: without CAP_CHOWN, on NFS with root_squash, or on a file system without owners. */
 export function setOwner(file: number | string, { uid, gid }: Owner): boolean {
   try {
     if (typeof file === 'number') fs.fchownSync(file, uid, gid)
@@ -54,7 +54,7 @@ export function setOwner(file: number | string, { uid, gid }: Owner): boolean {
   }
 }
 
-/** After EACCES: the remedy if `path`, or the nearest directory above it that can be seen, belongs to another user. */
+/** Returns advice for an EACCES error if `path`, or its nearest visible ancestor, belongs to another user. Returns null otherwise. */
 export function ownerAdvice(path: string): string | null {
   const self = process.geteuid?.()
   for (let at = resolve(path); self !== undefined && at !== dirname(at); at = dirname(at)) {

@@ -1,19 +1,19 @@
 /**
- * Checks the options that a program gives to the library. An unknown name gets one warning, because a program that works must go on
- * working. So does a value of the wrong type that has always had a meaning. Any other wrong value is a TypeError.
+ * Checks the options that a program passes to the library. An unknown name gets one warning, so that working programs keep working. So does a
+ * value of the wrong type that the library can still interpret. Any other wrong value is a TypeError.
  */
 import { nearestName } from './nearest.ts'
 import { warn } from './warn.ts'
 
 export interface Kind {
-  /** Completes "takes ...". */
+  /** Describes the expected value for a message, as in `"ttlMs" of put takes a number of milliseconds`. */
   readonly wanted: string
   fits(value: unknown): boolean
-  /** Of the values that do not fit, those that get only a warning. */
+  /** Whether a value that does not fit gets only a warning instead of a TypeError. */
   tolerates?(value: unknown): boolean
 }
 
-/** A kind for each option, so the type checker names one that is forgotten. */
+/** Requires a Kind for each option, so that the type checker reports a forgotten one. */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: Kind }
 
 type AnyRules = Readonly<Record<string, Kind>>
@@ -21,7 +21,7 @@ type AnyRules = Readonly<Record<string, Kind>>
 const isNumber = (value: unknown): boolean => typeof value === 'number' && !Number.isNaN(value)
 const always = (): boolean => true
 
-/** Has a check of its own where it is used. */
+/** Accepts any value. It is for options that are validated where they are used. */
 export const ANY: Kind = { wanted: 'anything', fits: always }
 export const NUMBER: Kind = { wanted: 'a number', fits: isNumber }
 export const MS: Kind = { wanted: 'a number of milliseconds', fits: isNumber }
@@ -41,7 +41,10 @@ export const SIGNAL: Kind = {
   fits: (value) => typeof (value as { addEventListener?: unknown }).addEventListener === 'function',
 }
 
-/** For a number that is only calculated with: `'5000'` from an environment variable counts as 5000, and a negative one as 0. */
+/**
+ * For a number that is only used in arithmetic. A numeric string such as `'5000'` from an environment variable, or a negative number, gets only a
+ * warning.
+ */
 export function lenient({ wanted }: Kind): Kind {
   return {
     wanted: `${wanted}, from 0`,
@@ -56,8 +59,8 @@ export function oneOf(...words: readonly string[]): Kind {
 }
 
 /**
- * The fields of what the library hands out, and programs pass on as options: a lease, a `Held`, an `Office`, a `Tick`, the results of writes,
- * items and events. An object with all fields of a row is not blamed for them.
+ * The fields of objects that the library returns and programs pass on as options: a lease, a `Held`, an `Office`, a `Tick`, the results of
+ * writes, items and events. An object that has all fields of a row gets no warning about those fields.
  */
 const HANDED_OUT: readonly (readonly string[])[] = [
   ['lease'],
@@ -76,11 +79,11 @@ const HANDED_OUT: readonly (readonly string[])[] = [
   ['revision', 'type', 'previous', 'isInitial', 'cursor'],
 ]
 
-/** Records that serve as options may have any number of names. */
+/** Caps the warnings that are remembered and printed, because a program may pass records with any number of field names as options. */
 const WARNED_MAX = 1000
 const warned = new Set<string>()
 
-/** `where` names the function. Options that are undefined or null count as absent. */
+/** Checks options against their rules. `where` names the function in messages. Options that are undefined or null count as absent. */
 export function checkOptions(where: string, options: unknown, rules: AnyRules): void {
   if (typeof options === 'object') inspect(where, options ?? {}, rules, null)
   else if (options !== undefined) {
@@ -88,7 +91,7 @@ export function checkOptions(where: string, options: unknown, rules: AnyRules): 
   }
 }
 
-/** Warns of a surplus argument, once for each `where`. */
+/** Prints a warning, such as one about a surplus argument, once for each `where`. */
 export function warnOnce(where: string, mistake: string): void {
   if (isNew(where, '')) warn(`${where} ${mistake}`)
 }
@@ -120,7 +123,7 @@ function inspect(
     if (value === undefined) continue
     const kind = Object.hasOwn(rules, name) ? rules[name] : undefined
     if (kind !== undefined && (value === null || kind.fits(value))) continue
-    // Inherited, as `abort` is when an AbortController serves as options.
+    // Inherited properties are skipped, such as `abort` when an AbortController is passed as options.
     if (kind === undefined && !Object.hasOwn(options, name)) continue
     const isTolerated =
       kind === undefined ? !isRefused?.(name, value) : kind.tolerates?.(value) === true
@@ -155,7 +158,7 @@ function hint(name: string, rules: AnyRules): string {
   return nearest === undefined ? `; it has ${known.join(', ')}` : `; did you mean "${nearest}"?`
 }
 
-/** Of an object only the type: it may hold secrets. */
+/** Describes a value for a message. An object shows only its type, because it may hold secrets. */
 function shown(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 40))
   if (typeof value === 'function') return 'a function'

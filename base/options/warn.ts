@@ -4,7 +4,7 @@ interface Runtime {
   readonly process?: { emitWarning?(message: string, options: { type: string }): void }
 }
 
-/** A process warning of the type `RaftP2PWarning`; in a browser, a line on the console. */
+/** Emits a process warning of type `RaftP2PWarning`, or a console warning in a browser. */
 export function warn(message: string): void {
   const { process: host } = globalThis as Runtime
   if (host?.emitWarning === undefined) console.warn(`raft-p2p: ${message}`)

@@ -27,11 +27,11 @@ function encodeAscii(text: string): Uint8Array {
   return bytes
 }
 
-/** Undefined when the bytes are not ASCII or not JSON. The caller still has to validate the shape. */
+/** Returns undefined when the bytes are not ASCII or not JSON. The caller still has to validate the shape. */
 export function decodeAsciiJson(bytes: Uint8Array): unknown {
   for (let at = 0; at < bytes.length; at++) if ((bytes[at] as number) > 0x7f) return undefined
   let text = ''
-  // In parts: there is a limit to the number of arguments of a call.
+  // The bytes are converted in chunks, because the number of arguments of a call is limited.
   for (let at = 0; at < bytes.length; at += 8192) {
     text += String.fromCharCode.apply(null, bytes.subarray(at, at + 8192) as unknown as number[])
   }

@@ -1,4 +1,4 @@
-/** Assertions of the core. They stay on in production: a node that stops is better than one that lies. */
+/** Assertions of the core. They stay on in production, because a crash is better than a wrong answer. */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }

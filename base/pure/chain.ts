@@ -18,7 +18,7 @@ export class Chain<Member> {
     return link
   }
 
-  /** Idempotent. */
+  /** Unlinks a member. Removing it twice does nothing. */
   remove(link: Link<Member>): void {
     const { before, after } = link
     if (before !== null) before.after = after
@@ -28,7 +28,7 @@ export class Chain<Member> {
     link.after = null
   }
 
-  /** A copy, the oldest first. */
+  /** Returns the members in a new array, the oldest first. */
   members(): Member[] {
     const members: Member[] = []
     for (let link = this.#last; link !== null; link = link.before) members.push(link.member)

@@ -27,7 +27,7 @@ export function writeHex(bytes: Uint8Array, at: number, text: string): void {
   }
 }
 
-/** The low four bits of `0` to `9` are their values; those of `a` to `f` count from 1. */
+/** Returns the value of a hex digit. The low four bits of the ASCII code are 0 to 9 for `0` to `9`, and 1 to 6 for `a` to `f`. */
 function digitAt(text: string, at: number): number {
   const code = text.charCodeAt(at)
   return (code & 0xf) + (code > 0x39 ? 9 : 0)

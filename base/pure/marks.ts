@@ -8,7 +8,7 @@ export function mark(name: string): void {
   if (listener !== null) listener(name)
 }
 
-/** Tests only. One listener at a time; null ends it. */
+/** Sets the one listener, or removes it with null. Only tests call this. */
 export function listenToMarks(next: ((name: string) => void) | null): void {
   listener = next
 }

@@ -1,12 +1,12 @@
 /**
- * Checks of values that come from outside. A table of fields says what is right, and the type follows from it (`Checked`); for a type that
- * was there before, the compiler misses a field without a check. What has passed needs no second look.
+ * Composable type guards for untrusted values. Either the type is inferred from a table of fields (`Checked`), or the table is written for an
+ * existing type, and the compiler reports any field without a check. A value that has passed needs no further validation.
  */
 import { isHex } from './hex.ts'
 
 export type Shape<T> = (value: unknown) => value is T
 
-/** A field that may be undefined may be left out. */
+/** Makes every field optional whose type allows undefined. */
 type Fields<T> = {
   readonly [Name in keyof T as undefined extends T[Name] ? never : Name]: T[Name]
 } & {
@@ -34,11 +34,11 @@ export function isInteger(
 type FieldShapes<T> = { readonly [Name in keyof T]-?: Shape<T[Name]> }
 
 type ObjectShape<T> = Shape<T> & {
-  /** A copy with the fields that were checked, and no others. */
+  /** Returns a copy with only the checked fields. */
   readonly pick: (value: T) => T
 }
 
-/** Further fields may be there: those of a later version. */
+/** Builds a guard for an object. Unknown fields are allowed, because a later version may add some. */
 export function objectOf<T extends object>(fields: FieldShapes<T>): ObjectShape<Fields<T>> {
   const all = Object.entries<Shape<unknown>>(fields).map(([name, isRight]) => ({ name, isRight }))
   const fits = (value: unknown): value is Fields<T> =>
@@ -85,5 +85,5 @@ export function text(charsMax: number): Shape<string> {
 
 export const flag: Shape<boolean> = (value) => typeof value === 'boolean'
 
-/** The longest address of a node, in a flag as in a configuration. */
+/** The maximum length of a node's address, both in a flag and in a cluster configuration. */
 export const URL_CHARS_MAX = 512

@@ -11,9 +11,12 @@ const BOMS: readonly (readonly [Encoding, readonly number[]])[] = [
   ['utf-16le', [0xff, 0xfe]],
   ['utf-16be', [0xfe, 0xff]],
 ]
-/** The bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The TextDecoder of Node 20 reads this encoding as Latin-1. */
+/** The characters of the bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The TextDecoder of Node 20 reads this encoding as Latin-1. */
 const WINDOWS_1252 = '€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ'
-/** A UTF-8 sequence means a mix of encodings. Four bytes above ASCII in a row mean another code page, such as Windows-1251 or GBK. */
+/**
+ * Matches text that is not Windows-1252: a UTF-8 sequence means mixed encodings, and four non-ASCII bytes in a row mean another code page, such
+ * as Windows-1251 or GBK.
+ */
 const NOT_WESTERN = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\x80-\xff]{4}/
 const SAVE_AS_UTF8 = 'Save it as UTF-8'
 
@@ -22,13 +25,16 @@ export function declaredEncoding(bytes: Uint8Array): Encoding | null {
   return BOMS.find(([, bom]) => bom.every((byte, at) => bytes[at] === byte))?.[0] ?? null
 }
 
-/** The same, or UTF-16 without a BOM if the first character is ASCII. Null: UTF-8 or Windows-1252. */
+/**
+ * Returns the encoding of the BOM, or detects UTF-16 without a BOM if the first character is ASCII. Returns null for UTF-8 without a BOM, and for
+ * Windows-1252.
+ */
 export function encodingOf(bytes: Uint8Array): Encoding | null {
   if (bytes.length < 2 || (bytes[0] === 0) === (bytes[1] === 0)) return declaredEncoding(bytes)
   return bytes[0] === 0 ? 'utf-16be' : 'utf-16le'
 }
 
-/** The text without its BOM. `source` names the input in errors: a path, or `stdin`. Throws UsageError. */
+/** Decodes the text and strips its BOM. `source` names the input in errors: a path, or `stdin`. Throws UsageError. */
 export function decodeText(
   bytes: Uint8Array,
   source: string,
@@ -40,7 +46,7 @@ export function decodeText(
   throw new UsageError(what, SAVE_AS_UTF8)
 }
 
-/** The same for code and scripts, which may have a NUL in a string. */
+/** Like `decodeText`, but allows NUL, which source code and scripts may have in a string. */
 export function decodeSource(
   bytes: Uint8Array,
   source: string,
@@ -53,7 +59,7 @@ export function decodeSource(
   throw new UsageError(`${source} is not valid ${wanted}`, SAVE_AS_UTF8)
 }
 
-/** Null: the bytes are not valid in this encoding. A BOM is dropped. */
+/** Returns null when the bytes are not valid in this encoding. A BOM is dropped. */
 function strictly(bytes: Uint8Array, encoding: Encoding): string | null {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)

@@ -12,6 +12,6 @@ function escapeChar(char: string): string {
   if (char === '\r') return '\\r'
   if (char === '\t') return '\\t'
   const code = char.codePointAt(0) as number
-  // Above ASCII \xNN would be one byte and not the character.
+  // A non-ASCII character needs \u{...}, because \xNN would denote a single byte.
   return code < 0x80 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`
 }

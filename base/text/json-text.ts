@@ -7,7 +7,7 @@ import { printParseErrorCode, visit } from 'jsonc-parser'
 import { CommandError, UsageError } from '../command-error.ts'
 
 export const JSON_DEPTH_MAX = 64
-/** A value costs up to 200 bytes of memory for 3 bytes of text. */
+/** Bounds memory: a parsed value takes up to 200 bytes for 3 bytes of text. */
 export const JSON_VALUES_MAX = 500_000
 
 const CAUSES: Readonly<Record<string, string>> = {
@@ -63,7 +63,7 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
     open = outer.pop() ?? open
     add(Array.isArray(members) ? members : Object.fromEntries(members))
   }
-  /** UTF-8 has no form for half a pair: it would be stored as U+FFFD. */
+  /** Refuses a string with a lone surrogate, which UTF-8 cannot encode: it would be stored as U+FFFD. */
   function whole<T>(value: T, at: Place): T {
     const isBroken = typeof value === 'string' && /\p{Surrogate}/u.test(value)
     return isBroken ? refuse('a string has half of a surrogate pair', at) : value

@@ -1,6 +1,6 @@
-/** Whole numbers and sizes as people write them, in flags, settings and the shell. A comma is refused: `1,500` has two readings. */
+/** Parses the integers and sizes of flags, settings and the shell. A comma is refused, because `1,500` may mean 1500 or 1.5. */
 
-/** `1500`, `+1500` or `1_500`. Null when it is none of these. */
+/** Parses `1500`, `+1500` or `1_500`. Returns null for anything else. */
 export function parseWholeNumber(text: string): number | null {
   const trimmed = text.trim()
   const value = Number(trimmed.replaceAll('_', ''))

@@ -1,4 +1,4 @@
-/** Reads the files and streams that people name, up to a limit: the input may be a pipe or a device without an end. */
+/** Reads user-supplied files and streams up to a size limit, because the input may be an endless pipe or device. */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -8,25 +8,25 @@ import { decodeText } from './decode.ts'
 const KIB = 1024
 const CHUNK_BYTES = 64 * KIB
 
-/** The most bytes of each kind of input, as it is on disk. docs/reference/input.md states them. */
+/** The size limit for each kind of input, in bytes before decoding. docs/reference/input.md lists them. */
 export const INPUT_BYTES_MAX = {
   topic: 64 * KIB,
   token: 64 * KIB,
   secret: 64 * KIB,
   config: KIB * KIB,
-  /** Of a script. More than a key, a value and their quotes. */
+  /** One line of a script. It has room for a key, a value and their quoting. */
   line: 16 * KIB * KIB,
-  /** The largest one that a node accepts, with escapes or in UTF-16. */
+  /** Has room for the largest transaction that a node accepts, even with escapes or in UTF-16. */
   transaction: 32 * KIB * KIB,
   /** A function's main module, and its bundle. */
   module: 16 * KIB * KIB,
-  /** The bundle of all public authorities has about 200 KiB. */
+  /** A PEM file. The bundle of all public certificate authorities has about 200 KiB. */
   certificate: 4 * KIB * KIB,
 } as const
 
 /**
- * `~` and `~/x`, which no shell expands in a config file, a unit file or after `--flag=`. A path that exists as it is written stays:
- * version 0.1.0 made a folder called `~` and kept data in it.
+ * Expands `~` and `~/x`, which no shell does in a config file, a unit file or after `--flag=`. A path that exists literally is left alone,
+ * because version 0.1.0 created a folder called `~` and kept data in it.
  */
 export function expandHome(path: string): string {
   return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path
@@ -37,7 +37,7 @@ export function readTextFile(path: string, bytesMax: number): string {
   return decodeText(readFileBytes(path, bytesMax), path)
 }
 
-/** The same for a stream such as stdin. `source` names it in errors. */
+/** Like `readTextFile`, for a stream such as stdin. `source` names it in errors. */
 export async function readTextStream(
   stream: AsyncIterable<Uint8Array>,
   source: string,

@@ -8,7 +8,7 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
-/** Null when the bytes are malformed. */
+/** Runs a decoder, and returns null instead of throwing MalformedError. */
 export function orNull<T>(decode: () => T): T | null {
   try {
     return decode()
@@ -22,23 +22,23 @@ const TWO_32 = 0x1_0000_0000
 const NOTHING = new Uint8Array(0)
 const SPARE_BYTES_MIN = 256
 const SPARE_BYTES_MAX = 64 * 1024
-/** The gateway has a writer open for each client that it answers in a turn. */
+/** The size of the buffer pool. The gateway has a writer open for each client that it answers in one event-loop turn. */
 const SPARES_MAX = 128
-/** The engine keeps a smaller array inside its object, where it costs less than a copy from a spare. */
+/** Smaller buffers bypass the pool: V8 stores them inline on the heap, which is cheaper than copying out of a pooled buffer. */
 const OWN_BUFFER_BYTES_MIN = 64
-/** Up to here a loop copies in less time than it takes to call `set`. */
+/** Up to this length a loop copies faster than a call of `set`. */
 const LOOPED_BYTES_MAX = 16
 
-/** Buffers of finished writers, for the next ones: allocating a buffer costs more than filling it. */
+/** A pool of the buffers of finished writers, because allocating a buffer costs more than filling it. */
 const spares: Uint8Array[] = []
 
-/** Throws RangeError for an integer that a reader would refuse or read as another number. */
+/** Appends big-endian values to a growing buffer. Throws RangeError for an integer that does not fit its field. */
 export class ByteWriter {
-  // Without a DataView: making one costs more than most of these few bytes, and every command and session passes here.
+  // It uses no DataView, because creating one costs more than writing a typical small message, and every command is encoded here.
   #bytes: Uint8Array
   #length = 0
 
-  /** Where `capacityBytes` is what will be written, nothing is copied. Or: the bytes to write into. */
+  /** Takes the initial capacity, or the buffer to write into. With the exact capacity, `finish` can avoid a copy. */
   constructor(capacityBytes: number | Uint8Array = 64) {
     if (typeof capacityBytes !== 'number') {
       this.#bytes = capacityBytes
@@ -74,7 +74,7 @@ export class ByteWriter {
     return this
   }
 
-  /** A non-negative safe integer in 8 bytes. */
+  /** Writes a non-negative safe integer in 8 bytes. */
   u64(value: number): this {
     if (!Number.isSafeInteger(value) || value < 0) throw outOfRange(value, 53)
     const at = this.#reserve(8)
@@ -83,7 +83,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Bytes as they are, without a length. */
+  /** Writes bytes without a length prefix. */
   raw(bytes: Uint8Array): this {
     const at = this.#reserve(bytes.length)
     const room = this.#bytes
@@ -92,7 +92,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Bytes behind their length (u32). */
+  /** Writes bytes with a u32 length prefix. */
   bytes(bytes: Uint8Array): this {
     return this.u32(bytes.length).raw(bytes)
   }
@@ -103,17 +103,17 @@ export class ByteWriter {
     setU32(this.#bytes, at, value)
   }
 
-  /** The array that is written into, with its room. A write may replace it. */
+  /** The underlying buffer, including its unused capacity. A write may replace it. */
   get room(): Uint8Array {
     return this.#bytes
   }
 
-  /** What was written from here on, as a view that later writes leave as it is. */
+  /** Returns a view of what was written from `start` on. Later writes do not change it. */
   since(start: number): Uint8Array {
     return this.#bytes.subarray(start, this.#length)
   }
 
-  /** Exactly what was written. The writer is empty again. */
+  /** Returns exactly the written bytes, and empties the writer. */
   finish(): Uint8Array {
     const bytes = this.#bytes
     const length = this.#length
@@ -124,7 +124,7 @@ export class ByteWriter {
     return bytes.slice(0, length)
   }
 
-  /** As `finish`, for what is soon let go, such as a frame: a view that may keep more memory than it shows (`encodeBriefly`). */
+  /** Like `finish`, for short-lived results such as a frame. It returns a view that may retain a larger buffer (see `encodeBriefly`). */
   finishBriefly(): Uint8Array {
     const bytes = this.#bytes
     const written = this.since(0)
@@ -161,7 +161,7 @@ function writeRaw(writer: ByteWriter, bytes: Uint8Array): void {
   writer.raw(bytes)
 }
 
-/** The low 32 bits of the value. */
+/** Writes the low 32 bits of the value, big-endian. */
 export function setU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value >>> 24
   bytes[at + 1] = value >>> 16
@@ -174,12 +174,12 @@ const BLOCK_BYTES = 16 * 1024
 const ROOM_BYTES_MIN = 1024
 const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
-/** For another encoding like the last one: a block that grows is copied. */
+/** The free space that the block must have before an encoding. It follows the size of the last encoding, because growing a block copies it. */
 let roomBytes = ROOM_BYTES_MIN
 
 /**
- * Encodes what is small and soon let go, such as a request. Such encodings lie side by side in one block, because an array of its own costs
- * ten times as much as the bytes in it. Do not keep the result: it keeps its whole block.
+ * Encodes a small, short-lived value such as a request into a shared block, because a separate array costs ten times as much as writing its
+ * bytes. Do not keep the result: it retains its whole block.
  */
 export function encodeBriefly<T>(
   write: (writer: ByteWriter, value: T) => void,
@@ -208,7 +208,7 @@ export class ByteReader {
     this.#end = to
   }
 
-  /** The place of the next byte. */
+  /** The offset of the next byte. */
   get at(): number {
     return this.#at
   }
@@ -221,7 +221,7 @@ export class ByteReader {
     return this.#bytes[this.#take(1)] as number
   }
 
-  /** A byte that is 0 or 1: anything else is malformed, so that one value has one encoding. */
+  /** Reads a byte that must be 0 or 1. Anything else is malformed, so that each value has only one encoding. */
   flag(): boolean {
     const byte = this.u8()
     if (byte > 1) throw new MalformedError(`a flag is ${byte}, neither 0 nor 1`)
@@ -242,7 +242,7 @@ export class ByteReader {
     const high = this.#u32At(at)
     if (high > 0x1f_ffff) throw new MalformedError('an integer is larger than 2^53 - 1')
     const low = this.#u32At(at + 4)
-    // Not `0 * TWO_32 + low`, whose sum is no small integer to the engine.
+    // The branch keeps small values as V8 small integers (Smi). `0 * TWO_32 + low` would be a double.
     return high === 0 ? low : high * TWO_32 + low
   }
 
@@ -255,7 +255,7 @@ export class ByteReader {
     return this.raw(this.u32())
   }
 
-  /** A reader of what `bytes` would return. It costs less than the view. */
+  /** Returns a reader over the next length-prefixed field. It is cheaper than the view that `bytes` returns. */
   part(): ByteReader {
     const from = this.#take(this.u32())
     return new ByteReader(this.#bytes, from, this.#at)
@@ -269,12 +269,12 @@ export class ByteReader {
     this.#take(count)
   }
 
-  /** Asserts that nothing is left over: a longer message is malformed, not "newer". */
+  /** Throws MalformedError if there are trailing bytes. They are never taken for fields of a newer version. */
   end(): void {
     if (this.remaining !== 0) throw new MalformedError(`${this.remaining} bytes left over`)
   }
 
-  /** Big-endian; the four bytes are there. */
+  /** Reads a big-endian u32. The caller has checked the bounds. */
   #u32At(at: number): number {
     const bytes = this.#bytes
     const low =
@@ -296,7 +296,7 @@ function tooShort(count: number, { remaining }: ByteReader): MalformedError {
   return new MalformedError(`${count} bytes wanted, ${remaining} left`)
 }
 
-/** Bytewise order, a shorter prefix first: the order of keys everywhere. */
+/** Compares bytewise, with a prefix before any longer array. Keys are in this order everywhere. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length)
   for (let i = 0; i < length; i++) {
@@ -316,7 +316,7 @@ export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
   return true
 }
 
-/** Reads a table of encodings from the side of the decoder. */
+/** Inverts a table of encodings into a map from code to name, for a decoder. */
 export function namesByCode<Name extends string>(
   table: Readonly<Record<Name, { readonly code: number }>>,
 ): ReadonlyMap<number, Name> {

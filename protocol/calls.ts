@@ -8,11 +8,11 @@ import { decodeJsonObject } from '../base/json.ts'
 import { excessOfJson, JSON_DEPTH_MAX } from '../base/json-measure.ts'
 import { RaftError } from './errors.ts'
 
-/** The list of the call is one more level. */
+/** The array around the arguments adds one level of nesting. */
 const CALL_LIMITS = { depthMax: JSON_DEPTH_MAX + 1, valuesMax: Number.POSITIVE_INFINITY }
 
 export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
-  // A text would be spread into its characters.
+  // A string would be spread into its characters.
   if (!Array.isArray(args)) throw new TypeError(`the arguments of "${name}" belong in an array`)
   const text = JSON.stringify([name, ...args])
   const ascii = text.replace(

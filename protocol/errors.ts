@@ -11,9 +11,9 @@ import {
   type WatchRefusal,
 } from './protocol.ts'
 
-/** Of a code that this client does not know. */
+/** An unknown error code is cut to this length in a message. */
 const CODE_SHOWN_CHARS = 64
-/** By the message with which a node of 0.1.0, which has no code `unsupported`, refuses them. */
+/** Maps the `bad-request` message with which a 0.1.0 node refuses a newer feature to that feature's name. 0.1.0 has no code `unsupported`. */
 const NEW_FEATURES = new Map<unknown, string>([
   ['unknown attributes', 'a key that expires'],
   [`unknown query ${QUERIES.ttl.code}`, 'a key that expires'],
@@ -23,21 +23,21 @@ const NEW_FEATURES = new Map<unknown, string>([
 ])
 
 /**
- * A node's codes, and some of the client's own. `aborted`: the caller gave up (its signal, or `close`). `unreachable`: no
- * node could be reached. `untrusted`: the certificate of every node that was reached was refused. `lock-lost`: another caller may have
- * had the lock before the work ended. `unfinished`: the function of `once` was started, and did not end. `command-failed`: a function of
- * the cluster's own state machine threw, and changed nothing.
+ * The error codes of nodes, and those that only the client raises. `aborted`: the caller gave up (its signal, or `close`). `unreachable`: no node
+ * could be reached. `untrusted`: the certificate of every node that was reached was refused. `lock-lost`: another caller may have had the lock
+ * before the work ended. `unfinished`: the function of `once` was started, and did not end. `command-failed`: a function of the cluster's own
+ * state machine threw, and changed nothing.
  */
 export type RaftErrorCode = ErrorCode | 'aborted' | 'unreachable' | 'untrusted' | 'command-failed'
 
 /** What a failed call throws. */
 export class RaftError extends Error {
   override readonly name = 'RaftError'
-  /** Stable, unlike the message. */
+  /** The error code. It is stable, unlike the message. */
   readonly code: RaftErrorCode
-  /** The same call may succeed later. */
+  /** Whether the same call may succeed later. */
   readonly retriable: boolean
-  /** The call may have taken effect, or may still take effect, in spite of the error. Never true for a read. */
+  /** Whether the call may have taken effect, or may still take effect, in spite of the error. It is never true for a read. */
   readonly maybeApplied: boolean
 
   constructor(
@@ -66,7 +66,7 @@ export class LeaderLostError extends RaftError {
 
 /** At least one write of a `putMany` failed. Code and message are those of the first one that did. */
 export class PutManyError extends RaftError {
-  /** By position: what the write returned, or why it failed. Write only the failed ones again. */
+  /** The result or the error of each write, in the order of the items. Retry only the failed ones. */
   readonly results: readonly ({ readonly revision: number } | RaftError)[]
 
   constructor(results: PutManyError['results']) {

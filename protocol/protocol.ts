@@ -2,7 +2,7 @@
  * The wire format between a client and any node, and the format of the commands that lie in the log. What a command asks of the
  * key-value machine is in kv/. Pure.
  *
- * A WebSocket message (binary) is a run of messages, each `u32 length, body`: all requests of one turn leave in
+ * A WebSocket message (binary) is a sequence of messages, each `u32 length, body`: all requests of one event-loop turn share
  * one frame, and so do the answers. A request's body is `u8 type, u32 requestId, ...`, an answer's likewise;
  * answers come in any order. Integers are big-endian, `bytes` is `u32 length` and the bytes.
  *
@@ -15,15 +15,15 @@
  *   7 turn      a ClaimRequest (kv/claims.ts); `unwatch` ends it too    -> result | error
  *   8 stream    u32 creditBytes, a WatchCursor (watch-protocol.ts)     -> any number of changes, then result | error
  *
- *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a Turn
+ *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a ClaimStatus
  *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?}
  *   67 json     JSON
  *   68 leader   requestId 0, pushed when it changes: JSON {leaderId, leaderUrl, term, clients, streams}. `clients`: how many the node has.
  *               `streams`: true if it knows request 8. Every connection begins with this message
  *   69 changes  rest = Changes, pushed for a stream that stays open
  *
- * A Command is encoded once, by the client, and these bytes travel, lie in the log and are applied. Only the opening of a session gets
- * numbers from the gateway, for the caller's address and connection:
+ * The client encodes a Command once, and the same bytes are sent, stored in the log and applied. The one exception is the opening of a session,
+ * where the gateway fills in numbers that identify the caller's address and connection:
  *
  *   u8 version (1), u8 kind, u64 session, 16 bytes session key, u64 sequence, u64 firstOutstanding, rest = operation
  *
@@ -31,8 +31,8 @@
  * at random. Each later command of the session carries the same key, because the id alone can be guessed.
  * kind 2 is an operation of that session. `firstOutstanding` is the lowest sequence the client has no answer for
  * yet: replies below it may be forgotten (thesis 6.3). kind 3 closes the session. kind 4 is an operation without a
- * session (id and key are zeros) that has a name of its own: 32 bytes SHA-256 of the name, 32 bytes SHA-256 of the request, then the operation;
- * `sequence` is how often log time had moved, as the node that accepted it knew: a copy that comes two moves later is not run.
+ * session (id and key are zeros) that has an idempotency key: 32 bytes SHA-256 of that key, 32 bytes SHA-256 of the request, then the operation.
+ * Its `sequence` is how often log time had advanced, as the accepting node knew. A copy that arrives two advances later is not run.
  */
 import { ByteReader, ByteWriter, MalformedError, namesByCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
@@ -67,14 +67,14 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 /** The WebSocket subprotocol; a browser that has a token offers a second one, `token.<base64url token>`. */
 export const SUBPROTOCOL = 'raft-p2p.v1'
 export const TOKEN_SUBPROTOCOL_PREFIX = 'token.'
-/** Offered besides by an operator's tool, for a place at a full node. No node selects it. */
+/** An admin tool offers this subprotocol too, to get a reserved connection slot at a full node. No node selects it. */
 export const OPERATOR_SUBPROTOCOL = 'raft-p2p.operator'
 export const CLIENT_PATH = '/v1/client'
-/** The privileged verb that is open to every client that may write: which leases end with its process. */
+/** The admin operation that reports which leases end with the client's process. Unlike the others, every client that may write can use it. */
 export const HOLD_LEASES = 'leases.hold'
-/** Its answer, instead of true, from a node that needs only the changes from now on. */
+/** A node answers HOLD_LEASES with this, instead of true, when later reports need to list only the changes. */
 export const HOLDS_CHANGES = 'changes'
-/** Where links begin: those of nodes, and those of clients that know the topic. */
+/** The endpoint of encrypted links, both for nodes and for clients that know the topic. */
 export const PEER_PATH = '/v1/peer'
 
 export const ERROR_CODES = [
@@ -109,7 +109,7 @@ export interface ErrorBody {
   readonly retriable: boolean
   readonly maybeApplied: boolean
   readonly leaderUrl?: string | null
-  /** The node that answers reaches too few voters: only another node may do better soon. */
+  /** The answering node reaches too few voters, so a prompt retry can succeed only at another node. */
   readonly quorumLost?: boolean
 }
 
@@ -124,14 +124,14 @@ const RETRIABLE: ReadonlySet<ErrorCode> = new Set([
   'unsafe',
 ])
 
-/** In the message of a refusal that had no effect. */
+/** The phrase in the message of a refusal without effect. Clients match it, so it must not change. */
 export const UNCHANGED = 'nothing was changed'
 
 export function errorBody(code: ErrorCode, message: string, maybeApplied = false): ErrorBody {
   return { code, message, retriable: RETRIABLE.has(code), maybeApplied }
 }
 
-/** What a value from outside says as an error; null: it has no code that is known. */
+/** Reads an untrusted value as an error. Returns null when it has no known code. */
 export function errorBodyIn(value: unknown): ErrorBody | null {
   const given = value as Partial<ErrorBody> | null | undefined
   const code = ERROR_CODES.find((known) => known === given?.code)
@@ -140,7 +140,7 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
     code,
     message: typeof given.message === 'string' ? given.message : code,
     retriable: given.retriable === true,
-    // Without a word on it, assume the worse.
+    // If the field is missing, the safe assumption is that the call may have been applied.
     maybeApplied: given.maybeApplied !== false,
     ...(given.quorumLost === true ? { quorumLost: true } : {}),
   }
@@ -164,13 +164,13 @@ const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, messag
   ],
 }
 
-/** For a result of the key-value machine with this reason. */
+/** Returns the error for a refusal in a result of the key-value machine. */
 export function errorOfRefusal(refused: ResultRefusal): ErrorBody {
   const [code, message] = REFUSALS[refused]
   return errorBody(code, `${message}; ${UNCHANGED}`)
 }
 
-/** For a watch from a revision whose changes are forgotten. */
+/** Returns the error for a watch from a revision that is no longer in the history. */
 export function compacted(from: number, firstRevision: number): ErrorBody {
   const way = 'watch with `initial` to go on from the present values'
   return errorBody(
@@ -190,9 +190,9 @@ const REQUESTS = {
   admin: { code: 4 },
   watch: { code: 5 },
   unwatch: { code: 6 },
-  /** A node of 0.1.0 would close the connection. So only a caller whose `claim` was applied sends it. */
+  /** Long-polls a claim's status. A 0.1.0 node would close the connection, so only a caller whose `claim` was applied sends it. */
   turn: { code: 7 },
-  /** Only for a node whose `leader` message says `streams`. */
+  /** A client sends this only to a node whose `leader` message has `streams: true`. */
   stream: { code: 8 },
 }
 const ANSWERS = {
@@ -213,7 +213,7 @@ export function writeRequest(writer: ByteWriter, request: Request): void {
   writer.patchU32(start, writer.length - start - 4)
 }
 
-/** The same bytes as `writeRequest` with an encoded command, and no array for them. */
+/** Writes the same bytes as `writeRequest` with an encoded command, without allocating an array for the command. */
 export function writeCommandRequest(
   writer: ByteWriter,
   request: { readonly requestId: number; readonly timeoutMs: number; readonly command: Command },
@@ -302,7 +302,7 @@ function readRequest(reader: ByteReader) {
       reader.end()
       return { type, requestId }
     case 'watch':
-      // Answered with Changes, when there are some or after a few seconds.
+      // The node answers with Changes as soon as there are any, or after a few seconds.
       return { type, requestId, cursor: readWatchCursor(reader) }
     case 'stream':
       return { type, requestId, creditBytes: reader.u32(), cursor: readWatchCursor(reader) }
@@ -335,7 +335,7 @@ function readAnswer(reader: ByteReader) {
   }
 }
 
-/** `unwatch`: the client does not want the answer to the watch with this id any more. */
+/** A client's request. `unwatch` cancels the long poll that has the same request id. */
 export type Request = Readonly<ReturnType<typeof readRequest>>
 export type Answer = Readonly<ReturnType<typeof readAnswer>>
 
@@ -355,24 +355,24 @@ const COMMAND_KINDS = namesByCode(COMMANDS)
 
 export interface Command {
   readonly kind: keyof typeof COMMANDS
-  /** The id of the session. In `openSession` a number for the caller's address, and `sequence` one for its connection: the gateway sets both. */
+  /** The id of the session. In `openSession` the gateway sets it to a number for the caller's address, and `sequence` to one for its connection. */
   readonly session: number
   /** SESSION_KEY_BYTES random bytes. Only the client that opened the session knows them. */
   readonly sessionKey: Uint8Array
   readonly sequence: number
   readonly firstOutstanding: number
-  /** For `operation`: what the state machine applies; for `keyed`, behind two hashes. Empty otherwise. */
+  /** The operation that the state machine applies. In a `keyed` command two hashes precede it. It is empty in the other kinds. */
   readonly operation: Uint8Array
 }
 
-/** The hashes of name and request in front of a `keyed` operation. */
+/** The size of the two hashes in front of a `keyed` operation: that of the idempotency key, and that of the request. */
 export const KEYED_HEADER_BYTES = 32 + 32
-/** The state remembers the next sequence after one that it forgets, and this number must be an integer too. */
+/** The highest sequence. The state stores sequence + 1 when it drops a reply, and that must be a safe integer too. */
 export const SEQUENCE_MAX = Number.MAX_SAFE_INTEGER - 1
 export const SESSION_KEY_BYTES = 16
-/** In commands that belong to no session. */
+/** The session key of commands that belong to no session. */
 export const NO_SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES)
-/** version, kind, session, session key, sequence, firstOutstanding. */
+/** The size of a command's header: version, kind, session, session key, sequence, firstOutstanding. */
 export const COMMAND_HEADER_BYTES = 1 + 1 + 8 + SESSION_KEY_BYTES + 8 + 8
 
 export function encodeCommand(command: Command): Uint8Array {
@@ -396,7 +396,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return commandFrom(new ByteReader(bytes))
 }
 
-/** As `decodeCommand`, of all that is left. */
+/** Like `decodeCommand`, for the remaining bytes of a reader. */
 export function commandFrom(reader: ByteReader): Command {
   const version = reader.u8()
   if (version !== PROTOCOL_VERSION) throw new MalformedError(`unknown command version ${version}`)
@@ -450,11 +450,11 @@ export function levelOfCommand({ kind }: Command): number {
 }
 
 /**
- * What the replicated sessions answer to a command. `done`: `body` is the machine's result (the id of a session that was opened,
+ * The session layer's answer to a command. `done`: `body` is the state machine's result (the id of a session that was opened,
  * nothing for close). `expired`: there is no session with this id and key, the command was not run now and may have run before. `forgotten`: a repeat
- * whose reply the cluster no longer keeps, because the client had received it or because replies took too much room. Of keyed commands, which were
- * then not run: `conflict`, the same name came with another request before; `full`, no more names can be remembered;
- * `expired`, it comes so late that it may have run and been forgotten.
+ * whose reply the cluster no longer keeps, because the client had received it or because replies took too much room. A keyed command is
+ * refused with `conflict` if its idempotency key came with another request before, with `full` if no more keys can be remembered, and with
+ * `expired` if it arrives so late that it may have run and been forgotten.
  */
 export interface Outcome {
   readonly status: 'done' | 'expired' | 'forgotten' | 'conflict' | 'full'

@@ -1,8 +1,8 @@
 /** The limits that no flag of a node raises. So a client can refuse what is past them before it encodes or sends it. Pure. */
 
-/** One WebSocket message of a client: its requests of one turn. */
+/** The largest WebSocket message from a client. One message holds its requests of one event-loop turn. */
 export const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
-/** In one message. A client's window and its watches together stay far below it. */
+/** The most requests in one message. A client's window and its watches together stay far below it. */
 export const MESSAGE_REQUESTS_MAX = 16_384
-/** In each list of a transaction: the default of `--max-steps`, and its ceiling. */
+/** The most entries in each list of a transaction: the default of `--max-steps`, and its ceiling. */
 export const STEPS_MAX = { default: 128, ceiling: 10_000 } as const

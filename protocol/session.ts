@@ -4,7 +4,7 @@
  */
 import { type Command, SESSION_KEY_BYTES } from './protocol.ts'
 
-/** At most so many writes lie between the oldest without an answer and the newest: the cluster keeps no more replies of one session. */
+/** The most writes from the oldest unanswered one to the newest. The cluster keeps no more replies for one session. */
 const WINDOW_MAX = 1024
 /**
  * A session that was idle for longer is not used again. The cluster may have expired it, and then the client could not tell whether
@@ -19,7 +19,7 @@ export interface SessionLimits {
   readonly idleMsMax?: number
 }
 
-/** The id of a session can be guessed. This key cannot, so that no other client can write in the session. */
+/** Returns a random session key. A session id can be guessed but the key cannot, so no other client can write in the session. */
 export function newSessionKey(): Uint8Array {
   return crypto.getRandomValues(new Uint8Array(SESSION_KEY_BYTES))
 }
@@ -41,7 +41,7 @@ export class Session {
   readonly #isAnswered: boolean[] = []
   #usedAtMs: number
 
-  /** `key`: the one that `openingCommand` was given. */
+  /** `key` must be the session key that was passed to `openingCommand`. */
   constructor(
     { id, key }: { readonly id: number; readonly key: Uint8Array },
     nowMs: number,
@@ -54,7 +54,7 @@ export class Session {
     this.#idleMsMax = idleMsMax
   }
 
-  /** Every write has its answer. */
+  /** Whether every write has its answer. */
   get isIdle(): boolean {
     return this.#firstOutstanding === this.#nextSequence
   }
@@ -67,7 +67,7 @@ export class Session {
     return this.isIdle && nowMs - this.#usedAtMs > this.#idleMsMax
   }
 
-  /** Gives a write its sequence. A repeat sends the same command. Only while `hasRoom`. */
+  /** Gives a write its sequence number. A retry must send the same command. Call it only while `hasRoom` is true. */
   admit(operation: Uint8Array): Command {
     if (!this.hasRoom) throw new Error('bug: too many writes of one session without an answer')
     const sequence = this.#nextSequence++
@@ -77,7 +77,7 @@ export class Session {
 
   /** The answer to this write came, or the caller gave up. Either way it is not sent again. Idempotent. */
   forget(sequence: number): void {
-    // Its place may belong to a later write.
+    // This write was forgotten already, and its slot in the ring may belong to a later write.
     if (sequence < this.#firstOutstanding) return
     this.#isAnswered[sequence % this.#windowMax] = true
     while (

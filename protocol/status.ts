@@ -2,23 +2,23 @@
 import type { Carrier } from './carriers.ts'
 
 export interface NodeStatus {
-  /** Of raft-p2p on this node. */
+  /** The version of raft-p2p on this node. */
   readonly version: string
-  /** Null before the cluster is founded; so are memberId, leaderId, leaderUrl, state and stateHash. */
+  /** The id of the cluster. It is null before the cluster forms, as are memberId, leaderId, leaderUrl, state and stateHash. */
   readonly clusterId: string | null
-  /** Masked. */
+  /** The topic, masked so that it is safe to show. */
   readonly topic: string
-  /** 64 hex digits. */
+  /** This node's public key, 64 hex digits. */
   readonly nodeId: string
   /** This node's number in the cluster; null until it is admitted. */
   readonly memberId: number | null
-  /** From `--name`, or made from the host name. */
+  /** This node's name, from `--name` or derived from the host name. */
   readonly name: string
   /** The JavaScript runtime of this node. */
   readonly runtime: string
-  /** The name of its own state machine; null: the key-value store. */
+  /** The name of the custom state machine, or null for the key-value store. */
   readonly machine: string | null
-  /** `learner`: has no vote, or waits for admission. `blank`: belongs to no cluster yet. */
+  /** This node's Raft role. A `learner` has no vote, or waits for admission. A `blank` node belongs to no cluster yet. */
   readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader' | 'learner' | 'blank'
   /** This node's Raft term. */
   readonly term: number
@@ -36,23 +36,26 @@ export interface NodeStatus {
   readonly lastIndex: number
   /** The last entry that this node's snapshot covers; 0 without a snapshot. */
   readonly snapshotIndex: number
-  /** In use by the whole cluster; rises when every member has been upgraded. */
+  /** The feature level that the whole cluster uses. It rises when every member has been upgraded. */
   readonly featureLevel: number
-  /** Null while the node is blank. */
+  /** What this node is doing with a snapshot; null while the node is blank. */
   readonly snapshot: SnapshotStatus | null
-  /** What keys, values and sessions take, and the most that `max-state` leaves for them. */
+  /** The size of keys, values and sessions in bytes, and the limit that `max-state` sets for them. */
   readonly state: { readonly bytes: number; readonly bytesMax: number } | null
-  /** Keys in the store. Absent on a blank node, with a state machine of your own, and on older nodes. */
+  /** The number of keys in the store. Absent on a blank node, with a custom state machine, and on older nodes. */
   readonly keys?: number | undefined
   /** Log time as this node estimates it: the clock by which leases and keys expire. Absent on blank and older nodes. */
   readonly logTimeMs?: number
-  /** Of the state that this node has applied. */
+  /** The hash of the state that this node has applied. */
   readonly stateHash: StateHash | null
   /** Recent hashes, taken at the same log indexes on every member, so that they can be compared. */
   readonly stateHashes: readonly StateHash[]
-  /** Voters that a write needs, and voters that are alive as the leader sees it. Without a leader: those that this node reaches. */
+  /** How many voters a write needs, and how many are alive as the leader sees it. Without a leader, `alive` counts those that this node reaches. */
   readonly quorum: { readonly needed: number; readonly alive: number }
-  /** Before the cluster forms: the nodes that are present, those that are needed, those that it waits for, and pairs of present ones without a link. */
+  /**
+   * The progress of forming the cluster: how many nodes are present and needed, which are missing, and which pairs of present nodes have no link.
+   * It is null afterwards.
+   */
   readonly founding: {
     readonly have: number
     readonly need: number
@@ -61,26 +64,26 @@ export interface NodeStatus {
   } | null
   /** The members of the committed configuration. */
   readonly members: readonly MemberStatus[]
-  /** The nodes that wait for admission and have a link to this one. Older nodes do not tell. */
+  /** The nodes that wait for admission and have a link to this one. Absent on older nodes. */
   readonly applicants?: readonly Pick<
     MemberStatus,
     'nodeId' | 'name' | 'url' | 'carrier' | 'relay'
   >[]
-  /** Present while this node, or the member that it waits at, reaches no majority. Absent on older nodes. */
+  /** Set while this node reaches no majority, or waits for admission at a member that reaches none. Absent on older nodes. */
   readonly lostQuorum?: LostQuorum
-  /** The alarms that stand on this node. */
+  /** The active alarms of this node. */
   readonly alarms: readonly Alarm[]
-  /** Of this node and of each member that it has a link to. Absent on a simulated node. */
+  /** The reports of this node and of each member that it has a link to. Absent on a simulated node. */
   readonly reports?: readonly MemberReport[]
   /** The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated and older nodes. */
   readonly network?: NetworkStatus
   /** The election timeout that this node uses. Absent on blank and older nodes. */
   readonly electionMs?: number | undefined
-  /** Since this node started. */
+  /** The milliseconds since this node started. */
   readonly uptimeMs: number
 }
 
-/** Why a majority of the voters is not there. Nodes are given by their names. */
+/** Why no majority of the voters is reachable. Nodes are given by their names. */
 export interface LostQuorum {
   /** Voters whose machines run a new node with an empty disk. */
   readonly lostDisks: readonly string[]
@@ -88,15 +91,18 @@ export interface LostQuorum {
   readonly missing: readonly string[]
   /** Further nodes that wait for admission. */
   readonly waiting: readonly string[]
-  /** There is no majority without the lost disks. */
+  /** True when the voters that still have their disks are too few for a majority, so that waiting cannot help. */
   readonly isFinal: boolean
   /** The linked member with the longest log; null when that is unknown. */
   readonly survivor: string | null
 }
 
-/** As the DHT shows it. */
+/** This node's network, as observed through the DHT. */
 export interface NetworkStatus {
-  /** `open`: no NAT. `keeps-ports`: one outside port for all destinations. `random-ports`: another for each. `unknown` without a DHT on other machines. */
+  /**
+   * The kind of NAT. `open`: none. `keeps-ports`: one outside port for all destinations. `random-ports`: a different port for each. `unknown`:
+   * there is no DHT on other machines to ask.
+   */
   readonly nat: 'open' | 'keeps-ports' | 'random-ports' | 'unknown'
   /** The IPv4 address at which other networks see this node. */
   readonly outsideAddress: string | null
@@ -104,32 +110,32 @@ export interface NetworkStatus {
   readonly localAddress: string | null
   /** The TCP port of this node: the one to forward. */
   readonly port: number
-  /** Nodes of the topic without a link to this one that run, or that it waits for and that are behind another router. */
+  /** The nodes of the topic that have no link to this one, and that either are running, or are awaited and behind another router. */
   readonly unreached: readonly UnreachedStatus[]
 }
 
 export interface UnreachedStatus {
   /** Its public key, 64 hex digits. */
   readonly nodeId: string
-  /** Null unless it is a member. */
+  /** Its name, or null unless it is a member. */
   readonly name: string | null
-  /** As it says of itself. */
+  /** The kind of NAT that it reports for itself. */
   readonly nat: NetworkStatus['nat']
-  /** That of its router; null without one. */
+  /** The public address of its router, or null without one. */
   readonly outsideAddress: string | null
   /** How long the link has been missing. */
   readonly forMs: number
-  /** It has answered through the DHT for some seconds. False: it may have stopped, or it cannot answer, as on Bun and Deno. */
+  /** True when it has answered through the DHT for some seconds. Otherwise it may have stopped, or be unable to answer, as on Bun and Deno. */
   readonly isRunning: boolean
-  /** The alarm `unreachable` names it. */
+  /** Whether the alarm `unreachable` names it. */
   readonly isOverdue: boolean
 }
 
-/** What a member said of itself, about a second ago. */
+/** A member's report about itself, about a second old. */
 export interface MemberReport extends Load {
   /** The member that reports. */
   readonly memberId: number
-  /** Its time of day minus that of the node that shows the status. Null in the first seconds. */
+  /** Its wall clock minus that of the node that shows the status. It is null in the first seconds. */
   readonly clockOffsetMs: number | null
   /** The leader that it follows. */
   readonly leaderId: number | null
@@ -139,9 +145,9 @@ export interface MemberReport extends Load {
   readonly stalledMs: number
   /** The term and index of the last entry of its log. Absent on older nodes. */
   readonly lastEntry?: { readonly term: number; readonly index: number } | undefined
-  /** Its log has met a full disk. Absent on older nodes, where the alarm `disk-full` says so. */
+  /** Whether a write to its log has failed on a full disk. Absent on older nodes, where the alarm `disk-full` says so. */
   readonly isLogFull?: boolean | undefined
-  /** Of a leader: the linked members that lack an entry which was committed two seconds ago. Absent on older nodes. */
+  /** The linked members that lack an entry which was committed two seconds ago. Only a leader reports them. Absent on older nodes. */
   readonly behind?: readonly MemberBehind[] | undefined
   /** The members that it has no link to. */
   readonly missingLinks: readonly MissingLink[]
@@ -158,18 +164,18 @@ export interface MemberReport extends Load {
 export interface MemberBehind {
   /** The member that is behind. */
   readonly memberId: number
-  /** Of the entries and the snapshot that it still needs. */
+  /** The size in bytes of the entries and the snapshot that it still needs. */
   readonly bytes: number
-  /** How fast it got them in the last twenty seconds. */
+  /** The rate at which it received them in the last twenty seconds. */
   readonly bytesPerSecond: number
-  /** Frames for it wait at the leader: the line is the limit, and not the member. */
+  /** True when frames for it are queued at the leader, so that the network is the bottleneck and not the member. */
   readonly isLineBusy: boolean
 }
 
 export interface Load {
-  /** Of the member's own clients. */
+  /** The rate of writes by the member's own clients. */
   readonly writesPerSecond: number
-  /** Of the member's own clients. */
+  /** The rate of reads by the member's own clients. */
   readonly readsPerSecond: number
   /** How long saves to the log took; null when there was none. */
   readonly fsync: Durations | null
@@ -177,9 +183,9 @@ export interface Load {
   readonly commit: Durations | null
 }
 
-/** Of about the last ten seconds. */
+/** Latency statistics for about the last ten seconds. */
 export interface Durations {
-  /** How many were measured. */
+  /** The number of samples. */
   readonly count: number
   /** The arithmetic mean. */
   readonly meanMs: number
@@ -208,7 +214,7 @@ export interface SnapshotStatus {
   readonly state: 'idle' | 'writing' | 'receiving' | 'loading' | 'sending'
   /** The last log entry that the snapshot covers; null while idle. */
   readonly index: number | null
-  /** How many are done. */
+  /** The bytes processed so far. */
   readonly bytes: number
   /** The whole size; null while it is unknown. */
   readonly sizeBytes: number | null
@@ -222,23 +228,23 @@ export interface StateHash {
 }
 
 export interface MemberStatus {
-  /** A small number that is never reused. */
+  /** The member's id, a small number that is never reused. */
   readonly memberId: number
   /** Its public key, 64 hex digits. */
   readonly nodeId: string
-  /** From its `--name`, or made from its host name. */
+  /** Its name, from `--name` or derived from its host name. */
   readonly name: string
   /** Its address, if this node knows one. */
   readonly url: string | null
-  /** A learner replicates the log, and has no vote. */
+  /** Whether it votes. A learner replicates the log, and has no vote. */
   readonly role: 'voter' | 'learner'
-  /** As this node sees it. */
+  /** Whether this node believes it to be the leader. */
   readonly isLeader: boolean
   /** The last log entry that the leader knows it to have; null without a leader's report. */
   readonly matchIndex: number | null
   /** How many entries it is behind the leader's log; null without a leader's report. */
   readonly lag: number | null
-  /** From this node to the member. `direct`: there is a link, over any carrier. */
+  /** The state of the link from this node to the member. `direct` means that there is a link, over any carrier. */
   readonly link: 'direct' | 'down' | 'self'
   /** What that link runs over; null without a link. Absent on older nodes. */
   readonly carrier?: Carrier | null
@@ -253,7 +259,7 @@ export interface Alarm {
   readonly kind: string
   /** What is wrong, for an operator. */
   readonly detail: string
-  /** ISO 8601, UTC. */
+  /** When the alarm was raised, in ISO 8601 and UTC. */
   readonly since: string
 }
 
@@ -261,14 +267,14 @@ export type LeaderInfo = Pick<NodeStatus, 'leaderId' | 'leaderUrl' | 'term'>
 
 /** What a change of members or settings did, or would do. */
 export interface ChangeResult {
-  /** Where the configuration that holds now stands in the log. */
+  /** The log index of the configuration that is in effect. */
   readonly configIndex: number
-  /** One sentence each. */
+  /** One sentence for each change. */
   readonly changes: readonly string[]
-  /** True: nothing was changed. */
+  /** True when this was a dry run, and nothing was changed. */
   readonly dryRun: boolean
-  /** Their memberIds after the change. */
+  /** The memberIds of the voters after the change. */
   readonly voters: readonly number[]
-  /** Their memberIds after the change. */
+  /** The memberIds of the learners after the change. */
   readonly learners: readonly number[]
 }

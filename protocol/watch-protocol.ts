@@ -1,7 +1,7 @@
 /**
- * How a client follows the changes of keys. It asks from a cursor on, and the node answers as soon as there is something, or after a few
- * seconds with a cursor that has moved on. All that a watch has lies in its cursor, so any node can go on where another one stopped, and
- * a client that does not ask costs nothing. Pure.
+ * Watches use long polling. The client sends a cursor, and the node answers as soon as there are changes after it, or after a few
+ * seconds with an advanced cursor. The cursor is the whole state of a watch, so any node can resume where another one stopped, and
+ * a client that does not poll costs nothing. Pure.
  *
  * A `stream` is such a request with credit. The node pushes each answer as `changes`, moves the cursor past it and keeps waiting. It sends
  * the answer as the `result` that ends the request, instead, when that answer
@@ -16,36 +16,36 @@ import { decodeKvEvent, type KvEvent } from './kv/events.ts'
 
 /** How far a watch has come. */
 export interface WatchPosition {
-  /** The first revision that the client wants; 0: the one after the present, which a linearizable read finds. */
+  /** The first revision that the client wants. 0 means the current revision + 1, found by a linearizable read. */
   readonly from: number
-  /** Events of revision `from` that the client has already. Large revisions take several answers. */
+  /** How many events of revision `from` the client already has. A large revision takes several answers. */
   readonly skip: number
 }
 
 export interface WatchCursor extends WatchPosition {
-  /** What the keys begin with; with `isKey` the one key. */
+  /** The key prefix, or the single key if `isKey` is true. */
   readonly target: Uint8Array
   readonly isKey: boolean
-  /** Events come with the items of before. */
+  /** Whether events include the previous item. */
   readonly hasPrevious: boolean
-  /** The node answers at once, even when there is nothing. */
+  /** Whether the node answers at once, even when there are no changes. */
   readonly isBrief: boolean
 }
 
-/** Where the next cursor stands, and what lies before it. All events of revisions below `from` are there. */
+/** The answer to a watch: the position for the next request, and the events before it. Every revision below `from` is complete. */
 export interface Changes extends WatchPosition {
   readonly events: readonly KvEvent[]
 }
 
 /** What an error for a watch may say beside the usual fields. */
 export interface WatchRefusal {
-  /** The node hears a majority but no leader, so the cluster probably goes on without it. */
+  /** The node reaches a majority but not the leader, so the cluster probably goes on without it. */
   readonly leaderLost?: boolean
 }
 
-/** Credit expires after this time, so that a node does not serve a client for long that has stopped reading. */
+/** Credit expires after this time, so that a node soon stops pushing to a client that has stopped reading. */
 export const STREAM_MS = 5000
-/** What a client needs to keep an answer, besides its bytes. */
+/** The memory that a client needs to buffer an answer, besides its bytes. */
 const PUSH_OVERHEAD_BYTES = 512
 
 const IS_KEY = 1
@@ -57,7 +57,7 @@ export function costOfPush(body: Uint8Array): number {
   return PUSH_OVERHEAD_BYTES + body.length
 }
 
-/** The same watch at another place. Field by field, for speed (docs/internals/decisions.md). */
+/** Returns the same watch at another position. It copies field by field for speed (docs/internals/decisions.md). */
 export function cursorAt(
   { target, isKey, hasPrevious, isBrief }: WatchCursor,
   { from, skip }: WatchPosition,
@@ -65,7 +65,7 @@ export function cursorAt(
   return { target, isKey, from, skip, hasPrevious, isBrief }
 }
 
-/** The place after an event of `revision` that followed `place`. `isLast`: the revision has no further event for this watch. */
+/** Returns the position after the next event, which has `revision`. `isLast` means that the revision has no further event for this watch. */
 export function positionAfter(
   place: WatchPosition,
   revision: number,
@@ -80,7 +80,7 @@ export function formatPosition({ from, skip }: WatchPosition): string {
   return `${from}:${skip}`
 }
 
-/** Null: the text is no cursor. */
+/** Parses the output of `formatPosition`. Returns null for any other text. */
 export function parsePosition(text: string): WatchPosition | null {
   const match = /^([1-9]\d{0,14}):(\d{1,9})$/.exec(text)
   return match === null ? null : { from: Number(match[1]), skip: Number(match[2]) }
@@ -111,7 +111,7 @@ export function readWatchCursor(reader: ByteReader): WatchCursor {
   }
 }
 
-/** `events`: encoded ones, each behind its length. */
+/** `events` holds encoded events, each with a length prefix. */
 export function encodeChanges({ from, skip }: WatchPosition, events: Uint8Array): Uint8Array {
   return new ByteWriter(8 + 4 + events.length).u64(from).u32(skip).raw(events).finish()
 }

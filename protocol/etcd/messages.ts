@@ -3,7 +3,7 @@
  * bigint. Other integers are numbers: they may be negative, and one beyond 2^53 counts as the largest safe integer. Pure.
  */
 
-/** `rangeEnd` empty: the one key. A single zero byte: all keys from `key` on. Otherwise exclusive. */
+/** A set of keys. An empty `rangeEnd` means only `key`, a single zero byte means all keys from `key` on, and anything else is an exclusive end. */
 export interface Span {
   readonly key: Uint8Array
   readonly rangeEnd: Uint8Array
@@ -14,7 +14,7 @@ export const SORT_TARGET = { key: 0, version: 1, create: 2, mod: 3, value: 4 } a
 export const COMPARE_RESULT = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const
 export const COMPARE_TARGET = { version: 0, create: 1, mod: 2, value: 3, lease: 4 } as const
 
-/** For each number, 0 means none. */
+/** In the limit and the revision fields, 0 means unset. */
 export interface RangeRequest extends Span {
   readonly type: 'range'
   readonly limit: number
@@ -45,13 +45,13 @@ export interface DeleteRangeRequest extends Span {
   readonly prevKv: boolean
 }
 
-/** It must hold for every key in the span. */
+/** A comparison, which must hold for every key in the span. */
 export interface Compare extends Span {
   readonly result: number
   readonly target: number
-  /** For the target `value`. */
+  /** The operand when the target is `value`. */
   readonly value: Uint8Array
-  /** For every other target. */
+  /** The operand for every other target. */
   readonly number: bigint
 }
 
@@ -83,7 +83,7 @@ export interface RangeResult extends Revised {
   readonly type: 'range'
   readonly kvs: readonly KeyValue[]
   readonly more: boolean
-  /** Of the whole span, whatever the limit and the filters. */
+  /** The number of keys in the whole span, regardless of the limit and the filters. */
   readonly count: number
 }
 
@@ -98,7 +98,7 @@ export interface DeleteRangeResult extends Revised {
   readonly prevKvs: readonly KeyValue[]
 }
 
-/** The revision of a nested one is 0, as in etcd. */
+/** The revision of a nested transaction is 0, as in etcd. */
 export interface TxnResult extends Revised {
   readonly type: 'txn'
   readonly succeeded: boolean
@@ -109,7 +109,7 @@ export type KvResponse = RangeResult | PutResult | DeleteRangeResult | TxnResult
 
 export type ResponseTo<Request extends KvRequest> = Extract<KvResponse, Pick<Request, 'type'>>
 
-/** Times are seconds. Of a lease that does not exist, a keep-alive has `ttl` 0, and a time-to-live query -1. */
+/** Times are in seconds. For a lease that does not exist, `ttl` is 0 in the answer to a keep-alive, and -1 in that to a time-to-live query. */
 export interface LeaseStatus extends Revised {
   readonly id: bigint
   readonly ttl: number
@@ -122,7 +122,7 @@ export interface LeaseIds extends Revised {
 }
 
 export interface WatchCreateRequest extends Span {
-  /** 0: the revision after the present one. */
+  /** The first revision to deliver. 0 means the current revision + 1. */
   readonly startRevision: number
   readonly prevKv: boolean
   readonly noPut: boolean
@@ -150,7 +150,7 @@ export const ETCD_REASONS = [
   'lease-exists',
   'lease-ttl-too-large',
   'empty-watch-range',
-  // etcd has no such errors.
+  // The remaining reasons have no counterpart in etcd.
   'too-many-leases',
   'claimed',
   'answer-too-large',

@@ -13,9 +13,9 @@ import { type KeyRange, keyAfter } from '../kv/keys.ts'
 import { ETCD_CODE } from '../kv/operation-table.ts'
 import type { Compare, KvRequest, RangeRequest, Span, TxnRequest } from './messages.ts'
 
-/** Levels of transactions. */
+/** The maximum nesting depth of transactions. */
 export const TXN_DEPTH_MAX = 128
-/** As in etcd. */
+/** The bounds of a lease's TTL in seconds, as in etcd. */
 export const LEASE_SECONDS = { min: 2, max: 9e9 } as const
 
 export type LeaseRequest =
@@ -57,7 +57,7 @@ export function isReadOnly(request: EtcdRequest): boolean {
   return type === 'range' || type === 'revisions' || type === 'timeToLive' || type === 'leases'
 }
 
-/** Of an encoded request. */
+/** Whether an encoded request starts a lease's TTL, which a grant and a keep-alive do. */
 export function beginsLeaseTime(request: Uint8Array): boolean {
   return request[1] === KINDS.grant.code || request[1] === KINDS.keepAlive.code
 }
@@ -220,14 +220,17 @@ function readBelow(reader: ByteReader, count: number): number {
   return code
 }
 
-/** Behind their number, u32. */
+/** Reads a list with a u32 count in front. */
 export function readList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   const all: T[] = []
   for (let left = reader.u32(); left > 0; left--) all.push(read(reader))
   return all
 }
 
-/** u8 sign: 0 zero, 1 positive with its u64, 2 negative. Nothing depends on how far below zero a revision or a limit is. */
+/**
+ * Writes a u8 tag: 0 for zero, 1 for a positive value followed by its u64, 2 for any negative value. The size of a negative revision or limit
+ * never matters.
+ */
 function writeInteger(writer: ByteWriter, value: number): ByteWriter {
   if (value <= 0) return writer.u8(value === 0 ? 0 : 2)
   return writer.u8(1).u64(Math.min(value, Number.MAX_SAFE_INTEGER))
@@ -241,7 +244,7 @@ function readInteger(reader: ByteReader): number {
   return value
 }
 
-/** Two's complement. */
+/** Writes a signed 64-bit integer in two's complement. */
 export function writeInt64(writer: ByteWriter, value: bigint): ByteWriter {
   if (value === 0n) return writer.u64(0)
   return writer.u32(Number(BigInt.asUintN(32, value >> 32n))).u32(Number(BigInt.asUintN(32, value)))

@@ -25,11 +25,11 @@ import {
 } from './messages.ts'
 import { readInt64, readList, TXN_DEPTH_MAX, writeInt64 } from './requests.ts'
 
-/** What a key-value takes besides its key and value. */
+/** The encoded size of a key-value without its key and value. */
 export const KEY_VALUE_HEADER_BYTES = 4 * 8 + 4 + 4
 
 export interface Revisions extends Revised {
-  /** A watch cannot begin below it; 0: nothing was compacted or forgotten. */
+  /** The lowest revision at which a watch can start, or 0 when no history was compacted or dropped. */
   readonly compactRevision: number
 }
 
@@ -39,7 +39,10 @@ export type EtcdResult =
   | (LeaseIds & { readonly type: 'leases' })
   | (Revisions & { readonly type: 'revisions' })
 
-/** `misrouted`: a query would have to write, or an operation only reads and has a large answer. The same request must go the other way. */
+/**
+ * `misrouted` means that a query would have to write, or that an operation only reads and has a large answer. The request must be sent again as
+ * the other kind.
+ */
 export type EtcdFailure = EtcdReason | 'misrouted'
 
 const KINDS = ['range', 'put', 'deleteRange', 'txn', 'lease', 'leases', 'revisions'] as const
@@ -50,7 +53,7 @@ export function encodeEtcdFailure(failure: EtcdFailure): Uint8Array {
   return Uint8Array.of(RESULTS.indexOf('failed'), FAILURES.indexOf(failure))
 }
 
-/** The result follows: `writeHead`, then the fields. */
+/** Starts a successful result. The caller continues with `writeHead`, then the fields. */
 export function beginEtcdResult(capacityBytes = 1024): ByteWriter {
   return new ByteWriter(capacityBytes).u8(DONE)
 }

@@ -1,6 +1,6 @@
 /**
  * Claims: the keys by which callers queue for a lock, a semaphore or an election. A claim is a key `lock/NAME/ID` or `election/NAME/ID`
- * whose lease is ID. Its `createRevision` is its place in the queue and its fencing token. Pure.
+ * whose lease is ID. Its `createRevision` is its position in the queue and its fencing token. Pure.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
 import { isSharedLease } from './expiry.ts'
@@ -10,9 +10,9 @@ import { MALFORMED_RESULT, only, RESULTS, readStatus, UNCONDITIONAL } from './re
 export const CLAIM_KINDS = ['election', 'lock'] as const
 export type ClaimKind = (typeof CLAIM_KINDS)[number]
 
-/** Of the id at the end of a claim's key. */
+/** The most digits of the lease id at the end of a claim's key. */
 export const LEASE_DIGITS_MAX = 16
-/** More than there can be leases. */
+/** The largest number of permits that can be encoded. It exceeds the number of leases that can exist. */
 export const PERMITS_MAX = 0xffff_ffff
 
 const SLASH = 0x2f
@@ -21,19 +21,19 @@ const KIND_PREFIXES = CLAIM_KINDS.map((kind) => asciiOf(`${kind}/`))
 /** Grants a lease and puts its claim, at one revision. */
 export interface ClaimOperation {
   readonly type: 'claim'
-  /** What all claims of the queue begin with: `lock/NAME/`. */
+  /** The key prefix of all claims in the queue, such as `lock/NAME/`. */
   readonly queue: Uint8Array
   readonly ttlMs: number
-  /** So many of the oldest claims are holders. It decides only the answer. */
+  /** The number of permits: this many of the oldest claims hold the lock. It affects only `isHeld` in the result, not the state. */
   readonly places: number
   readonly value: Uint8Array
 }
 
-/** Asks whether the claim of this lease is among the `places` oldest. With 0 places it waits until the claim is gone. */
+/** A long poll that waits until the claim of this lease is among the `places` oldest. With `places` 0 it waits until the claim is gone. */
 export interface ClaimRequest {
   readonly queue: Uint8Array
   readonly lease: number
-  /** Tells a node that has not applied the claim yet from one that has seen its end. */
+  /** The claim's revision. It lets a node tell a claim that it has not applied yet from one that has ended. */
   readonly token: number
   readonly places: number
 }
@@ -42,25 +42,25 @@ export const CLAIM_STATUSES = ['waiting', 'held', 'gone'] as const
 export type ClaimStatus = (typeof CLAIM_STATUSES)[number]
 
 export interface QueuePage {
-  /** In the order of their names. */
+  /** The queues, ordered by name. */
   readonly queues: readonly ListedQueue[]
   readonly more: boolean
 }
 
 export interface ListedQueue {
   readonly queue: Uint8Array
-  /** Of all its claims. */
+  /** The total number of claims in the queue. */
   readonly count: number
-  /** The oldest ones, in order. */
+  /** The oldest claims, the oldest first. */
   readonly claims: readonly KvItem[]
 }
 
-/** A name may contain a slash; the claims of `a/b` must not look like claims of `a`. */
+/** Returns the key prefix of a queue. The name is percent-encoded, so that the claims of `a/b` do not look like claims of `a`. */
 export function queueNamed(kind: ClaimKind, name: string): string {
   return `${kind}/${encodeURIComponent(name)}/`
 }
 
-/** The length of the `lock/NAME/` that the key begins with; 0: it begins otherwise. */
+/** Returns the length of the key's `lock/NAME/` or `election/NAME/` prefix, or 0 when it has none. */
 export function queueLengthOf(key: Uint8Array): number {
   for (const prefix of KIND_PREFIXES) {
     if (key[0] !== prefix[0] || prefix.some((byte, at) => key[at] !== byte)) continue

@@ -33,7 +33,7 @@ export function writeComparison(writer: ByteWriter, comparison: Comparison): voi
   else writer.u64(comparison.operand)
 }
 
-/** Passes over what `readComparison` would read, and makes no views. */
+/** Skips what `readComparison` would read, without allocating views. */
 export function skipComparison(reader: ByteReader): void {
   const target = COMPARE_TARGETS[reader.u8()]
   reader.u8()

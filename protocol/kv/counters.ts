@@ -1,6 +1,9 @@
 /** The value of a counter. Pure. */
 
-/** A counter or a step: decimal digits without leading zeros, and a minus below 0. Null: the bytes are no such number, or too large. */
+/**
+ * Parses a counter or an increment: decimal digits without leading zeros, with an optional minus. Returns null for anything else, or an unsafe
+ * integer.
+ */
 export function wholeNumberOf(bytes: Uint8Array): number | null {
   if (bytes.length === 0 || bytes.length > 17) return null
   const text = String.fromCharCode(...bytes)

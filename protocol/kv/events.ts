@@ -15,7 +15,7 @@ export interface KvEvent {
   readonly previous: KvItem | null
 }
 
-/** u8 type, item, and the previous item, if any. The history holds events in this form. */
+/** Encodes an event as the history stores it: u8 type, the item, and the previous item, if any. */
 export function encodeKvEvent({ type, item, previous }: KvEvent): Uint8Array {
   const writer = new ByteWriter(256)
   writeEventHead(writer, type)
@@ -24,7 +24,7 @@ export function encodeKvEvent({ type, item, previous }: KvEvent): Uint8Array {
   return writer.finish()
 }
 
-/** What stands before the item. Returns where the item begins. */
+/** Writes the type byte of an event. Returns the offset at which the item begins. */
 export function writeEventHead(writer: ByteWriter, type: KvEvent['type']): number {
   return writer.u8(EVENT_TYPES.indexOf(type)).length
 }
@@ -43,7 +43,10 @@ export function eventTypeFrom(reader: ByteReader): KvEvent['type'] {
   return type
 }
 
-/** What decides which watches get an encoded event. `alone` is the event without the previous item. All are views. */
+/**
+ * Reads only the revision and key of an encoded event, to match it against watches. `alone` is the event without the previous item. The bytes are
+ * views.
+ */
 export function glanceAtKvEvent(event: Uint8Array): {
   readonly revision: number
   readonly key: Uint8Array

@@ -9,12 +9,12 @@ export const KEY_TTL_MS_MAX = 36_500 * 24 * 60 * 60 * 1000
 /** The feature level that brings `ttlMs`. */
 export const KEY_TTL_LEVEL = 2
 
-/** Granted leases count up from 1, and never get this far. */
+/** Shared leases have ids above this. Granted leases count up from 1, and never get this far. */
 const SHARED_LEASE_BASE = 9e15
-/** 221 years of log time. The ids stay safe integers. */
+/** The latest deadline, 221 years of log time. It keeps the ids of shared leases safe integers. */
 export const DEADLINE_MS_MAX = 7e12
 
-/** Why a put cannot have these attributes; null: it can. */
+/** Returns the error message for an invalid `ttlMs`, or for one that is combined with a lease. Returns null when it is valid. */
 export function ttlMistake(ttlMs: number, lease: number | undefined): string | null {
   if (!Number.isInteger(ttlMs) || ttlMs < 1 || ttlMs > KEY_TTL_MS_MAX) {
     return `ttlMs is a whole number of milliseconds, from 1 to 100 years, not ${ttlMs}`
@@ -22,7 +22,7 @@ export function ttlMistake(ttlMs: number, lease: number | undefined): string | n
   return lease ? 'a key has a lease or a time to live of its own, not both' : null
 }
 
-/** The state machine owns such a lease: no client can keep it alive or revoke it. */
+/** Whether the id is that of a shared lease. The state machine owns those: no client can keep one alive or revoke it. */
 export function isSharedLease(lease: number): boolean {
   return lease > SHARED_LEASE_BASE && lease <= SHARED_LEASE_BASE + DEADLINE_MS_MAX
 }

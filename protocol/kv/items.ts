@@ -1,24 +1,24 @@
-/** A key with its value and numbers, and the one encoding of that. Pure. */
+/** A key with its value and metadata, and its encoding. Pure. */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts'
 
 export interface KvItem {
-  /** Keys are ordered by their bytes. */
+  /** The key. Keys are ordered by their bytes. */
   readonly key: Uint8Array
-  /** Empty in a list with `keysOnly`. */
+  /** The value. It is empty in a list with `keysOnly`. */
   readonly value: Uint8Array
-  /** Of the last change. */
+  /** The revision of the last change. */
   readonly revision: number
-  /** Of the write that made the key. */
+  /** The revision of the write that created the key. */
   readonly createRevision: number
-  /** How often it was written since then, this write included. */
+  /** The number of writes since the key was created, starting at 1. */
   readonly version: number
-  /** It is deleted when this lease ends; 0: none. */
+  /** The lease whose end deletes the key, or 0 for none. */
   readonly lease: number
-  /** The `Content-Type` that came with the value; empty: none. */
+  /** The `Content-Type` that came with the value, or an empty string. */
   readonly mediaType: string
 }
 
-/** What an item takes besides its key, its media type and its value. */
+/** The encoded size of an item without its key, media type and value. */
 export const ITEM_HEADER_BYTES = 4 * 8 + 1 + 4 + 4
 
 /**
@@ -49,7 +49,7 @@ export function itemFrom(reader: ByteReader): KvItem {
   return { key, value, revision, createRevision, version, lease, mediaType }
 }
 
-/** Passes over what `itemFrom` would read, with the same checks, and makes no views. */
+/** Skips what `itemFrom` would read, with the same checks, without allocating views of the key and value. */
 export function skipItem(reader: ByteReader): Pick<KvItem, 'revision' | 'version' | 'lease'> {
   const revision = reader.u64()
   reader.u64()
@@ -67,7 +67,7 @@ export function skipItem(reader: ByteReader): Pick<KvItem, 'revision' | 'version
 /** The longest `Content-Type` that is kept. */
 export const MEDIA_TYPE_BYTES_MAX = 255
 
-/** Visible ASCII and spaces, as in an HTTP header. */
+/** Whether the text is short enough and has only printable ASCII, as in an HTTP header. */
 export function isMediaType(text: string): boolean {
   return text.length <= MEDIA_TYPE_BYTES_MAX && /^[ -~]*$/.test(text)
 }

@@ -1,13 +1,16 @@
 /** Ranges of keys, and the parts in which a request names keys or carries values. Pure. */
 import { compareBytes } from '../bytes.ts'
 
-/** `to` is exclusive; null: up to the last key. */
+/** A range of keys. `from` is inclusive. `to` is exclusive, and null means no upper bound. */
 export interface KeyRange {
   readonly from: Uint8Array
   readonly to: Uint8Array | null
 }
 
-/** What a request names or carries. A `bound` is a prefix or the key after which a list begins: like the ends of a range, it may be empty. */
+/**
+ * A key, value or range in a request, for size checks. A `bound` is a prefix or the `after` key of a list. Like the ends of a range, it may be
+ * empty.
+ */
 export type Part =
   | { readonly kind: 'key' | 'bound' | 'value'; readonly bytes: Uint8Array }
   | ({ readonly kind: 'range' } & KeyRange)
@@ -16,7 +19,7 @@ export function isInRange(key: Uint8Array, { from, to }: KeyRange): boolean {
   return compareBytes(from, key) <= 0 && (to === null || compareBytes(key, to) < 0)
 }
 
-/** The lowest key behind this one. */
+/** Returns the smallest key that is greater than this one. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   const after = new Uint8Array(key.length + 1)
   after.set(key)
@@ -28,7 +31,7 @@ export function rangeOf(prefix: Uint8Array): KeyRange {
   let length = prefix.length
   while (length > 0 && prefix[length - 1] === 0xff) length--
   if (length === 0) return { from: prefix, to: null }
-  // The `slice` of a Buffer would be a view.
+  // This copies explicitly, because the `slice` of a Buffer would be a view.
   const to = new Uint8Array(prefix.subarray(0, length))
   to[length - 1] = (to[length - 1] as number) + 1
   return { from: prefix, to }

@@ -22,11 +22,11 @@ import {
 type Steps = readonly Step[]
 type Json = Readonly<Record<string, unknown>>
 
-/** A byte order mark is part of the value. */
+/** This decoder keeps a byte order mark, because it is part of the value. */
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export function bytesJson(name: 'key' | 'value', bytes: Uint8Array): Json {
-  // Not by a fatal decoder: its exception costs ten times the rest of an item.
+  // `isUtf8` avoids a fatal decoder, whose exception would cost ten times as much as the rest of an item.
   if (isUtf8(bytes)) return { [name]: UTF8.decode(bytes) }
   const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
   return { [`${name}Base64`]: base64 }
@@ -58,7 +58,7 @@ export function parseTransaction(json: unknown): TransactionParts<Steps, Steps> 
 }
 
 const TARGETS = ['value', 'exists', 'revision', 'createRevision', 'version', 'lease'] as const
-/** Reads each step by its name. */
+/** The parser for each step, by its `op`. */
 const STEPS: { readonly [Name in Step[0]]: (fields: Fields) => Step } = {
   put: (fields) => {
     const [lease, mediaType] = [fields.number('lease', 0), fields.text('mediaType', '')]
@@ -106,7 +106,7 @@ const FROM_ZERO: Bounds = [0, Number.MAX_SAFE_INTEGER]
 const FROM_ONE: Bounds = [1, 0xffff_ffff]
 const ANY: Bounds = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER]
 
-/** Throws MalformedError, also for a field that `from` has not taken. */
+/** Reads a JSON object through `from`. `what` names the object in errors. Throws MalformedError, also for a field that `from` has not read. */
 export function readFields<T>(json: unknown, what: string, from: (fields: Fields) => T): T {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) {
     throw new MalformedError(`${what} is a JSON object`)
@@ -117,7 +117,7 @@ export function readFields<T>(json: unknown, what: string, from: (fields: Fields
   return value
 }
 
-/** Takes the fields of an object by name and type. Without `missing`, the value of an absent field, the field must be there. */
+/** Reads the fields of an object by name and type. `missing` is the default for an absent field. Without it the field is required. */
 class Fields {
   readonly #json: Json
   readonly #what: string
@@ -153,7 +153,7 @@ class Fields {
   }
 
   text(name: string, missing?: string): string {
-    // Half of a surrogate pair has no UTF-8: another key would be written.
+    // A lone surrogate has no UTF-8 encoding. It would become U+FFFD, and a different key would be written.
     const isText = (value: unknown) => typeof value === 'string' && !/\p{Cs}/u.test(value)
     return this.#take(name, missing, isText, 'a text') as string
   }

@@ -1,7 +1,7 @@
 /**
  * The operations on a single key and their result, with their encodings. Integers are big-endian; `bytes` is `u32 length` and the bytes. Pure.
  *
- *   u8 code, u8 condition and attributes, what these need, bytes = key, rest = value
+ *   u8 code, u8 condition and attribute flags, the condition's operand, the attributes, bytes = key, rest = value
  */
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts'
 import { bytesOfNumber, wholeNumberOf } from './counters.ts'
@@ -28,17 +28,17 @@ const KV_TYPE_BY_CODE = new Map<number, KvOperation['type']>(
   KV_OPERATION_TYPES.map((type) => [OPERATIONS[type].code, type]),
 )
 
-/** What a put says of the key besides its value. A put without them clears them; other operations leave them as they are. */
+/** The metadata that a put sets besides the value. A put without them clears them; other operations leave them as they are. */
 export interface Attributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number
-  /** The key is deleted after this time. Not together with `lease`. */
+  /** The key is deleted after this time. It cannot be combined with `lease`. */
   readonly ttlMs?: number
   /** The `Content-Type` of the value. */
   readonly mediaType?: string
 }
 
-/** On a single key. */
+/** An operation on a single key. */
 export type KvOperation = {
   [Type in KeyType]: {
     readonly type: Type
@@ -51,9 +51,9 @@ export type KvOperation = {
 }[KeyType]
 
 /**
- * `succeeded` false: nothing changed, because the condition failed or for the reason in `refused`; `revision` is then the key's present
- * revision (0: absent). Otherwise `revision` is that of this write; 0 when there was nothing to delete. `existed`: the key was there
- * before.
+ * The result of an operation on a single key. If `succeeded` is false, nothing changed, because the condition failed or for the reason in
+ * `refused`, and `revision` is the key's current revision (0 if absent). Otherwise `revision` is that of this write, or 0 when there was nothing
+ * to delete. `existed` tells whether the key existed before.
  */
 export interface KvResult {
   readonly succeeded: boolean
@@ -191,7 +191,7 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   return { ...result, count }
 }
 
-/** As its row says, but a key that belongs to a lease is dense. The operations of other state machines are plain. */
+/** Returns the Growth from the operation table, except that a put with a lease or TTL is `dense`. Operations of other state machines are `plain`. */
 export function growthOfOperation(operation: Uint8Array): Growth {
   const row = rowOfCode(operation[0])
   if (row?.scope === 'key' && ((operation[1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0) return 'dense'

@@ -1,6 +1,6 @@
 /**
  * The operations on several keys or none: for each its type, its parts, its encoding and its result. An operation begins with its code
- * (operation-table.ts). A transaction holds operations and queries in their own encodings, so what reads either scope is here too. Pure.
+ * (operation-table.ts). A transaction embeds single-key operations and queries, so the functions that handle both scopes are here too. Pure.
  */
 import {
   ByteReader,
@@ -74,7 +74,7 @@ type MultiKeyType = OperationTypeWith<{ scope: 'wide' }>
 
 export const LEASE_TTL_MS_MIN = 1000
 export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
-/** Of locks, elections and runs of `once`. */
+/** The default lease TTL of locks, elections and runs of `once`. */
 export const LEASE_MS_DEFAULT = 10_000
 
 /**
@@ -86,7 +86,7 @@ export function partsOf(operation: Operation | KvQuery): Part[] {
     case 'deleteRange':
       return [{ kind: 'range', from: operation.from, to: operation.to }]
     case 'transaction': {
-      // Loops, because flatMap takes 6% of a leader's time under a load of transactions.
+      // These are loops, because flatMap takes 6% of a leader's CPU time under a load of transactions.
       const parts: Part[] = []
       for (const comparison of operation.if) parts.push(...partsOfComparison(comparison))
       for (const step of operation.do) parts.push(...partsOf(step))
@@ -151,7 +151,7 @@ export function decodeMultiKeyOperation(bytes: Uint8Array): MultiKeyOperation {
   return operation
 }
 
-/** Of either scope. Keys and values are views of the input. Throws MalformedError. */
+/** Decodes a single-key or multi-key operation. Keys and values are views of the input. Throws MalformedError. */
 export function decodeOperation(bytes: Uint8Array): Operation {
   return hasMultiKeyCode(bytes) ? decodeMultiKeyOperation(bytes) : decodeKvOperation(bytes)
 }
@@ -192,7 +192,7 @@ function readLeaseTime(reader: ByteReader): number {
   throw new MalformedError('a lease lives for 1 second to 24 hours')
 }
 
-/** The feature level from which every member knows the operation; 1 when it is malformed, which changes nothing anywhere. */
+/** Returns the feature level that the operation needs. A malformed one needs only level 1, because it changes nothing on any version. */
 export function levelOfKvOperation(operation: Uint8Array): number {
   const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)
   if (operation[0] !== OPERATIONS.transaction.code) return level
@@ -203,12 +203,12 @@ export function levelOfKvOperation(operation: Uint8Array): number {
   return steps.reduce((most, { type }) => Math.max(most, levelOfStep(type)), level)
 }
 
-/** Whether an operation must find the present log time: a `time` entry goes in front of it. */
+/** Whether the operation depends on the current log time, so that a `time` entry must precede it in the log. */
 export function needsLogTime(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.needsTime === true || hasTtl(operation)
 }
 
-/** Whether it is a put with `ttlMs`, or a transaction with one. Asked of every write, so it decodes nothing. */
+/** Whether the operation is a put with `ttlMs`, or a transaction with one. It runs for every write, so it scans the bytes without decoding them. */
 function hasTtl(operation: Uint8Array): boolean {
   if (operation[0] !== OPERATIONS.transaction.code) return isPutWithTtl(operation, 0)
   const reader = new ByteReader(operation)
@@ -261,7 +261,7 @@ function writeStep(writer: ByteWriter, step: TransactionStep): void {
 function readStep(reader: ByteReader): TransactionStep {
   const kind = reader.u8()
   const bytes = reader.bytes()
-  // Judged before it is decoded, or transactions inside transactions could exhaust the stack.
+  // The type is checked before the step is decoded, or nested transactions could overflow the stack.
   const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(bytes[0] ?? 0)
   if (type === undefined || !isStepType(type) || kind > QUERY_STEP) {
     throw new MalformedError('unknown step of a transaction')
@@ -275,7 +275,7 @@ function readStep(reader: ByteReader): TransactionStep {
   return operation
 }
 
-/** The steps, if no two of them write the same key. Otherwise "the value at this revision" would have two meanings. */
+/** Returns the steps, or throws when two of them write the same key. "The value at this revision" would then be ambiguous. */
 function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
   if (areFewAndApart(steps)) return steps
   const written: KeyRange[] = []
@@ -296,7 +296,7 @@ function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
   return steps
 }
 
-/** Most transactions: comparing each pair of keys then costs less than sorting ranges. */
+/** The fast path of `apart` for a few single-key writes, where comparing each pair of keys is cheaper than sorting ranges. */
 function areFewAndApart(steps: readonly TransactionStep[]): boolean {
   if (steps.length > PAIRED_STEPS_MAX) return false
   for (let at = 0; at < steps.length; at++) {
@@ -312,7 +312,7 @@ function areFewAndApart(steps: readonly TransactionStep[]): boolean {
 // --- results --------------------------------------------------------------------------------------------------------
 
 /**
- * `revision` 0: there was nothing to delete. `more`: there are further keys in the range, because one command deletes at most
+ * `revision` is 0 when there was nothing to delete. `more` is true when keys remain in the range, because one command deletes at most
  * DELETED_KEYS_MAX.
  */
 export type RangeDeleteResult = Readonly<ReturnType<typeof decodeRangeDeleteResult>>
@@ -337,7 +337,7 @@ export function decodeRangeDeleteResult(bytes: Uint8Array) {
   return only(reader, { ...result, ...reason })
 }
 
-/** `results`: the answers of the steps that ran, in their order and in their own encodings; `revision` 0: none of them changed anything. */
+/** `results` has the encoded answers of the steps that ran, in order. `revision` is 0 when none of them changed anything. */
 export type TransactionResult = Readonly<ReturnType<typeof decodeTransactionResult>>
 
 export function encodeTransactionResult(result: TransactionResult): Uint8Array {
@@ -361,7 +361,7 @@ export function decodeTransactionResult(bytes: Uint8Array) {
   return only(reader, { succeeded, ...result, ...reason })
 }
 
-/** `ttlMs` is what remains, in log time. Of a lease that was revoked it is 0. */
+/** `ttlMs` is the remaining time in log time, and 0 for a revoked lease. */
 export type LeaseResult = Readonly<ReturnType<typeof decodeLeaseResult>>
 
 export function encodeLeaseResult({ refused, lease, ttlMs }: LeaseResult): Uint8Array {

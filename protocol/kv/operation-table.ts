@@ -5,31 +5,31 @@
 import { namesByCode } from '../bytes.ts'
 
 interface Row {
-  /** The first byte of its encoding. It is never given to another operation, or another query. */
+  /** The first byte of the encoding. A code is never reused for another operation, or another query. */
   readonly code: number
   /**
-   * The feature level (docs/operating/upgrades.md) from which it may be a step of a transaction; null: it may not. A member that does not know
+   * The feature level (docs/operating/upgrades.md) from which it may be a step of a transaction, or null if never. A member that does not know
    * one step refuses the whole transaction, while the others would run it.
    */
   readonly stepLevel: number | null
 }
 
 interface OperationRow extends Row {
-  /** The feature level that brings it. Nodes refuse it until every member runs a version that knows it. */
+  /** The feature level that introduces the operation. Nodes refuse it until every member runs a version that knows it. */
   readonly level: number
-  /** `key`: on a single key, with a condition (`encodeKvOperation`). `wide`: on several keys or none (`encodeMultiKeyOperation`). */
+  /** `key` is a single-key operation with a condition (`encodeKvOperation`). `wide` is a multi-key or keyless one (`encodeMultiKeyOperation`). */
   readonly scope: 'key' | 'wide'
-  /** Of scope `key`, which must say it: it carries a value besides its key and condition. Its type and encoding follow from that. */
+  /** Whether the operation carries a value besides its key and condition. It is required for scope `key`, and determines the type and encoding. */
   readonly hasValue?: boolean
   /** How much it can add to the state for its size in the log: see GROWTH_PER_BYTE. */
   readonly growth: Growth
-  /** What it does depends on the present log time. */
+  /** Set when the effect of the operation depends on the current log time. */
   readonly needsTime?: true
 }
 
 /**
- * The most that a byte in the log adds to the state. `plain`: an empty key takes 52 bytes in the log, and 64 in the state. `dense`: a
- * step that puts an empty value under a key of one byte, with a lease, takes 20 bytes, and 130 in the state.
+ * The most bytes that one byte in the log can add to the state. The worst case of `plain` is an empty key: 52 bytes in the log, and 64 in the
+ * state. That of `dense` is a step that puts an empty value under a one-byte key with a lease: 20 bytes in the log, and 130 in the state.
  */
 export const GROWTH_PER_BYTE = { none: 0, plain: 1.3, dense: 6.5 } as const
 export type Growth = keyof typeof GROWTH_PER_BYTE
@@ -38,7 +38,7 @@ export const OPERATIONS = {
   put: { code: 1, level: 1, stepLevel: 1, scope: 'key', growth: 'plain', hasValue: true },
   delete: { code: 2, level: 1, stepLevel: 1, scope: 'key', growth: 'none', hasValue: false },
   append: { code: 3, level: 1, stepLevel: 1, scope: 'key', growth: 'plain', hasValue: true },
-  /** The value is the step, a whole number in decimal digits, as is the counter itself. */
+  /** The value of an increment is the amount to add, in decimal digits like the counter itself. */
   increment: { code: 4, level: 1, stepLevel: 1, scope: 'key', growth: 'plain', hasValue: true },
   deleteRange: { code: 16, level: 1, stepLevel: 1, scope: 'wide', growth: 'none' },
   transaction: { code: 17, level: 1, stepLevel: null, scope: 'wide', growth: 'dense' },
@@ -62,7 +62,7 @@ export const OPERATIONS = {
   claim: { code: 21, level: 2, stepLevel: null, scope: 'wide', growth: 'dense', needsTime: true },
 } as const satisfies Record<string, OperationRow>
 
-/** A query on its own needs no level: one node answers it, and it is in no log. */
+/** A query outside a transaction needs no feature level, because one node answers it and it is never in the log. */
 export const QUERIES = {
   get: { code: 1, stepLevel: 1 },
   list: { code: 2, stepLevel: 1 },
@@ -124,7 +124,7 @@ export function hasMultiKeyCode(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.scope === 'wide'
 }
 
-/** Whether an operation with this code may take long for its size. */
+/** Whether an operation with this code may take much longer to apply than its encoded size suggests. */
 export function mayTakeLong(code: number): boolean {
   return code === OPERATIONS.append.code || rowOfCode(code)?.scope === 'wide'
 }

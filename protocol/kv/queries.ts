@@ -13,20 +13,20 @@ export type ItemQuery = Extract<KvQuery, { readonly type: 'get' | 'list' }>
 export type QueuesQuery = Extract<KvQuery, { readonly type: 'queues' }>
 
 export interface KvList {
-  /** In the order of the keys. */
+  /** The items, in key order. */
   readonly items: readonly KvItem[]
-  /** Further keys follow the last item. */
+  /** Whether further keys follow the last item. */
   readonly more: boolean
 }
 
 export interface LeaseInfo {
   /** The id that `grantLease` returned. */
   readonly lease: number
-  /** As it was granted. */
+  /** The TTL that the lease was granted with, in milliseconds. */
   readonly ttlMs: number
-  /** Until it ends, unless it is kept alive. */
+  /** The milliseconds until the lease expires, unless it is renewed. */
   readonly remainingMs: number
-  /** How many keys it holds. */
+  /** How many keys are attached to the lease. */
   readonly keys: number
 }
 
@@ -50,7 +50,7 @@ export function partsOfQuery(query: KvQuery): Part[] {
       }))
     }
     case 'range':
-      // Either end may be the longest key with a zero byte behind it.
+      // Either end may be a key of the maximum length plus a zero byte (`keyAfter`), so that byte does not count against the limit.
       return [query.from, query.to ?? query.from].map((end) => ({
         kind: 'bound',
         bytes: end.at(-1) === 0 ? end.subarray(0, -1) : end,
@@ -99,12 +99,12 @@ export function decodeKvQuery(bytes: Uint8Array) {
   if (type === 'get') return { type: 'get', key: reader.rest() } as const
   if (type === 'ttl') return { type: 'ttl', key: reader.rest() } as const
   if (type === 'leases') {
-    // Those with a higher id than `after`.
+    // The query lists the leases with a higher id than `after`.
     return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
   }
   if (type === 'range') {
     const [from, to] = [reader.bytes(), reader.flag() ? reader.bytes() : null]
-    // Revision 0 is the present.
+    // Revision 0 means the current revision.
     const [revision, limit] = [reader.u64(), readLimit(reader)]
     return only(reader, { type, from, to, revision, limit, keysOnly: reader.flag() } as const)
   }
@@ -112,7 +112,7 @@ export function decodeKvQuery(bytes: Uint8Array) {
   const prefix = reader.bytes()
   /** Exclusive lower bound, or null. */
   const after = reader.flag() ? reader.bytes() : null
-  /** The machine may return fewer to bound the size of an answer, and then says `more`. */
+  /** The state machine may return fewer items to bound the size of an answer, and then sets `more`. */
   const limit = readLimit(reader)
   if (type === 'queues') return only(reader, { type, prefix, after, limit } as const)
   return only(reader, { type: 'list', prefix, after, limit, keysOnly: reader.flag() } as const)
@@ -137,7 +137,7 @@ export function decodeKvGot(bytes: Uint8Array): KvItem | null {
   return only(reader, reader.flag() ? itemFrom(reader) : null)
 }
 
-/** The answer to `ttl`: the milliseconds that are left. Infinity: the key does not expire. Null: it is absent. */
+/** Encodes the answer to `ttl`: the remaining milliseconds, Infinity for a key that does not expire, or null for an absent key. */
 export function encodeKvTtl(remainingMs: number | null): Uint8Array {
   if (remainingMs === null) return Uint8Array.of(0)
   if (remainingMs === Number.POSITIVE_INFINITY) return Uint8Array.of(1, 0)

@@ -6,13 +6,13 @@ import { decodeUtf8 } from './transaction.ts'
 
 /** A lock, semaphore or election that has at least one caller. */
 export interface Queue {
-  /** A semaphore is a `lock`. */
+  /** Whether it is a lock or an election. A semaphore is a `lock`. */
   readonly kind: ClaimKind
-  /** As its callers gave it. */
+  /** The name that its callers passed. */
   readonly name: string
-  /** One, except for a semaphore. */
+  /** The current holders. Only a semaphore can have more than one. */
   readonly holders: readonly Claimant[]
-  /** The next one first. A long queue shows only its first thousand claims. */
+  /** The waiters, the next one first. A long queue shows only its first thousand claims. */
   readonly waiters: readonly Claimant[]
   /** How many callers hold or wait. */
   readonly count: number
@@ -22,9 +22,9 @@ export interface Queue {
 export interface Claimant {
   /** Its fencing token. */
   readonly token: number
-  /** To revoke it removes the caller from the queue. */
+  /** The id of its lease. Revoking the lease removes the caller from the queue. */
   readonly lease: number
-  /** Of a lock the name of the caller, which may be empty. Of an election the candidate's value. */
+  /** For a lock, the name of the caller, which may be empty. For an election, the candidate's value. */
   readonly value: string
 }
 
@@ -58,7 +58,7 @@ function nameOf(encoded: string): string {
   try {
     return decodeURIComponent(encoded)
   } catch {
-    // A client with a recipe of its own has put this key.
+    // The name is not valid percent-encoding, so a client with its own lock implementation has put this key.
     return encoded
   }
 }

@@ -5,13 +5,13 @@ import { decodeKvList, encodeKvList, type KvList, type KvQuery } from './queries
 
 export type RangeQuery = Extract<KvQuery, { readonly type: 'range' }>
 
-/** It has no items when the revision that was asked for lies outside these two. */
+/** A page with the span of readable revisions. It has no items when the requested revision lies outside that span. */
 export interface RangePage extends KvList {
   readonly oldestRevision: number
   readonly latestRevision: number
 }
 
-/** What narrows a list. `revision` 0: the present. */
+/** The bounds and revision that narrow a list. Revision 0 means the current revision. */
 export interface ListBounds {
   readonly from: Uint8Array | null
   readonly to: Uint8Array | null
@@ -34,7 +34,7 @@ export function rangeOfKey(key: Uint8Array, revision: number): RangeQuery {
   return { type: 'range', from: key, to: keyAfter(key), revision, limit: 1, keysOnly: false }
 }
 
-/** Why the page does not show `revision`; null: it does. */
+/** Returns the error for a `revision` that is in the future or compacted, or null when the page shows it. */
 export function revisionMistake(
   { oldestRevision, latestRevision }: Omit<RangePage, keyof KvList>,
   revision: number,

@@ -1,4 +1,4 @@
-/** How the result of every operation begins: with its place in RESULTS. And the limits behind the refusals. Pure. */
+/** The status byte that begins every result, an index into RESULTS, and the limits that cause refusals. Pure. */
 import { type ByteReader, MalformedError } from '../bytes.ts'
 
 /**
@@ -20,19 +20,19 @@ export type ResultStatus = (typeof RESULTS)[number]
 
 export type ResultRefusal = Exclude<ResultStatus, 'failed' | 'done'>
 
-/** Of operations without a condition. */
+/** The statuses that an operation without a condition can have. */
 export const UNCONDITIONAL = RESULTS.filter((status) => status !== 'failed')
 /**
- * No append makes a longer value. Each one copies and hashes the whole value on every member, so that short requests on a long value
- * would hold up the cluster. All members must agree on this number: another one needs another operation.
+ * The longest value that an append may produce. Each append copies and hashes the whole value on every member, so short requests on a long value
+ * would stall the cluster. All members must agree on this number, so a different limit needs a new operation.
  */
 export const APPENDED_BYTES_MAX = 64 * 1024
 
-/** Keys that one range delete or one lease may delete at once; as above. */
+/** The most keys that one range delete or one lease may delete at once. All members must agree on this number too. */
 export const DELETED_KEYS_MAX = 10_000
 /**
- * What the queries of a transaction may answer, all together. Every member makes this answer, hashes it and keeps it for repeats, in the
- * turn in which it applies the entry. An entry may hold thousands of such requests, of less than a hundred bytes each.
+ * The most bytes that all queries of one transaction may return. Every member builds this answer, hashes it and keeps it for retries, in the
+ * event-loop turn in which it applies the entry. An entry may hold thousands of such requests, of less than a hundred bytes each.
  */
 export const TRANSACTION_ANSWER_BYTES_MAX = 64 * 1024
 
@@ -40,7 +40,7 @@ interface Refusable {
   readonly refused?: ResultRefusal
 }
 
-/** All that `malformed` answers: the machine could not tell which kind of answer was wanted. */
+/** The result of a malformed operation is only its status byte, because the state machine cannot tell which kind of result was wanted. */
 export const MALFORMED_RESULT = Uint8Array.of(RESULTS.indexOf('malformed'))
 
 export function readStatus(

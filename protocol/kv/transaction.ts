@@ -30,12 +30,12 @@ export type RangeLike =
   | { readonly prefix: BytesLike }
   | { readonly from: BytesLike; readonly to?: BytesLike | undefined }
 
-/** What a put says of the key besides its value. Without them the key does not expire and has no media type. */
+/** The metadata that a put sets besides the value. Without it the key does not expire and has no media type. */
 export interface PutAttributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number | undefined
   /**
-   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second later. Ignored beside `lease`. Fails
+   * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second later. It is ignored if `lease` is set. Fails
    * with `unsupported` until every member runs 0.2.0 or later.
    */
   readonly ttlMs?: number | undefined
@@ -44,15 +44,15 @@ export interface PutAttributes {
 }
 
 export interface ListRange {
-  /** At most so many items. Without it a page has 1,000. Large items end a page earlier. */
+  /** The maximum number of items, 1,000 per page by default. A page of large items may have fewer. */
   readonly limit?: number | undefined
-  /** Only keys after this one: the last key of the page before. */
+  /** Lists only keys after this one. Pass the last key of the previous page. */
   readonly after?: BytesLike | undefined
   /** Leaves the values out. */
   readonly keysOnly?: boolean | undefined
 }
 
-/** Numbers of an absent key are 0. No comparison of its value holds. */
+/** A condition of a transaction. For an absent key, the revisions, version and lease are 0, and every comparison of the value is false. */
 export type Compare =
   | readonly [key: BytesLike, is: 'exists' | 'absent']
   | readonly [key: BytesLike, what: 'value', relation: (typeof RELATIONS)[number], value: BytesLike]
@@ -63,7 +63,7 @@ export type Compare =
       number: number,
     ]
 
-/** What stands behind the name of a step. */
+/** The arguments of each single-key step. */
 interface KeySteps {
   readonly put: readonly [key: BytesLike, value: BytesLike, attributes?: PutAttributes]
   readonly append: readonly [key: BytesLike, value: BytesLike]
@@ -71,7 +71,7 @@ interface KeySteps {
   readonly delete: readonly [key: BytesLike]
 }
 
-/** Writes one key: any of the operations. */
+/** A step that writes one key. */
 export type KeyStep = {
   readonly [Type in KvOperation['type']]: readonly [Type, ...KeySteps[Type]]
 }[KvOperation['type']]
@@ -82,7 +82,7 @@ export type Step =
   | readonly ['get', key: BytesLike]
   | readonly ['list', prefix: BytesLike, range?: ListRange]
 
-/** By the name of the step. */
+/** The result of each step, by the step's name. */
 export interface StepResults {
   /** As the method `put` returns it. */
   readonly put: { readonly revision: number }
@@ -90,13 +90,13 @@ export interface StepResults {
   readonly append: { readonly revision: number }
   /** `value` is the counter after the step. */
   readonly increment: { readonly revision: number; readonly value: number }
-  /** `deleted`: the key existed. */
+  /** `deleted` tells whether the key existed. */
   readonly delete: { readonly revision: number; readonly deleted: boolean }
   /** `deleted` counts the keys. */
   readonly deleteRange: { readonly revision: number; readonly deleted: number }
-  /** As of before the transaction; null when the key was absent. */
+  /** The item as it was before the transaction, or null when the key was absent. */
   readonly get: KvItem | null
-  /** One page, as of before the transaction. */
+  /** One page of the items as they were before the transaction. */
   readonly list: KvList
 }
 export type ResultsOf<Steps extends readonly Step[]> = {
@@ -104,15 +104,18 @@ export type ResultsOf<Steps extends readonly Step[]> = {
 }
 
 export interface TransactionParts<Do extends readonly Step[], Else extends readonly Step[]> {
-  /** All must hold. Without any, `do` runs. */
+  /** The comparisons, which must all hold for `do` to run. Without any, `do` runs. */
   readonly if?: readonly Compare[]
   /** The steps that run when all comparisons hold. */
   readonly do: Do
-  /** The steps that run when one does not. */
+  /** The steps that run when a comparison fails. */
   readonly else?: Else
 }
 
-/** `succeeded`: the comparisons held and `do` ran. `revision` is that of all its changes; 0: nothing was changed. */
+/**
+ * `succeeded` is true when the comparisons held and `do` ran. `revision` is shared by all changes of the transaction, and is 0 when nothing
+ * changed.
+ */
 export type TransactionOutcome<Do extends readonly Step[], Else extends readonly Step[]> =
   | { readonly succeeded: true; readonly revision: number; readonly results: ResultsOf<Do> }
   | { readonly succeeded: false; readonly revision: number; readonly results: ResultsOf<Else> }
@@ -158,7 +161,7 @@ export function toTransaction(
   }
 }
 
-/** Below the ceiling only the node knows its limit. */
+/** Refuses a count that no node can accept. Below that ceiling, only the node knows its `--max-steps`. */
 function requireFew(count: number): void {
   if (count <= STEPS_MAX.ceiling) return
   const message =
@@ -214,12 +217,12 @@ export function toPut(
   value: BytesLike,
   { lease, ttlMs, mediaType }: PutAttributes = {},
 ): KvOperation {
-  // Without a lease the key would stay for good.
+  // An invalid lease must fail here. If it were dropped silently, the key would never be deleted.
   if (lease !== undefined && !(Number.isSafeInteger(lease) && lease >= 0)) {
     throw new TypeError(`${lease} is not a lease`)
   }
   const put = { type: 'put', key: toBytes(key), value: toBytes(value), condition } as const
-  // Programs pass a listed lease as options, and its `ttlMs` is that of the lease.
+  // With a lease, `ttlMs` is ignored: programs pass an entry of `leases()` as options, and its `ttlMs` belongs to the lease.
   if (ttlMs !== undefined && !lease) {
     const mistake = ttlMistake(ttlMs, lease)
     if (mistake !== null) throw new TypeError(mistake)
@@ -275,7 +278,7 @@ function resultFrom(step: Step, bytes: Uint8Array): StepResults[keyof StepResult
   }
 }
 
-/** What the caller of a step gets for the result of the machine. */
+/** Converts the state machine's result into the one that the caller of this step gets. */
 export function writtenBy(
   type: KeyStep[0],
   { revision, count = 0, existed }: KvResult,
@@ -284,7 +287,7 @@ export function writtenBy(
   return type === 'delete' ? { revision, deleted: existed } : { revision }
 }
 
-/** An item that does not keep the whole answer in memory. */
+/** Copies an item, so that it does not retain the whole answer in memory. */
 export function copyOf(item: KvItem): KvItem {
   const { revision, createRevision, version, lease, mediaType } = item
   const [key, value] = [item.key.slice(), item.value.slice()]

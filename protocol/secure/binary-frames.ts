@@ -1,7 +1,7 @@
 /**
- * The fast path of an open `ws` WebSocket on Node: reads and writes binary frames (RFC 6455, 5.2) on its TCP socket, without the stream,
- * the gathered write and the tick that `ws` spends on each. It must never judge a frame: from the first one that is not plainly right,
- * and so from every close, text or fragment, `ws` reads the connection again.
+ * The fast path of an open `ws` WebSocket on Node. It reads and writes binary frames (RFC 6455, 5.2) directly on the TCP socket, without the
+ * stream, the vectored write and the nextTick that `ws` spends on each. It must never reject a frame itself. At the first frame that is not
+ * plainly valid, and at any close, text or fragmented frame, it hands the connection back to `ws`.
  */
 import { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
@@ -11,18 +11,18 @@ const FIRST = { binary: 0x82, ping: 0x89, pong: 0x8a } as const
 const MASKED = 0x80
 const MASK_BYTES = 4
 const SHORT_BYTES_MAX = 125
-/** Up to here a copy behind the header costs less than a gathered write. */
+/** Up to this size, copying the payload after the header is cheaper than a vectored write. */
 const COPIED_BYTES_MAX = 4000
-/** A message that trickles in is joined now and then, because each piece costs some memory. */
+/** The chunks of a slowly arriving message are concatenated when there are this many, because each has a memory overhead. */
 const PIECES_MAX = 1024
 const NOTHING = Buffer.alloc(0)
 /** Bun has a `ws` of its own, and Deno its own sockets. */
 const IS_NODE = !('Bun' in globalThis || 'Deno' in globalThis)
 
 export interface FrameRules {
-  /** Of a message that arrives: `maxPayload` of the WebSocket. */
+  /** The size limit of an incoming message, which is the WebSocket's `maxPayload`. */
   readonly bytesMax: number
-  /** Message boundaries mean nothing. So bytes are passed on as they arrive, and leave in messages of `bytesMax`. */
+  /** Message boundaries do not matter. Incoming bytes are passed on as they arrive, and outgoing ones are split into messages of `bytesMax`. */
   readonly isByteStream: boolean
 }
 
@@ -31,7 +31,7 @@ export class BinaryFrames {
   readonly #socket: Socket
   readonly #rules: FrameRules
   readonly #isServer: boolean
-  /** The listener of `ws`. */
+  /** The `data` listener that `ws` had on the socket. */
   readonly #readByWs: (chunk: Buffer) => void
   /** The start of a header that is not complete. */
   #head: Buffer | null = null
@@ -41,7 +41,7 @@ export class BinaryFrames {
   #missingBytes = 0
   #pieces: Buffer[] = []
 
-  /** Call it as the WebSocket opens, which must not compress. Null: there is no fast path on this runtime or socket. */
+  /** Installs the fast path. Call it as the WebSocket opens, without compression. Returns null when this runtime or socket does not support it. */
   static of(webSocket: WebSocket, rules: FrameRules): BinaryFrames | null {
     if (!IS_NODE) return null
     const { _socket: socket, _isServer } = webSocket as { _socket?: unknown; _isServer?: boolean }
@@ -60,12 +60,12 @@ export class BinaryFrames {
   }
 
   /**
-   * Only while the WebSocket is open. A client's mask is zero. True: the system has taken the bytes. Otherwise `sent` is called when it
-   * has, and they must not change until then.
+   * Sends a message, with a zero mask on a client. The WebSocket must be open. Returns true when the kernel has taken the bytes. Otherwise `sent`
+   * is called once it has, and the bytes must not change until then.
    */
   send(bytes: Uint8Array, sent?: (error?: Error | null) => void): boolean {
     const socket = this.#socket
-    // TLS never finishes a write at once. Elsewhere a callback is left out, because it costs a tick.
+    // A TLS write never finishes synchronously, so it needs the callback. Other sockets omit it, because it costs a nextTick.
     const callback = 'encrypted' in socket ? sent : undefined
     if (bytes.length <= COPIED_BYTES_MAX) {
       const frame = this.#header(bytes.length, bytes.length)
@@ -87,7 +87,7 @@ export class BinaryFrames {
     return false
   }
 
-  /** With `roomBytes` behind it. */
+  /** Returns a buffer with the frame header, followed by `roomBytes` of space for the payload. */
   #header(length: number, roomBytes: number): Buffer {
     const lengthBytes = length <= SHORT_BYTES_MAX ? 0 : length <= 0xffff ? 2 : 8
     const size = 2 + lengthBytes + (this.#isServer ? 0 : MASK_BYTES)
@@ -113,7 +113,7 @@ export class BinaryFrames {
     }
   }
 
-  /** Returns where the body begins. -1: the rest of the chunk is kept, or was given to `ws`. */
+  /** Returns the offset of the payload, or -1 when the header is incomplete and was buffered, or the connection was handed back to `ws`. */
   #readHeader(chunk: Buffer, from: number): number {
     const first = chunk[from] as number
     const second = chunk[from + 1] ?? 0
@@ -122,7 +122,7 @@ export class BinaryFrames {
     const maskAt = from + 2 + (code <= SHORT_BYTES_MAX ? 0 : code === 126 ? 2 : 8)
     const bodyAt = maskAt + (isMasked ? MASK_BYTES : 0)
     let length = code <= SHORT_BYTES_MAX ? code : 0
-    // What has not arrived counts as zero: a length is too large as soon as its first bytes are.
+    // Length bytes that have not arrived count as zero, so an oversized frame is detected from the first bytes of its length.
     for (let at = from + 2; at < maskAt; at++) length = length * 256 + (chunk[at] ?? 0)
     const isRight =
       first === FIRST.binary
@@ -166,7 +166,7 @@ export class BinaryFrames {
     this.#readByWs.call(socket, rest)
   }
 
-  /** Of a socket that closes while it is paused. `ws` would read it, but from the middle of a frame. */
+  /** Reads what is still buffered when a paused socket closes. Otherwise `ws` would read it, starting in the middle of a frame. */
   readonly #readRest = (): void => {
     const socket = this.#socket.off('data', this.#read)
     if (socket.readableLength > 0) this.#read(socket.read(socket.readableLength))
@@ -175,7 +175,7 @@ export class BinaryFrames {
 
 /**
  * Puts the messages of an open WebSocket on the fast path. They arrive as Buffers, and the callback of `send` may come before it returns.
- * `needsMask`: this client's messages still leave through `ws`.
+ * With `needsMask`, outgoing messages still go through `ws`, which masks them.
  */
 export function useBinaryFrames(
   webSocket: WebSocket,

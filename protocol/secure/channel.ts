@@ -8,40 +8,40 @@
  *   WebSocketOverChannel   between a client and a node: the client protocol, as over a plain WebSocket
  */
 
-/** Of what each end says about itself right after the proof. */
+/** The size limit of the hello, in which each end describes itself right after the topic proof. */
 export const HELLO_BYTES_MAX = 16 * 1024
 
 export interface ChannelEvents {
-  /** `nodeKey` is proved. Only the two ends know `handshakeHash`. */
+  /** The handshake is done, and has authenticated `nodeKey`. Only the two ends know `handshakeHash`. */
   open(nodeKey: string, handshakeHash: Uint8Array): void
   /** The bytes are the receiver's to keep. */
   message(bytes: Uint8Array): void
   /** Something that was written has left: `pendingBytes` is smaller. */
   sent?(): void
-  /** Room again after a write that returned false. */
+  /** There is room again after a write that returned false. */
   drain(): void
-  /** The other end broke the rules below messages. */
+  /** The other end violated the framing or a size limit. */
   broken(detail: string): void
-  /** At most once, and never after `close`. */
+  /** The channel has ended. It is called at most once, and never after `close`. */
   closed(wasReset: boolean): void
 }
 
 export interface Channel {
   /** Called before anything arrives. A second call hands the channel to another owner, which gets all later events. */
   start(events: ChannelEvents): void
-  /** Zeros for a `write` that follows at once, which then needs no copy and may change them. */
+  /** Returns a zeroed buffer for a `write` that follows at once. That write needs no copy, and may encrypt the buffer in place. */
   allocate?(sizeBytes: number): Uint8Array
-  /** Only after `open`. False: taken, but wait for `drain` before the next one. */
+  /** Queues a message, which is allowed only after `open`. Returns false for backpressure: wait for `drain` before the next write. */
   write(bytes: Uint8Array): boolean
-  /** Written, and not yet handed to the system. */
+  /** The bytes that were written and not yet handed to the kernel. */
   readonly pendingBytes: number
-  /** Of the raw stream, so far: a large message that is still on its way counts too. */
+  /** The bytes received on the raw stream so far, including those of an incomplete message. */
   readonly receivedBytes: number
-  /** The other end has proved that it belongs here: from now on it may send large messages. */
+  /** Lifts the size limits for unauthenticated peers. Call it when the other end has proved the topic. */
   trust(): void
   /** Reads nothing more from the other end until `resume`. */
   pause(): void
   resume(): void
-  /** At once and for good; what is pending is lost. Idempotent. */
+  /** Closes the channel at once, and drops pending data. Idempotent. */
   close(): void
 }

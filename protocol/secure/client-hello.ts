@@ -6,20 +6,20 @@
 
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 
-/** Of a topic's link capability. */
+/** The size of a topic's link capability. */
 export const CAPABILITY_BYTES = 32
 
-/** Ordered: each role may do what those before it may. */
+/** What a client may do. Each role includes the rights of those before it. */
 export type ClientRole = 'read' | 'write' | 'admin'
-/** From the least to the most privileged. */
+/** All roles, from the least to the most privileged. */
 export const CLIENT_ROLES: readonly ClientRole[] = ['read', 'write', 'admin']
 
 export interface ClientHello {
   /** What the client means to do. With the topic it may have any role, and it asks for the least that it needs. */
   readonly role: ClientRole
-  /** Of the newest keys that the client was told, 64 hex digits each (client-key.ts). */
+  /** Proofs of the newest client keys that the client has received, 64 hex digits each (client-key.ts). */
   readonly proofs: readonly string[]
-  /** As the option of `connect`. A node that does not know the field ignores it. */
+  /** The `operator` option of `connect`. A node that does not know the field ignores it. */
   readonly operator?: boolean | undefined
 }
 
@@ -39,12 +39,12 @@ export function encodeClientHello({ role, proofs, operator }: ClientHello): Uint
   return bytes
 }
 
-/** Whether the other end means to be a client, and no node. */
+/** Whether the other end introduces itself as a client rather than a node. */
 export function isClientHello(bytes: Uint8Array): boolean {
   return bytes[0] === VERSION && bytes[1] === TYPES.hello
 }
 
-/** Null when it is none. */
+/** Returns null when the bytes are not a valid client hello. */
 export function decodeClientHello(bytes: Uint8Array): ClientHello | null {
   if (!isClientHello(bytes) || bytes.length > HELLO_BYTES_MAX) return null
   const { role, proofs, operator } = decodeJsonObject(bytes.subarray(2)) ?? {}

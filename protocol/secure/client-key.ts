@@ -6,12 +6,12 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 
 export const CLIENT_KEY_BYTES = 32
 
-/** Of an epoch's secret, 64 hex digits. */
+/** Derives the client key from an epoch's secret, which is given as 64 hex digits. */
 export function clientKeyOf(secret: string): Uint8Array {
   return createHmac('sha256', secret).update('raft-p2p/v1/client').digest()
 }
 
-/** Bound to one connection, so that the node at its other end can use it nowhere else. 64 hex digits. */
+/** Returns a proof of the key, in 64 hex digits. It is bound to one connection, so that the node cannot replay it elsewhere. */
 export function clientProof(key: Uint8Array, handshakeHash: Uint8Array): string {
   return createHmac('sha256', key).update(handshakeHash).digest('hex')
 }

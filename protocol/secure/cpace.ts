@@ -1,11 +1,11 @@
 /**
- * CPace: two ends that share a secret, which may be a word that people can guess, agree on a key (draft-irtf-cfrg-cpace, suite
- * CPACE-X25519-SHA512). Nothing that travels can be tested against a list of words. An attacker who takes part in an exchange learns one
- * thing: whether the one word that he tried is right.
+ * CPace, a password-authenticated key exchange (draft-irtf-cfrg-cpace, suite CPACE-X25519-SHA512). Two ends that share a secret, which may be
+ * guessable, agree on a key. Nothing on the wire allows an offline dictionary attack. An attacker who takes part in an exchange learns only
+ * whether one guess is right.
  *
- * No maintained package offers this exchange for Node, Bun and Deno, so it is built here from X25519, SHA-512 and HMAC of
- * `node:crypto`. `test/unit/protocol/cpace.test.ts` holds it to the vectors of the draft. This file must never return the point that both ends
- * compute: with it, words could be tested.
+ * No maintained package offers this exchange for Node, Bun and Deno, so it is built here from X25519, SHA-512 and HMAC of `node:crypto`.
+ * `test/unit/protocol/cpace.test.ts` checks it against the draft's test vectors. This file must never return the shared point, which would allow
+ * offline guessing.
  */
 import {
   createHash,
@@ -21,9 +21,9 @@ export const TAG_BYTES = 64
 
 export interface CPaceInputs {
   readonly secret: Uint8Array
-  /** What the key is for: both ends must mean the same. */
+  /** The channel identifier, which says what the key is for. Both ends must use the same one. */
   readonly channel: Uint8Array
-  /** Unique for each run, and known to both ends. */
+  /** The session id, which is unique for each exchange and known to both ends. */
   readonly session: Uint8Array
   /** The initiator sends the first share, the responder the second. */
   readonly names: { readonly initiator: string; readonly responder: string }
@@ -38,7 +38,7 @@ export interface CPaceTags {
   readonly other: Uint8Array
 }
 
-/** One run. The scalar is for the draft's vectors; a scalar must never be used twice. */
+/** One exchange. Pass `scalar` only for the draft's test vectors, because a scalar must never be used twice. */
 export class CPace {
   /** 32 bytes for the other end. They say nothing about the secret. */
   readonly share: Uint8Array
@@ -55,7 +55,7 @@ export class CPace {
     this.share = share
   }
 
-  /** Null: the other end sent a point that would give the same key for every secret. */
+  /** Derives the session key. Returns null for an invalid share, such as a low-order point, which would give the same key for every secret. */
   sessionKey(otherShare: Uint8Array): Uint8Array | null {
     if (otherShare.length !== SHARE_BYTES) return null
     const point = multiply(this.#scalar, otherShare)
@@ -95,7 +95,7 @@ export class CPace {
   }
 }
 
-/** The point that stands for the secret in this run. */
+/** Derives the generator point from the secret, the channel and the session. */
 export function generatorOf({ secret, channel, session }: Omit<CPaceInputs, 'names'>): Uint8Array {
   const name = 'CPace255'
   // The secret fills the first block of the hash, so that the time of hashing does not depend on its length.
@@ -111,7 +111,7 @@ export function generatorOf({ secret, channel, session }: Omit<CPaceInputs, 'nam
 
 const SHA512_BLOCK_BYTES = 128
 
-/** The parts, each behind its length in LEB128. */
+/** Concatenates the parts, each prefixed with its length in LEB128. */
 export function withLengths(...parts: readonly (string | Uint8Array)[]): Uint8Array {
   const all: Uint8Array[] = []
   for (const part of parts) {
@@ -129,7 +129,7 @@ export function withLengths(...parts: readonly (string | Uint8Array)[]): Uint8Ar
 /** What stands before the 32 bytes of an X25519 key in PKCS #8 (RFC 8410, section 7). */
 const PRIVATE_KEY_HEAD = Buffer.from('302e020100300506032b656e04220420', 'hex')
 
-/** X25519. Null when the result is the neutral element, as the runtimes refuse it. */
+/** Computes X25519. Returns null when the result is the neutral element, which the runtimes refuse. */
 export function multiply(scalar: Uint8Array, point: Uint8Array): Uint8Array | null {
   const x = Buffer.from(point).toString('base64url')
   // As a JWK the private key would need its public one beside it, and Node 24 compares the two.
@@ -157,7 +157,7 @@ function toPoint(bytes: Uint8Array): Uint8Array {
   return toLittleEndian(u)
 }
 
-// BigInt takes longer for some numbers than for others. Each long calculation therefore works on its input times a random number.
+// BigInt arithmetic is not constant-time. So each exponentiation is blinded: it works on its input times a random number.
 
 function inverse(value: bigint): bigint {
   const blind = randomElement()

@@ -1,6 +1,6 @@
 /**
- * TLS to a node, for Node, Bun and Deno: which certificates count, and a sentence for each that does not. It must never let a request
- * out, and with it a token, before the certificate of the other side was accepted.
+ * Opens TLS connections to a node, for Node, Bun and Deno. It decides which certificates are trusted, and explains each rejection. It must never
+ * let a request out, and with it a token, before the certificate of the other side was accepted.
  */
 import { createHash } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -15,7 +15,7 @@ export type OpenTls = (
 
 const HANDSHAKE_MS_MAX = 5_000
 
-/** The certificate of the node does not count. `code` is the library's. */
+/** The node's certificate is not trusted. `code` is the matching RaftErrorCode. */
 class UntrustedError extends Error {
   override readonly name = 'UntrustedError'
   readonly code = 'untrusted'
@@ -30,7 +30,7 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
       port: Number(options.port),
       servername: isIP(host) === 0 ? host : '',
       ...(ca === undefined ? {} : { ca }),
-      // Where certificates are compared, refusalOf decides, and before a byte of the request leaves.
+      // With pinned fingerprints, refusalOf checks the certificate instead of Node, before any byte of the request is sent.
       rejectUnauthorized: known.size === 0,
     })
     const failed = (error: Error): void => done(explained(error, host))
@@ -50,17 +50,17 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
 
 function refusalOf(socket: TLSSocket, host: string, known: ReadonlySet<string>): Error | null {
   const certificate = socket.getPeerCertificate()
-  // Node gives an empty object where there is none.
+  // Node returns an empty object when there is no certificate.
   if (certificate.raw !== undefined && known.has(sha256(certificate.raw))) return null
   const mismatch = checkServerIdentity(host, certificate)
   if (socket.authorized) return mismatch ?? null
-  // Its type says Error; it is the code as a text.
+  // `authorizationError` is typed as Error, but is the error code as a string.
   const reason = String(socket.authorizationError)
   if (reason === mismatch?.message || reason.includes('ALTNAME')) return mismatch ?? null
   return Object.assign(new Error(reason), { code: reason })
 }
 
-/** Of each certificate in a PEM text: SHA-256 in hex. */
+/** Returns the SHA-256 fingerprint, in hex, of each certificate in a PEM text. */
 export function fingerprintsIn(pem: string): string[] {
   const blocks = pem.matchAll(/-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g)
   return [...blocks].map(([, base64 = '']) => sha256(Buffer.from(base64, 'base64')))

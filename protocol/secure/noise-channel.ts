@@ -1,11 +1,9 @@
-/**
- * Noise over any byte stream. Before the other end is trusted it may cost next to nothing: its messages are small, and few.
- */
+/** Noise over any byte stream. Until the other end is trusted, the size of its messages and its total bytes are tightly limited. */
 import type { EventEmitter } from 'node:events'
 import SecretStream from '@hyperswarm/secret-stream'
 import { type Channel, type ChannelEvents, HELLO_BYTES_MAX } from './channel.ts'
 
-/** A handshake and a proof need less than 1 KiB; the hello may already stand behind them in one chunk. */
+/** The limits before `trust`. A handshake and a proof need less than 1 KiB, but the hello may follow them in the same chunk. */
 const UNTRUSTED_MESSAGE_BYTES_MAX = HELLO_BYTES_MAX + 1024
 const UNTRUSTED_BYTES_MAX = HELLO_BYTES_MAX + 8 * 1024
 /** Noise puts a length (3), a tag (1) and a MAC (16) around each message. */
@@ -14,7 +12,7 @@ const LENGTH_BYTES = 3
 
 /** What Noise asks of the stream below it; any node:stream Duplex is one. Emits data, end, drain, error, close, and may emit sent. */
 export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
-  /** False: wait for `drain`. */
+  /** Returns false for backpressure: wait for `drain`. */
   write(chunk: Buffer): boolean
   pause(): unknown
   resume(): unknown
@@ -27,9 +25,9 @@ export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
 interface NoiseStream extends Pick<EventEmitter, 'on'> {
   /** Returns a buffer that the next `write` encrypts in place. */
   alloc(sizeBytes: number): Uint8Array
-  /** Queues the message, which a microtask hands to the raw stream if that has room. False: wait for `drain`. */
+  /** Queues the message, which a microtask hands to the raw stream if that has room. Returns false when the caller must wait for `drain`. */
   write(message: Uint8Array): boolean
-  /** Counts the encrypted messages that were handed to the raw stream. */
+  /** The total bytes of the encrypted messages that were handed to the raw stream. */
   readonly rawBytesWritten: number
   pause(): unknown
   resume(): unknown
@@ -47,20 +45,20 @@ export class NoiseChannel implements Channel {
   readonly #raw: ByteStream
   readonly #noise: NoiseStream
   #events: ChannelEvents | null = null
-  /** Counts the messages that were given to Noise, at their encrypted size. */
+  /** The total bytes of the messages that were given to Noise, at their encrypted size. */
   #writtenBytes = 0
   #closed = false
-  // What an untrusted end has sent: in all, of the length now being read, and what is left of the message behind it.
+  // These fields track the input: the byte totals, the length prefix being read, and the bytes left of the current message.
   #rawBytes = 0
   receivedBytes = 0
   #lengthDigits = 0
   #length = 0
   #left = 0
 
-  /** Without a key pair it makes one for this connection alone. */
+  /** Without `keyPair`, Noise generates one for this connection alone. */
   constructor(raw: ByteStream, how: { readonly isInitiator: boolean; readonly keyPair?: KeyPair }) {
     this.#raw = raw
-    // Before Noise's own listener, because Noise allocates what a length announces.
+    // This listener must run before Noise's own, because Noise allocates whatever a length prefix announces.
     raw.on('data', this.#watch)
     raw.on('data', (chunk: Uint8Array) => {
       this.receivedBytes += chunk.length
@@ -72,7 +70,7 @@ export class NoiseChannel implements Channel {
       this.#events?.open(Buffer.from(remotePublicKey).toString('hex'), handshakeHash)
     })
     this.#noise.on('data', ({ buffer, byteOffset, byteLength }: Uint8Array) => {
-      // Not as a Buffer: its `slice` does not copy, and code that keeps a payload relies on a copy.
+      // The message is passed as a plain Uint8Array: a Buffer's `slice` does not copy, and code that keeps a payload relies on a copy.
       if (!this.#closed) this.#events?.message(new Uint8Array(buffer, byteOffset, byteLength))
     })
     this.#noise.on('drain', () => {
@@ -88,7 +86,7 @@ export class NoiseChannel implements Channel {
       if (!this.#closed) this.#events?.sent?.()
     }
     raw.on('sent', sent)
-    // Noise then hands over the messages that have waited, and the raw stream may take them without a word.
+    // After a drain Noise flushes its queued messages, and the raw stream may take them without emitting `sent`.
     raw.on('drain', () => queueMicrotask(sent))
     // After a refusal the Noise stream may never report its end, so the end of the socket ends the channel.
     raw.on('close', () => this.#ended(false))

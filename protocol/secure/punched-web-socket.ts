@@ -4,10 +4,10 @@ import { WebSocket } from 'ws'
 import { PEER_PATH } from '../protocol.ts'
 import { MESSAGE_BYTES_MAX } from './web-socket-byte-stream.ts'
 
-/** Calls back once, later than the call, within a time limit of its own. Returns a function that gives up. */
+/** Punches a hole to a node. Calls back once, asynchronously and within its own time limit. Returns a function that cancels. */
 export type Punch = (nodeKey: string, punched: (socket: Duplex | null) => void) => () => void
 
-/** From the end of the punch. A stream that carries no byte looks like any other until then. */
+/** The time limit for the WebSocket upgrade after the punch. Only this timeout reveals a stream that carries no data. */
 const UPGRADE_MS = 4000
 
 export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
@@ -25,7 +25,7 @@ export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
     createConnection: createConnection as never,
     perMessageDeflate: false,
     maxPayload: MESSAGE_BYTES_MAX,
-    // A zero mask costs nothing, and these bytes are encrypted.
+    // The mask stays zero, which saves a pass over the bytes. They are encrypted already.
     generateMask: () => {},
   })
   return socket.once('open', () => stopWaiting()).once('close', () => stopWaiting())

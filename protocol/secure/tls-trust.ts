@@ -1,11 +1,11 @@
-/** Which certificates a client accepts. Apart from node-tls.ts, so that the client's types need none of Node's. */
+/** Which certificates a client accepts. This is separate from node-tls.ts, so that the client's types do not depend on Node's. */
 
 export interface TlsTrust {
   /**
-   * PEM. Authorities that are trusted in place of the runtime's list. A node's own certificate among them is accepted as it is, under any
-   * name and address.
+   * The certificate authorities to trust instead of the runtime's list, as PEM. A node's own certificate among them is accepted under any name
+   * and address.
    */
   readonly ca?: string | undefined
-  /** SHA-256, in hex, of certificates that are accepted as they are, besides what the authorities vouch for. */
+  /** The SHA-256 fingerprints, in hex, of pinned certificates. They are accepted in addition to those that the authorities have signed. */
   readonly fingerprints?: readonly string[] | undefined
 }

@@ -8,7 +8,7 @@
  *   responder  proof, or `refused`
  *
  * A message is a version, a type and a body of fixed length. The exchange is CPace, because a topic may be a phrase that can be
- * guessed: an attacker on either side tests one guess a connection, and takes nothing home to test others with. The session is the
+ * guessed: an attacker on either side can test one guess per connection, and learns nothing for offline guessing. The session id is the
  * hash of the Noise handshake, so that nothing can be relayed into another connection.
  */
 import { timingSafeEqual } from 'node:crypto'
@@ -31,7 +31,7 @@ export type ProofStep =
   /** The other end knows the topic. `say`, if there is one, proves the same to the other end. */
   | { readonly outcome: 'proved'; readonly say: Uint8Array | null }
   | { readonly outcome: 'wrong-topic'; readonly say: Uint8Array | null }
-  /** Also another version: an end that has proved nothing raises no alarm about versions. */
+  /** This includes another protocol version, so that an unauthenticated peer cannot raise a version alarm. */
   | { readonly outcome: 'malformed'; readonly say: null }
 
 const NO_BODY = new Uint8Array()
@@ -104,7 +104,7 @@ export function encodeProofMessage({ type, body }: ProofMessage): Uint8Array {
   return bytes
 }
 
-/** Null when it is none. */
+/** Returns null when the bytes are not a valid proof message. */
 export function decodeProofMessage(bytes: Uint8Array): ProofMessage | null {
   if (bytes[0] !== VERSION) return null
   for (const type of ['share', 'proof', 'refused'] as const) {

@@ -10,15 +10,15 @@ import z32 from 'z32'
 export const TOPIC_PREFIX = 'rp1'
 const KEY_BYTES = 32
 const CHECKSUM_BYTES = 4
-/** 36 bytes in z-base-32. */
+/** The length of the key and checksum, 36 bytes, in z-base-32. */
 const ENCODED_CHARS = 58
 const PHRASE_BYTES_MAX = 128
-/** A topic, the cluster id that an invite adds to it, and the key of an invitation that ends. */
+/** Matches an invite: a topic, a cluster id, and optionally the key of an expiring invitation. */
 const INVITE = /^(.+)\.([0-9a-f]{32})(?:\.i([0-9a-f]{32}))?$/is
 
 /**
- * Must never change: another value is another cluster. 128 MiB and about 0.4 s for each guess. The salt cannot be random,
- * because the phrase is all that the machines share.
+ * These parameters must never change, because a phrase would then name another cluster. Each guess costs 128 MiB and about 0.4 s. The salt cannot
+ * be random, because the phrase is all that the machines share.
  */
 const SCRYPT = { N: 2 ** 17, r: 8, p: 1, maxmem: 256 * 1024 * 1024 } as const
 const SCRYPT_SALT = 'raft-p2p/v1/phrase'
@@ -26,7 +26,7 @@ const SCRYPT_SALT = 'raft-p2p/v1/phrase'
 /** What a client reports when a node has another topic. */
 export const WRONG_TOPIC = 'the node there does not know this topic'
 
-/** What was typed is no topic: exit code 2. */
+/** The given text is not a valid topic. A command exits with code 2. */
 export class TopicError extends Error {
   override readonly name = 'TopicError'
   readonly code = 'usage'
@@ -39,7 +39,7 @@ export interface ParsedTopic {
   readonly isPhrase: boolean
   /** Set by an invite: this node joins that cluster and never founds one. 32 hex digits. */
   readonly clusterId: string | null
-  /** Set by an invite: what a cluster asks for that has renewed its secret. 32 hex digits, a secret. */
+  /** The invitation key of an invite, which a cluster requires after its secret was rotated. It has 32 hex digits, and is a secret. */
   readonly invitation: string | null
 }
 
@@ -56,7 +56,7 @@ export function randomTopic(): string {
 
 /** Throws TopicError. */
 export function parseTopic(text: string): ParsedTopic {
-  // A file ends with a line break, which is no part of the topic. In a phrase white space counts.
+  // A generated topic is trimmed, because a file ends with a line break. In a phrase, white space is significant.
   const trimmed = text.trim()
   const given = trimmed.toLowerCase().startsWith(TOPIC_PREFIX) ? trimmed : text
   const invite = INVITE.exec(given)
@@ -69,7 +69,7 @@ export function parseTopic(text: string): ParsedTopic {
   const lower = topic.toLowerCase()
   if (decodeGenerated(lower) !== null)
     return { text: lower, isPhrase: false, clusterId, invitation }
-  // In capitals too: a typing error must not make a phrase, which is another cluster.
+  // The prefix is matched in any case. A mistyped topic must not be taken for a phrase, which would name another cluster.
   if (lower.startsWith(TOPIC_PREFIX)) {
     throw new TopicError(
       `the topic starts with ${TOPIC_PREFIX} but its checksum is wrong: a character is missing or mistyped. ` +
@@ -96,7 +96,7 @@ export async function rootKeyOf(
   return root
 }
 
-/** One independent key a label: no derived key tells anything about another or about the topic. */
+/** Derives an independent key for each label. No derived key reveals anything about another one, or about the topic. */
 export function deriveKey(root: Uint8Array, label: string): Uint8Array {
   return new Uint8Array(createHmac('sha256', root).update(`raft-p2p/v1/${label}`).digest())
 }
@@ -106,7 +106,7 @@ export function linkCapabilityOf(root: Uint8Array): Uint8Array {
   return deriveKey(root, 'link')
 }
 
-/** The 32 bytes of a generated topic, or null when it is none. */
+/** Returns the 32 key bytes of a generated topic, or null when the text is not one. */
 function decodeGenerated(text: string): Uint8Array | null {
   const encoded = text.slice(TOPIC_PREFIX.length)
   if (!text.startsWith(TOPIC_PREFIX) || encoded.length !== ENCODED_CHARS) return null
@@ -118,7 +118,7 @@ function decodeGenerated(text: string): Uint8Array | null {
   return b4a.equals(bytes.subarray(KEY_BYTES), checksumOf(key)) ? key : null
 }
 
-/** Public knowledge: it must catch typing errors, not attackers. */
+/** Returns an unkeyed checksum. It detects typing errors, not tampering. */
 function checksumOf(key: Uint8Array): Uint8Array {
   const digest = createHash('sha256').update('raft-p2p/v1/checksum').update(key).digest()
   return digest.subarray(0, CHECKSUM_BYTES)

@@ -1,25 +1,24 @@
 /**
- * A WebSocket as the byte stream under Noise: what Noise asks of a stream and no more. The streams of node:stream cost more than half a
- * millisecond of processor time a message on an idle node, and a link exchanges a dozen a second for as long as it lives. Noise does its
- * own framing, so that message boundaries do not matter here: messages are small, because a receiver holds a whole message before the
- * sender has proved anything.
+ * Adapts a WebSocket to the minimal byte stream that Noise needs. It avoids node:stream, which costs more than half a millisecond of CPU time per
+ * message on an idle node, where a link exchanges a dozen messages a second. Noise does its own framing, so message boundaries do not matter
+ * here. Messages are kept small, because a receiver buffers a whole message before the sender has authenticated.
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocket } from 'ws'
 import { BinaryFrames } from './binary-frames.ts'
 import type { ByteStream } from './noise-channel.ts'
 
-/** Of one WebSocket message, either way. */
+/** The size limit of one WebSocket message, in both directions. */
 export const MESSAGE_BYTES_MAX = 64 * 1024
 const HIGH_WATER_BYTES = 256 * 1024
-/** How often a socket whose runtime calls back at once is asked whether it has drained. */
+/** The interval for polling `bufferedAmount`, for runtimes such as Bun that report a message as sent while it is still buffered. */
 const DRAIN_POLL_MS = 5
 
 /** Emits data (Buffer), sent, drain, end, error (Error), close. */
 export class WebSocketByteStream extends EventEmitter implements ByteStream {
   readonly #socket: WebSocket
   readonly #frames: BinaryFrames | null
-  /** What came in before the other side of this object had a chance to listen; null afterwards. */
+  /** The chunks that arrived before the consumer could add its listeners. It is null once they are delivered. */
   #early: Buffer[] | null = []
   #unsentBytes = 0
   #full = false
@@ -45,7 +44,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
     return this.#unsentBytes
   }
 
-  /** False: wait for `drain`. */
+  /** Returns false for backpressure: wait for `drain`. */
   write(chunk: Buffer): boolean {
     if (this.#destroyed || this.#socket.readyState !== 1) {
       this.destroy(new Error('the socket is closed'))
@@ -88,7 +87,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
     this.#destroyed = true
     if (this.#drainTimer !== null) clearTimeout(this.#drainTimer)
     this.#socket.terminate()
-    // Like streams, emit it after the call has returned.
+    // As in Node's streams, the events are emitted after the call has returned.
     queueMicrotask(() => {
       if (error) this.emit('error', error)
       this.emit('close')

@@ -6,13 +6,13 @@
  *   2 end    the message, or the last part of it
  *   3 ping   4 pong
  *   5 close  u16 code, rest = the reason in UTF-8
- *   6 key    what a client shows from now on (client-key.ts), from a node only
+ *   6 key    the new client key (client-key.ts), from a node only
  */
 import { EventEmitter } from 'node:events'
 import type { Channel } from './channel.ts'
 
 const TYPES = { part: 1, end: 2, ping: 3, pong: 4, close: 5, key: 6 } as const
-/** Noise carries at most 16 MiB in one message. */
+/** Larger messages are split into parts, because Noise carries at most 16 MiB in one message. */
 const PART_BYTES_MAX = 1024 * 1024
 const REASON_BYTES_MAX = 123
 /** How long the other end has to answer a close. */
@@ -62,7 +62,7 @@ export class WebSocketOverChannel extends EventEmitter {
     }
     this.#write(TYPES.end, message.subarray(at))
     this.#leaving.push({ at: this.#writtenBytes, taken })
-    // What left at once is reported later too, as a WebSocket does.
+    // The callback is always asynchronous, as with a real WebSocket, even if the message was sent at once.
     queueMicrotask(() => this.#left())
   }
 
@@ -92,7 +92,7 @@ export class WebSocketOverChannel extends EventEmitter {
     this.#write(TYPES.close, body)
     this.#said = { code, reason }
     this.#timer = setTimeout(() => this.terminate(), CLOSE_MS)
-    // The close may lie behind messages that this end has stopped reading.
+    // Reading resumes, because the other end's close may be queued after messages that were not read during a pause.
     this.#channel.resume()
   }
 
@@ -169,7 +169,7 @@ export class WebSocketOverChannel extends EventEmitter {
     this.#parts = []
     this.#leaving = []
     const { code, reason } = this.#said ?? { code: CLOSE.noClose, reason: '' }
-    // Like sockets, emit it after the call has returned.
+    // As with a real socket, `close` is emitted after the call has returned.
     queueMicrotask(() => this.emit('close', code, reason))
   }
 }

@@ -8,11 +8,11 @@ import { INPUT_BYTES_MAX } from '../../base/text/read.ts'
 import { type ParsedTopic, parseTopic, TOPIC_PREFIX, TopicError, WRONG_TOPIC } from './topic.ts'
 
 export interface WrittenTopic {
-  /** As written, decoded. A secret, like the others. */
+  /** The input as it was written, decoded to a string. Like the other fields, it is a secret. */
   readonly text: string
   /** The topic in the grammar of `parseTopic`, or why there is none. */
   readonly meant: string | TopicError
-  /** The phrase that version 0.1.0 reads instead, under which a cluster may exist. Null: it reads the same topic, or none. */
+  /** The phrase that version 0.1.0 reads from this input, under which a cluster may exist. It is null when 0.1.0 reads the same topic, or none. */
   readonly former: string | null
 }
 
@@ -20,14 +20,14 @@ export const FORMER_WARNING =
   'this cluster was formed by version 0.1.0, which took the topic as it is written, with any quotes, comments or damage, for a phrase. ' +
   'Keep it as it is, and add machines with: raft-p2p invite'
 
-/** Before a percent-encoded phrase that is taken as it is. No phrase begins so: `parseTopic` refuses the prefix. */
+/** The prefix that marks a literal, percent-encoded phrase. It is unambiguous, because `parseTopic` refuses a phrase that begins with it. */
 const LITERAL = `${TOPIC_PREFIX}phrase:`
 const INVITE_END = String.raw`\.[0-9a-f]{32}(?:\.i[0-9a-f]{32})?`
 const TOKEN = new RegExp(`${LITERAL}[\\w%.-]+|${TOPIC_PREFIX}[a-z0-9]{58}(?:${INVITE_END})?`, 'gi')
 /** An invite appends the cluster id to the phrase as it is, outside of any quotes. */
 const INVITE_OF_PHRASE = new RegExp(String.raw`[^\p{L}\p{N}]${INVITE_END}$`, 'u')
 
-/** With what UTF-16 leaves when it is read as UTF-8, and the end mark of DOS. */
+/** Matches invisible characters, the NUL and U+FFFD that result from reading UTF-16 as UTF-8, and the DOS end-of-file mark. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are meant.
 const INVISIBLE = /[\p{Default_Ignorable_Code_Point}\0\x1a\ufffd]/gu
 /** Joiners and variation selectors are part of words and emoji, so a phrase keeps them. */
@@ -41,7 +41,7 @@ const IN_JSON = /^\{\s*"topic"\s*:\s*("(?:[^"\\]|\\.)*")[\s,]*\}$/
 const PLACEHOLDER = /^(\$\{.*\}|\$\(.*\)|\$[A-Z_]+|%[A-Z0-9_]+%|<topic>)$/
 const PATH = /^(\.{1,2}|~|\/(etc|home|run|srv|tmp|var))\/|^\S+\.(txt|json)$/
 
-/** Bytes are the content of a file, in which white space around a phrase does not count. */
+/** Interprets the input as a topic. Bytes are taken for the content of a file, in which white space around a phrase is ignored. */
 export function writtenTopic(given: string | Uint8Array, source = 'the topic'): WrittenTopic {
   let text = ''
   let meant: WrittenTopic['meant']
@@ -59,15 +59,15 @@ export function writtenTopic(given: string | Uint8Array, source = 'the topic'): 
   return { text, meant, former: isOther ? literal : null }
 }
 
-/** Throws TopicError. */
+/** Returns the topic, or throws the TopicError that says why there is none. */
 export function meantTopic({ meant }: WrittenTopic): string {
   if (typeof meant === 'string') return meant
   throw meant
 }
 
 /**
- * Connects with the topic that was meant, and with the former reading if the nodes have another topic. Throws what the first attempt
- * threw, or TopicError for a topic that is damaged, when they have neither.
+ * Connects with the intended topic. If that is damaged or the nodes reject it, tries the phrase that 0.1.0 reads from the same input. If the
+ * nodes reject both, it throws the first error, which is a TopicError for a damaged topic.
  */
 export async function underEitherReading<T>(
   written: WrittenTopic,
@@ -83,7 +83,7 @@ export async function underEitherReading<T>(
   }
   return connect(former).catch((error: Error) => {
     if (isWrongTopic(error)) throw first
-    // The code stays: a cluster of the former reading may only be down.
+    // The error keeps its code, because a cluster under the 0.1.0 reading may exist and only be down.
     if (first === meant) error.message += `. Besides, ${(meant as TopicError).message}`
     throw error
   })
@@ -93,7 +93,7 @@ export function isWrongTopic(error: unknown): boolean {
   return error instanceof Error && error.message.includes(WRONG_TOPIC)
 }
 
-/** A text that every way in reads as exactly this topic or invite. */
+/** Returns a spelling of the topic or invite that a flag, a file and an environment variable all parse back unchanged. */
 export function spelledTopic(topic: string): string {
   if (writtenTopic(topic).meant === topic && !/\p{C}/u.test(topic)) return topic
   const escaped = (char: string): string => `%${char.charCodeAt(0).toString(16)}`
@@ -121,13 +121,13 @@ function topicIn(text: string): string {
   const token = tokenIn(visible)
   if (token !== null) return token.startsWith(LITERAL) ? literalIn(token) : token
   const phrase = phraseIn(contentOf(text))
-  // `parseTopic` has a better message for one that begins right.
+  // For a damaged topic that has the right prefix, `parseTopic` gives the better message.
   if (!phrase.toLowerCase().startsWith(TOPIC_PREFIX)) refuseDamaged(visible)
   refuseMistakes(phrase)
   return phrase
 }
 
-/** The only generated topic or literal phrase outside of comments. Null: there is none. */
+/** Returns the one generated topic or literal phrase outside of comments, or null when there is none. */
 function tokenIn(text: string): string | null {
   const found = new Set<string>()
   for (const line of text.split(/[\r\n]/).filter((one) => !COMMENT.test(one))) {
@@ -154,12 +154,12 @@ function literalIn(token: string): string {
   }
 }
 
-/** Without comments and empty lines. Spaces around a bare phrase count. */
+/** Strips comments and empty lines. Spaces around a bare phrase are significant. */
 function contentOf(text: string): string {
   const all = text.replaceAll(INVISIBLE_IN_PHRASE, '').split(/\r\n|[\r\n]/)
   const filled = all.length === 1 ? all : all.filter((line) => line.trim() !== '')
   const lines = filled.filter((line) => !COMMENT.test(line))
-  // A phrase may begin with #.
+  // If every line looks like a comment, they are all kept, because a phrase may begin with #.
   return (lines.length === 0 ? filled : lines).join('\n')
 }
 
@@ -175,7 +175,7 @@ function phraseIn(rest: string): string {
 function refuseDamaged(text: string): void {
   const words = text.match(/[a-z0-9]+/gi) ?? []
   if (words.some(isGenerated)) throw new TopicError('the topic is commented out')
-  // A line break or a stray character may have split it.
+  // Up to three adjacent words are joined, because a line break or a stray character may have split a generated topic.
   const runs = words.flatMap((_, at) =>
     [1, 2, 3].map((count) => words.slice(at, at + count).join('')),
   )
@@ -194,7 +194,10 @@ function refuseMistakes(phrase: string): void {
   if (PATH.test(phrase)) throw fileNameError()
 }
 
-/** A random password is mostly in another alphabet: hex, base64, or z-base-32 of 52 characters, as a Hypercore key is. */
+/**
+ * Whether a word looks like a damaged generated topic. It must not match random passwords: hex, base64, or the 52 z-base-32 characters of a
+ * Hypercore key.
+ */
 function resemblesGenerated(word: string): boolean {
   if (word.length < 20) return false
   const lower = word.toLowerCase()

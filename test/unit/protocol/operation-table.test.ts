@@ -31,7 +31,7 @@ import { encodedOperations } from '../../support/kv-codecs.ts'
 const table = suite('the table of operations')
 
 const ROWS = { ...OPERATIONS, ...QUERIES }
-/** Of two lengths: an operation that moves a value grows the state only by a longer key. */
+/** The keys have two lengths, because an operation that moves a value grows the state only through a longer key. */
 const key = fc.constantFrom([0], [1], [2], [255], [1, 0]).map((bytes) => Uint8Array.from(bytes))
 const operations = encodedOperations({
   key,
@@ -107,7 +107,7 @@ table('no code is given twice', () => {
   }
 })
 
-/** As if a later version had brought it. */
+/** Pretends that a later version introduced the operation. */
 function withLevel7(row: object, column: 'level' | 'stepLevel', check: () => void): void {
   const before = { ...row }
   Object.assign(row, { [column]: 7 })

@@ -27,7 +27,7 @@ guessing.after.each(async () => {
   await lab.close()
 })
 
-/** All that one connection gave away. */
+/** Everything that one connection revealed to the attacker. */
 class Notes {
   readonly messages: Uint8Array[] = []
   hash = new Uint8Array()
@@ -63,7 +63,7 @@ class Notes {
   }
 }
 
-/** A keyed hash over what both ends know is all that it takes to try words at home. */
+/** A keyed hash over data that both ends know is enough for an offline dictionary attack. */
 function isConfirmed(capability: Uint8Array, notes: Notes): boolean {
   return ['initiator', 'responder'].some((role) => {
     const mac = createHmac('sha256', capability)

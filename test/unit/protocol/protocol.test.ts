@@ -120,7 +120,7 @@ for (const { name, values, encode, decode } of CODECS) {
       fc.property(values, (value) => {
         const encoded = encode(value as never)
         assert.equal(comparable(decode(encoded)), comparable(value))
-        // The same out of the middle of a larger buffer, where a forgotten byteOffset shows.
+        // The same bytes are decoded from the middle of a larger buffer, which exposes a forgotten byteOffset.
         const shifted = new Uint8Array(encoded.length + 14)
         shifted.fill(0xa5)
         shifted.set(encoded, 7)

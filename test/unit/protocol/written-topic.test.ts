@@ -22,7 +22,7 @@ const T = generated(sha256(1))
 const read = (given: string | Uint8Array) => parseTopic(meantTopic(writtenTopic(given)))
 
 type Wrap = (topic: string) => string
-/** For phrases too. */
+/** These forms apply to phrases too. */
 const WRAPS: readonly Wrap[] = [
   (t) => `${t}\r\n`,
   (t) => `"${t}"`,

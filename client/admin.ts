@@ -1,6 +1,6 @@
 /**
- * The privileged verbs with their types: changes of members, leader and replicated settings. Each needs the admin
- * token, goes to the connected node, which asks the leader, and is never sent twice by itself.
+ * Typed admin operations: changes of members, leadership and replicated settings. Each needs the admin role and goes to the connected node, which
+ * asks the leader. The client never resends one that may have been applied.
  */
 
 import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../base/options/check.ts'
@@ -12,9 +12,9 @@ import { CALL } from './options/methods.ts'
 export type MemberReference = number | string
 
 export interface ChangeOptions extends CallOptions {
-  /** Say what would be done, and do nothing. */
+  /** Reports what would be done, and changes nothing. */
   readonly dryRun?: boolean | undefined
-  /** Only if the configuration still is the one at this log index; else `compare-failed`. */
+  /** Makes the change only if the current configuration has this log index. Fails with `compare-failed` otherwise. */
   readonly ifConfig?: number | undefined
 }
 
@@ -23,13 +23,13 @@ export type SettingValue = number | string | boolean
 export interface ClusterConfig {
   /** Log index of the configuration, for `ifConfig`. */
   readonly configIndex: number
-  /** By name, such as `maxVoters`. Durations are in milliseconds, sizes in bytes. */
+  /** The settings by name, such as `maxVoters`. Durations are in milliseconds, sizes in bytes. */
   readonly settings: Readonly<Record<string, SettingValue>>
 }
 
 /** A `Client` with the admin role: `connect(url, { topic, role: 'admin' })`, or the token of `raft-p2p token --role admin`. */
 interface AdminClient {
-  /** As `Client.admin`. */
+  /** See `Client.admin`. */
   admin(name: string, args?: unknown, options?: CallOptions): Promise<unknown>
 }
 
@@ -46,12 +46,12 @@ const INVITE: Rules<Parameters<typeof makeInvitation>[1] & object> = {
   ...CALL,
 }
 
-/** Without the other options, which `Client.admin` would warn of. */
+/** Keeps only `signal` and `timeoutMs`, because `Client.admin` warns about other options. */
 function callOf({ signal, timeoutMs }: CallOptions): CallOptions {
   return { ...(signal && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) }
 }
 
-/** `id` names an applicant by its key or name: it enters as a learner. */
+/** Admits a node that waits for admission as a learner. `id` is its node key or name. */
 export async function addMember(
   client: AdminClient,
   id: MemberReference,
@@ -62,8 +62,8 @@ export async function addMember(
 }
 
 /**
- * The member leaves for good; its node stops. `revoke`: the secret of the cluster is renewed, so that nothing of what that machine
- * knows opens the cluster any more. Needs the admin role.
+ * Removes a member permanently, and its node stops. With `revoke` the cluster's secret is rotated too, so that no credential on that machine is
+ * valid any more. Needs the admin role.
  */
 export async function removeMember(
   client: AdminClient,
@@ -75,7 +75,7 @@ export async function removeMember(
   return change(client, 'members.remove', wanted, options)
 }
 
-/** A learner that has caught up becomes a voter. */
+/** Makes a learner that has caught up a voter. */
 export async function promoteMember(
   client: AdminClient,
   id: MemberReference,
@@ -85,7 +85,7 @@ export async function promoteMember(
   return change(client, 'members.promote', { id: String(id) }, options)
 }
 
-/** `standBy` votes in place of `id`, which leaves for good; without it the leader chooses one. One step. */
+/** Removes the voter `id` permanently and promotes the learner `standBy`, in one change. With null the leader chooses the learner. */
 export async function replaceMember(
   client: AdminClient,
   id: MemberReference,
@@ -97,7 +97,7 @@ export async function replaceMember(
   return change(client, 'members.replace', wanted, options)
 }
 
-/** Resolves when the transfer has begun; without `to` it goes to the voter that is furthest. */
+/** Transfers leadership to `to`, or without it to the most up-to-date voter. Resolves when the transfer has begun. */
 export async function transferLeadership(
   client: AdminClient,
   to: MemberReference | null = null,
@@ -108,8 +108,8 @@ export async function transferLeadership(
 }
 
 /**
- * The connected node leaves the cluster and then stops. A client moves to the leader, and then the leader would leave. To name
- * another node, connect to it with `followLeader: false`.
+ * Makes the connected node leave the cluster and then stop. By default a client moves to the leader, so the leader would leave. To choose another
+ * node, connect to it with `followLeader: false`.
  */
 export async function leaveCluster(
   client: AdminClient,
@@ -119,7 +119,7 @@ export async function leaveCluster(
   return client.admin('leave', {}, callOf(options))
 }
 
-/** The cluster settings that are in effect. */
+/** Returns the cluster settings that are in effect. */
 export async function getConfig(
   client: AdminClient,
   options: CallOptions = {},
@@ -128,7 +128,7 @@ export async function getConfig(
   return (await client.admin('config.get', {}, callOf(options))) as ClusterConfig
 }
 
-/** By name or by flag: `{ maxVoters: 7 }` or `{ 'replace-after': '10m' }`. What is not named stays. */
+/** Changes cluster settings, given by name or by flag: `{ maxVoters: 7 }` or `{ 'replace-after': '10m' }`. Other settings keep their values. */
 export async function setConfig(
   client: AdminClient,
   settings: Readonly<Record<string, SettingValue>>,
@@ -148,11 +148,11 @@ async function change(
   return (await client.admin(verb, args, callOf(options))) as ChangeResult
 }
 
-/** Renews the secret of the cluster, and with it every token. Clients may go on with what they have for `graceMs`, default 10 minutes. */
+/** Rotates the cluster's secret, and with it every token. Old credentials stay valid for `graceMs`, 10 minutes by default. */
 export async function rotateTokens(
   client: AdminClient,
   options: CallOptions & {
-    /** To shut out a client that knows the old secret: no client is told the new one, and `graceMs` is 0 unless it is given. */
+    /** Shuts out clients that know the old secret: no client is told the new one, and `graceMs` defaults to 0. */
     readonly revoke?: boolean | undefined
     readonly graceMs?: number | undefined
   } = {},
@@ -163,8 +163,8 @@ export async function rotateTokens(
 }
 
 /**
- * What a new node shows to enter a cluster that has renewed its secret; null while the topic alone lets it in. Valid for a day unless
- * `validMs` says otherwise.
+ * Creates the invitation key that a new node needs to join a cluster whose secret was rotated. `key` is null while the topic alone is enough. The
+ * invitation is valid for `validMs`, one day by default.
  */
 export async function makeInvitation(
   client: AdminClient,

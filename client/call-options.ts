@@ -4,27 +4,24 @@ import type { Consistency } from '../protocol/protocol.ts'
 import type { CallOptions } from './connection/call.ts'
 
 export interface GrantOptions extends CallOptions {
-  /**
-   * Lets the lease end before its time when this process is gone. Linux tells it to a node on the same machine, if the client is connected to
-   * it.
-   */
+  /** Ends the lease early when this process exits. This works only on Linux, and only while the client is connected to a node on the same machine. */
   readonly endsWithProcess?: boolean | undefined
 }
 
 export interface ReadOptions extends CallOptions {
-  /** `stale` answers from the node's own state, which may lag behind. */
+  /** The default is `linearizable`. `stale` answers from the node's own state, which may lag behind. */
   readonly consistency?: Consistency | undefined
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Reads the keys as they were at this revision. Fails with `compacted` beyond the history, and with `unsupported` at a node of 0.1.0. */
+  /** Reads the keys as they were at this revision. Fails with `compacted` if it is older than the history, and with `unsupported` on a 0.1.0 node. */
   readonly atRevision?: number | undefined
 }
 
 export interface ListOptions extends GetOptions, ListRange {
-  /** Only keys from this one on. Fails with `unsupported` at a node of 0.1.0, as `to` does. */
+  /** The inclusive lower bound of the keys. `from` and `to` fail with `unsupported` on a 0.1.0 node. */
   readonly from?: BytesLike | undefined
-  /** Only keys below this one. */
+  /** The exclusive upper bound of the keys. */
   readonly to?: BytesLike | undefined
 }
 

@@ -1,10 +1,10 @@
 /**
- * The client library, for browsers, Node, Bun and Deno. It must import nothing outside client/, and nothing native: what a page
- * bundles is this folder's few small files. `client/node.ts` adds the package `ws` for runtimes without a global WebSocket.
+ * The client library, for browsers, Node, Bun and Deno. Browsers bundle this file, so it may import only from client/, protocol/ and base/, and
+ * nothing that loads a package, a Node module or native code. `client/node.ts` is the entry for Node, Bun and Deno.
  *
- * A call finds a node, follows the leader, and is repeated across lost connections and elections until its time is up. Each
- * write runs exactly once, or fails with an error that says whether it may have run. Calls that do not wait for one another
- * leave in one frame, and are applied in the order in which they were made unless a failure makes one be sent again.
+ * A call finds a node, follows the leader, and is retried across lost connections and elections until it times out. Each write runs exactly once,
+ * or fails with an error that says whether it may have run. Calls that do not wait for one another are sent in one frame, and are applied in the
+ * order in which they were made, unless a failure forces a retry.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
@@ -152,58 +152,59 @@ export type { Listing, Page, TextItem } from './listing.ts'
 export type { TransactionInput } from './options/transaction.ts'
 export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
 
-/** How long a call may take, retries included, unless it says otherwise. */
+/** The default timeout of a call in milliseconds, retries included. */
 export const TIMEOUT_MS_DEFAULT = 10_000
-/** A node answers the long poll for a turn sooner. */
+/** The timeout of the long poll for a claim's status. A node answers well before it. */
 const TURN_MS_MAX = 30_000
 
-/** What a key must hold: a value, null for "absent", a revision, or anything at all. */
+/** What `cas` expects of a key: a value, null for an absent key, a revision, or `{ exists: true }` for any value. */
 export type Expected = BytesLike | null | { readonly revision: number } | { readonly exists: true }
 
 export interface ConnectOptions extends CallOptions {
   /**
-   * What `raft-p2p token` prints. The node's own user on Linux needs none to read and write. It goes to the given addresses, and to wss://
-   * ones that a node names; with ws:// give the addresses of all nodes, so that the client has another one when its node fails.
+   * The token that `raft-p2p token` prints. On Linux, the user that runs the node needs none to read and write. The client sends it only to the
+   * given addresses and to wss:// addresses that it learns from a node. So with ws://, give the addresses of all nodes, or the client cannot fail
+   * over.
    */
   readonly token?: string | undefined
   /** The WebSocket class to use instead of the global one. */
   readonly WebSocket?: WebSocketConstructor | undefined
-  /** Refuse nodes of any other cluster. Without it the first one met is kept to. */
+  /** Refuses nodes of any other cluster. By default the client stays with the first cluster that it reaches. */
   readonly clusterId?: string | undefined
-  /** False stays with the given nodes, for questions to one particular node. Default true. */
+  /** Whether the client moves to the leader. Set it to false to use only the given addresses, as when querying one particular node. Default true. */
   readonly followLeader?: boolean | undefined
   /**
-   * For a tool that inspects or changes the cluster and then closes: a node at `--max-clients` still lets it in. Needs the admin token, the
-   * topic, or the node's own user. Programs that stay connected must not set it: they would lock out `status` and `stop`.
+   * Marks a short-lived admin tool, which a node still admits when it is at `--max-clients`. Needs the admin token, the topic, or the user that
+   * runs the node. Programs that stay connected must not set it: they would lock out `status` and `stop`.
    */
   readonly operator?: boolean | undefined
-  /** Reads cron expressions for `schedule`, in UTC. In Node, Bun and Deno the package `croner` does. */
+  /** Parses the cron expressions of `schedule`, in UTC. In Node, Bun and Deno the default uses the package `croner`. */
   readonly cron?: ((expression: string) => Promise<Ticks>) | undefined
-  /** The id of this process, so that a node on the same machine sees its end. In Node, Bun and Deno it is known. */
+  /** The id of this process, so that a node on the same machine notices when it exits. In Node, Bun and Deno the default is `process.pid`. */
   readonly pid?: number | undefined
-  /** The name beside this client's locks. Outside a browser the default names the process. */
+  /** The name that is shown beside this client's locks. Outside a browser the default names the process. */
   readonly caller?: string | undefined
 }
 
 export interface PutItem {
-  /** As for `put`. */
+  /** The key, as for `put`. */
   readonly key: BytesLike
-  /** As for `put`. */
+  /** The value, as for `put`. */
   readonly value: BytesLike
-  /** As for `put`. Default: the one in the options. */
+  /** The time to live of this key, as for `put`. It overrides `ttlMs` in the options. */
   readonly ttlMs?: number | undefined
 }
 
 /**
- * Connects to the cluster that the node at any of `urls` belongs to. Fails with `unreachable` when none answers in time, with
- * `overloaded` when those that answer stay full, with `unauthorised` or `wrong-cluster` as soon as all refuse. `timeoutMs` holds for
- * connecting and is the default of every call; `signal` closes the client, now or later.
+ * Connects to the cluster through any of the nodes at `urls`. Fails with `unreachable` when none answers in time, with `overloaded` when those
+ * that answer stay at their client limit, and with `unauthorised` or `wrong-cluster` as soon as all refuse. `timeoutMs` limits connecting and is
+ * the default for every call. Aborting `signal` closes the client, during or after connecting.
  */
 export async function connect(
   urls: string | readonly string[],
   options: ConnectOptions = {},
 ): Promise<Client> {
-  // Types cannot tell: they are the same for every bundler, and most bundles are for servers.
+  // The type checker cannot catch a topic in the browser build: all builds share one set of types, and most bundles are for servers.
   if ('topic' in options && options.topic !== undefined && options.token === undefined) {
     const message =
       'this is the build for browsers and edge runtimes, which cannot use a topic: pass a token, or bundle for Node'
@@ -225,22 +226,22 @@ export async function connect(
 }
 
 export interface SnapshotInfo {
-  /** The cluster that it was taken from. */
+  /** The id of the cluster that the snapshot was taken from. */
   readonly clusterId: string
-  /** What it covers of the log. */
+  /** The index of the last log entry that the snapshot covers. */
   readonly index: number
-  /** Of all chunks together. */
+  /** The total size of all chunks in bytes. */
   readonly sizeBytes: number
   /** SHA-256 of the bytes, in hex. */
   readonly checksum: string
 }
 
 export interface Snapshot extends SnapshotInfo {
-  /** The bytes in order, as a file for `raft-p2p snapshot restore`. To be read once. */
+  /** The content in order, in the file format of `raft-p2p snapshot restore`. It can be iterated only once. */
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
-/** Made once: a function for each call would keep its key and value until the answer. */
+/** The result decoders are shared by all calls, because a closure per call would retain its key and value until the answer arrives. */
 const STEP_READERS = new Map(KV_OPERATION_TYPES.map((type) => [type, readerOf(type)]))
 
 const GOT = {
@@ -249,14 +250,14 @@ const GOT = {
   item: gotOf(copyOf),
 }
 
-/** Every operation of the key-value machine has a method of its name; that of a transaction is `txn`. */
+/** Makes the compiler require a client method for every key-value operation. The method for `transaction` is `txn`. */
 type OperationMethods = Record<KvOperation['type'], (key: BytesLike, ...rest: never[]) => unknown> &
   Record<Exclude<OperationType, 'transaction'> | 'txn', (...given: never[]) => unknown>
 
 METHODS satisfies MethodRules<Client>
 CONNECT satisfies Rules<ConnectOptions>
 
-/** A connection to a cluster. Made by `connect`; `close` it, or it keeps the process alive. */
+/** A connection to a cluster, returned by `connect`. It keeps the process alive until you call `close`. */
 export class Client implements OperationMethods {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
@@ -265,10 +266,10 @@ export class Client implements OperationMethods {
   readonly #processLeases: ProcessLeases | null
   readonly #abort = () => this.close()
   readonly #closing = new Closing()
-  /** Of the cluster. Null: the key-value store, as far as is known. */
+  /** The name of the cluster's custom state machine. It is null for the key-value store, and before the first status. */
   #machine: string | null = null
 
-  /** Use `connect`, which also waits for the first node. Throws TypeError on options that can not work. */
+  /** Prefer `connect`, which also waits for the first node. Throws TypeError for invalid options. */
   constructor(urls: readonly string[], options: ConnectOptions = {}) {
     const WebSocket =
       options.WebSocket ?? (globalThis as { WebSocket?: WebSocketConstructor }).WebSocket
@@ -313,21 +314,21 @@ export class Client implements OperationMethods {
     this.#signal?.addEventListener('abort', this.#abort)
   }
 
-  /** Sets a key. `revision` is that of this write, higher than all before it. */
+  /** Sets a key. Returns the `revision` of this write, which is higher than all earlier ones. */
   put(key: BytesLike, value: BytesLike, options: PutOptions = {}): Promise<{ revision: number }> {
     return this.#step(['put', key, value, options], options)
   }
 
   /**
-   * Sets many keys, and returns what `put` does for each, by position. They leave together and are applied in this order, but they are no
-   * transaction: when one fails, the others are still written, and PutManyError tells what became of each.
+   * Sets many keys, and returns the result of `put` for each, in the same order. The writes are sent together and applied in order, but they are
+   * not a transaction: when one fails, the others are still written, and PutManyError has the result of each.
    */
   async putMany<const Items extends readonly PutItem[]>(
     items: Items,
     options: PutOptions = {},
   ): Promise<{ -readonly [Position in keyof Items]: { revision: number } }> {
     checkMethod('putMany', options)
-    // Before the first one is sent: a key that is none fails them all.
+    // All items are validated before the first is sent, so an invalid key fails the whole call.
     const puts = items.map(({ key, value, ttlMs }) => {
       if (ttlMs === undefined) return toPut(key, value, options)
       const own = { ...options, ttlMs }
@@ -343,7 +344,7 @@ export class Client implements OperationMethods {
     return results as { -readonly [Position in keyof Items]: { revision: number } }
   }
 
-  /** Adds to the end of a value, 64 KiB in all at most. Makes the key when it is absent. */
+  /** Appends to a value, which may grow to at most 64 KiB. Creates the key if it is absent. */
   append(
     key: BytesLike,
     value: BytesLike,
@@ -353,7 +354,7 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Adds `by` to a counter: a whole number in decimal digits, as `get` shows it. An absent key counts as 0. Returns the new value. Fails
+   * Adds `by` to a counter, which is stored as a decimal integer. An absent key counts as 0. Returns the new value. Fails
    * with `bad-request` when the key holds something else.
    */
   increment(
@@ -364,7 +365,7 @@ export class Client implements OperationMethods {
     return this.#step(['increment', key, by], options)
   }
 
-  /** `deleted` tells whether the key was there; `revision` is 0 if it was not. */
+  /** Deletes a key. `deleted` tells whether it existed; `revision` is 0 if it did not. */
   delete(
     key: BytesLike,
     options: CallOptions = {},
@@ -398,7 +399,7 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Deletes all keys of a range: 10,000 at once, at one revision, and further ones one after the other. `revision` is the last one; 0 when
+   * Deletes all keys of a range, in batches of 10,000. Each batch is atomic and has one revision. `revision` is that of the last batch, or 0 when
    * there was nothing to delete.
    */
   async deleteRange(
@@ -435,7 +436,7 @@ export class Client implements OperationMethods {
    *       else: [['get', 'stock']],
    *     })
    *
-   * All changes have one revision. `get` and `list` answer as of before the transaction. No key may be written twice. An unknown
+   * All changes share one revision. `get` and `list` see the state before the transaction. No key may be written twice. An unknown
    * field that could be a guard or a list of steps is a TypeError.
    */
   async txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
@@ -452,8 +453,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Begins a lease: keys that are put with it are deleted when it ends, `ttlMs` (1 second to 24 hours) after it was granted or last kept
-   * alive. It may end later, after a change of leader for example, but never earlier.
+   * Grants a lease. Keys that are put with it are deleted when it expires, `ttlMs` (1 second to 24 hours) after it was granted or last renewed.
+   * It may expire later, for example after a change of leader, but never earlier.
    */
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<{ lease: number }> {
     checkMethod('grantLease', options)
@@ -463,14 +464,14 @@ export class Client implements OperationMethods {
     return { lease }
   }
 
-  /** The lease begins its whole time anew. Fails with `not-found` when it has ended. */
+  /** Renews a lease for its full `ttlMs`. Fails with `not-found` when it has ended. */
   async keepLease(lease: number, options: CallOptions = {}): Promise<{ ttlMs: number }> {
     checkMethod('keepLease', options)
     const { ttlMs } = await this.#wide({ type: 'keepLease', lease }, decodeLeaseResult, options)
     return { ttlMs }
   }
 
-  /** Ends the lease now, and deletes its keys. Fails with `not-found` when it has ended before. */
+  /** Ends a lease at once, and deletes its keys. Fails with `not-found` when it has already ended. */
   async revokeLease(lease: number, options: CallOptions = {}): Promise<void> {
     checkMethod('revokeLease', options)
     this.#processLeases?.delete(lease)
@@ -478,14 +479,14 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Lets the lease end before its time when this process and those with the `others` ids are gone, as `endsWithProcess` does. This cannot be
-   * taken back, so name every process that works under the lease.
+   * Ends the lease early once this process and the processes with the ids in `others` have all exited, like `endsWithProcess`. This cannot be
+   * undone, so name every process that works under the lease.
    */
   async endLeaseWith(lease: number, others: readonly number[]): Promise<void> {
     await this.#processLeases?.add(lease, others)
   }
 
-  /** One page of the leases, by their ids. `more`: ask again `after` the last one. */
+  /** Lists one page of leases, ordered by id. If `more` is true, call it again with the last id as `after`. */
   async leases(
     options: ReadOptions & { readonly after?: number; readonly limit?: number } = {},
   ): Promise<LeaseList> {
@@ -496,7 +497,7 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs `work` while no other caller holds the lock, in the order in which the callers came. The lock is free at once when the work ends:
+   * Runs `work` while holding the lock. Callers get the lock in arrival order, and it is released as soon as `work` ends:
    *
    *     await db.lock('billing', async ({ token, signal }) => { ... })
    *
@@ -512,7 +513,7 @@ export class Client implements OperationMethods {
     return this.#withPlace({ name, places: 1 }, work, options)
   }
 
-  /** A lock that `places` callers hold at a time. All of them must give the same number. */
+  /** Runs `work` under a lock that up to `places` callers can hold at once. All callers must pass the same number of permits. */
   async semaphore<T>(
     name: string,
     places: number,
@@ -523,13 +524,16 @@ export class Client implements OperationMethods {
     return this.#withPlace({ name, places }, work, options)
   }
 
-  /** Waits until this caller is elected, and shows `value` to all that ask `elected`. It stays so until it resigns, its signal aborts or the client closes. */
+  /**
+   * Waits until this caller wins the election, and publishes `value` through `elected`. The caller stays elected until it resigns, its signal
+   * aborts or the client closes.
+   */
   async elect(name: string, value: string, options: LockOptions = {}): Promise<Office> {
     checkMethod('elect', options)
     return this.#closing.waitFor(elect(this, name, value, options))
   }
 
-  /** The elected caller, now and after each change: `for await (const leader of db.elected('billing'))`. Null: there is none. */
+  /** Yields the elected caller, at once and after each change: `for await (const leader of db.elected('billing'))`. Yields null while there is none. */
   elected(
     name: string,
     options: { readonly signal?: AbortSignal | undefined } = {},
@@ -538,7 +542,7 @@ export class Client implements OperationMethods {
     return elected(this, name, options.signal)
   }
 
-  /** Who holds and who waits: for the lock, semaphore and election of this `name`, or for all that have callers. */
+  /** Lists the holders and waiters of the lock, semaphore or election called `name`. Without `name` it lists all that have callers. */
   async queues({
     name,
     ...options
@@ -558,13 +562,13 @@ export class Client implements OperationMethods {
     return this.#query(encodeBriefly(writeKvQuery, query), options, read)
   }
 
-  /** @internal Once it may have been applied, only its answer or the end of the connection ends it. */
+  /** @internal Puts a claim. Once the write may have been applied, the signal cannot abort it: it ends with its answer, or when the client ends. */
   claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult> {
     const options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [CLEAN_UP]: true }
     return this.#wide(operation, decodeClaimResult, options, { isPatient: true })
   }
 
-  /** @internal A long poll. */
+  /** @internal Long-polls the status of a claim. */
   turn(claim: ClaimRequest, signal: AbortSignal): Promise<ClaimStatus> {
     const options = { signal, timeoutMs: TURN_MS_MAX }
     return this.#dispatcher.call({ type: 'turn', claim }, options, ({ body }) =>
@@ -586,8 +590,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * Runs `work` at each tick of a cron expression, on one of the processes that have registered this name, and never twice for one
-   * tick. Resolves when the signal aborts or the client closes. In a page give `new Cron(expression, { timezone: 'UTC' })` of the package croner.
+   * Runs `work` at each tick of a cron expression, on one of the processes that have registered this name, and never twice for one tick. Resolves
+   * when the signal aborts or the client closes. In a browser, pass `new Cron(expression, { timezone: 'UTC' })` from the package croner.
    */
   async schedule(
     name: string,
@@ -599,24 +603,24 @@ export class Client implements OperationMethods {
     return schedule(this, name, await ticksOf(ticks, this.#cron, options.timezone), work, options)
   }
 
-  /** The value as text (UTF-8), or null when the key is absent. */
+  /** Returns the value as a string (UTF-8), or null when the key is absent. */
   get(key: BytesLike, options: GetOptions = {}): Promise<string | null> {
     return this.#get('get', key, options, GOT.text)
   }
 
-  /** The value, or null when the key is absent. */
+  /** Returns the value as bytes, or null when the key is absent. */
   getBytes(key: BytesLike, options: GetOptions = {}): Promise<Uint8Array | null> {
     return this.#get('getBytes', key, options, GOT.bytes)
   }
 
-  /** The key with its value and revision, or null when it is absent. */
+  /** Returns the key with its value and metadata, or null when it is absent. */
   getItem(key: BytesLike, options: GetOptions = {}): Promise<KvItem | null> {
     return this.#get('getItem', key, options, GOT.item)
   }
 
   /**
-   * The milliseconds until the key expires, by its `ttlMs` or its lease. Infinity when it does not expire, and null when it is absent. Fails
-   * with `unsupported` at a node of 0.1.0.
+   * Returns the milliseconds until the key expires, by its `ttlMs` or its lease. Returns Infinity when it does not expire, and null when it is
+   * absent. Fails with `unsupported` on a 0.1.0 node.
    */
   async ttl(key: BytesLike, options: ReadOptions = {}): Promise<number | null> {
     checkMethod('ttl', options)
@@ -626,18 +630,18 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * The keys that begin with `prefix` and their values, as text, in the order of bytes:
+   * Lists the keys that begin with `prefix` and their values, as strings, in bytewise key order:
    *
    *     const { items, more } = await db.list('jobs/')           // one page
    *     for await (const { key, value } of db.list('jobs/')) { } // all, or `limit` at most
    *
-   * Each page shows one moment. A write between two pages shows only in the later page, unless all are read `atRevision`.
+   * Each page is consistent in itself. A write between two pages shows only in the later page, unless all are read with `atRevision`.
    */
   list(prefix: BytesLike = '', options: ListOptions = {}): Listing<TextItem> {
     return listing((range) => this.#page('list', prefix, range, options), options, textItemOf)
   }
 
-  /** As `list`, with keys and values as bytes. */
+  /** Like `list`, with keys and values as bytes. */
   listBytes(prefix: BytesLike = '', options: ListOptions = {}): Listing<KvItem> {
     return listing((range) => this.#page('listBytes', prefix, range, options), options, copyOf)
   }
@@ -649,12 +653,12 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * The changes of all keys that begin with `target`, or of the one key in `{ key }`, in order and exactly once each:
+   * Yields the changes of all keys that begin with `target`, or of the one key in `{ key }`, in order and exactly once each:
    *
    *     for await (const { type, key, value, revision } of db.watch('settings/', { initial: true })) { ... }
    *
-   * It begins with the first step of the loop, and goes on by itself after lost connections and changes of leader. All changes of a
-   * transaction come one after the other, with one revision. Fails with `compacted` when changes that it has not seen are forgotten,
+   * The watch starts with the first iteration, and resumes by itself after lost connections and changes of leader. The changes of a
+   * transaction are consecutive and share one revision. Fails with `compacted` when the history has dropped changes that it has not seen,
    * and with `no-leader` when the only node that this client reaches is cut off from a cluster that goes on without it.
    */
   watch(target: WatchTarget, options: WatchOptions = {}): AsyncGenerator<WatchEvent, never> {
@@ -670,7 +674,7 @@ export class Client implements OperationMethods {
     return this.#dispatcher.call({ type: 'write', operation: copy }, options, asItIs)
   }
 
-  /** Asks the cluster's state machine an encoded question. */
+  /** Runs a read-only query, encoded for the cluster's state machine. */
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<CallResult> {
     checkMethod('query', options)
     return this.#query(query, options, asItIs)
@@ -690,7 +694,7 @@ export class Client implements OperationMethods {
     return readResult((await this.#dispatcher.call(request, options, asItIs)).body) as T
   }
 
-  /** Asks a query of such a machine. */
+  /** Runs a query of a state machine that was made with `defineMachine`, and returns its result. */
   async ask<T = unknown>(
     name: string,
     args: readonly unknown[] = [],
@@ -700,7 +704,7 @@ export class Client implements OperationMethods {
     return readResult((await this.#query(encodeCall(name, args), options, asItIs)).body) as T
   }
 
-  /** How the node at the other end sees itself and the cluster. */
+  /** Returns the connected node's view of itself and the cluster. */
   async status(options: CallOptions = {}): Promise<NodeStatus> {
     checkMethod('status', options)
     const status = (await this.#dispatcher.call(
@@ -713,8 +717,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * A privileged verb for the connected node. Never done twice: a lost connection fails it, with `maybeApplied`. `stop` and `leave` are
-   * about the node that was asked, and never go to another one.
+   * Runs an admin operation on the connected node. It never runs twice: if the connection is lost, it fails with `maybeApplied`. `stop` and
+   * `leave` apply to the node that was asked, and are never sent to another one.
    */
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
@@ -722,8 +726,8 @@ export class Client implements OperationMethods {
   }
 
   /**
-   * The whole state of the cluster, with everything that was acknowledged before the call. Needs the admin role, and a client that stays
-   * with its node: `followLeader: false`. The options hold until the first byte may be read.
+   * Downloads the whole state of the cluster, with every write that was acknowledged before the call. Needs the admin role, and a client that
+   * stays with its node: `followLeader: false`. `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks.
    */
   async snapshot(options: CallOptions = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)
@@ -740,7 +744,7 @@ export class Client implements OperationMethods {
     return { ...info, chunks: chunks() }
   }
 
-  /** The last leader that a node has named to this client; null before the first. */
+  /** Returns the leader that a node last reported to this client, or null before the first report. */
   leader(): LeaderInfo | null {
     return this.#dispatcher.leaderInfo
   }
@@ -803,14 +807,14 @@ export class Client implements OperationMethods {
     return this.#dispatcher.call(request, options, read)
   }
 
-  /** Another state machine would make something of the bytes of a key-value operation. `connect` has asked which one it is. */
+  /** Throws if the cluster runs a custom state machine, which would misread key-value operations. `connect` has fetched the machine's name. */
   #needKeys(): void {
     if (this.#machine === null) return
     const message = `this cluster runs the state machine "${this.#machine}", which has no keys`
     throw new RaftError(errorBody('bad-request', message))
   }
 
-  /** To the node that the client is connected to now. */
+  /** Sends an admin operation to the connected node. It does not fail over to another node. */
   #tell(name: string, json: Uint8Array): Promise<unknown> {
     const request = { type: 'admin', name: toBytes(name), json, ofNode: true } as const
     return this.#dispatcher.call(request, {}, readJson)
@@ -841,7 +845,7 @@ export class Client implements OperationMethods {
     return this.#closing.waitFor(withPlace(this, lock, work, { caller: this.#caller, ...options }))
   }
 
-  /** A write of one key without a condition: the same as a transaction of this step alone. */
+  /** Writes one key unconditionally. The result is the same as that of a transaction with only this step. */
   #step<Step extends KeyStep>(step: Step, options: CallOptions): Promise<StepResults[Step[0]]> {
     const read = STEP_READERS.get(step[0]) as (answer: CallResult) => StepResults[Step[0]]
     return this.#write(step[0], () => toOperation(step), options, read)
@@ -859,7 +863,7 @@ export class Client implements OperationMethods {
       const encoded = encodeBriefly(writeKvOperation, operation())
       return this.#dispatcher.call({ type: 'write', operation: encoded }, options, read)
     } catch (error) {
-      // No async function: its promises cost as much as the rest of the call.
+      // This method is not async, because the extra promises would cost as much as the rest of the call.
       return Promise.reject(error)
     }
   }
@@ -894,7 +898,7 @@ function readerOf(type: KeyStep[0]) {
   }
 }
 
-/** Reads the answer to a get. */
+/** Decodes the answer to a get, at the current revision (`now`) or at a past one (`at`). */
 interface Got<T> {
   readonly now: (answer: CallResult) => T | null
   at(revision: number): (answer: CallResult) => T | null

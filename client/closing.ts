@@ -22,14 +22,14 @@ export class Closing {
     return this.#ended.signal
   }
 
-  /** A `close` waits for this work. Returns a promise of the same result. */
+  /** Makes `close` wait for this work. Returns a promise of the same result. */
   async waitFor<T>(work: Promise<T>): Promise<T> {
     this.#pending++
     try {
       return await work
     } finally {
       this.#pending--
-      // One step of a clean-up starts the next a few microtasks later.
+      // The check is deferred, because one step of a clean-up starts the next a few microtasks later.
       if (this.#pending === 0 && this.closed.aborted) setTimeout(() => this.#endIfDone())
     }
   }

@@ -22,18 +22,21 @@ import { type LocalAccess, localWebSocket, type OpenSocket } from './connection/
 import type { OpenFinder } from './connection/node-finder.ts'
 import { CONNECT } from './options/methods.ts'
 
-/** Also has all options of the browser entry, such as `token` and `followLeader`. */
+/** The options of `connect` in Node, Bun and Deno. They include all options of the browser entry, such as `token` and `followLeader`. */
 export interface ConnectOptions extends CommonOptions {
-  /** Which certificates count for wss:// addresses; by default those of the runtime's own list of authorities. */
+  /** The certificates to trust for wss:// addresses. The default is the runtime's own list of certificate authorities. */
   readonly tls?: TlsTrust | undefined
   /**
-   * The cluster's topic, as text or as the bytes of a topic file, or its link capability (32 bytes). Node and client prove it to each other and speak encrypted, without a token
-   * or a certificate. Takes the place of `token`, `tls` and `WebSocket`.
+   * The cluster's topic, as text or as the bytes of a topic file, or its link capability (32 bytes). Node and client authenticate each other with
+   * it and encrypt the connection, without a token or a certificate. It replaces `token`, `tls` and `WebSocket`.
    */
   readonly topic?: string | Uint8Array | undefined
-  /** With a topic and no addresses: `host:port` of the nodes of its private DHT, as `--bootstrap` of `join`. */
+  /** The `host:port` of the bootstrap nodes of a private DHT, like `--bootstrap` of `join`. It is used only with a topic and no addresses. */
   readonly bootstrap?: string | readonly string[] | undefined
-  /** With a topic: what this client may do. Default `write`. Without one, `admin` takes that token from a node of this user. */
+  /**
+   * The role to ask for when connecting with a topic, `write` by default. Without a topic, `admin` uses the admin token of a local node of this
+   * user.
+   */
   readonly role?: ClientRole | undefined
 }
 
@@ -57,7 +60,7 @@ export interface Destination {
   readonly finder?: OpenFinder | undefined
 }
 
-/** `local`: where the tokens of this user's nodes are found. `{ WebSocket }` overrides. */
+/** Connects to the cluster. `local` looks up the tokens of this user's local nodes, and is ignored if the options have a `WebSocket`. */
 export async function connectTo(
   urls: string | readonly string[],
   all: ConnectOptions = {},
@@ -72,7 +75,7 @@ export async function connectTo(
     const own = local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
   }
-  // With native code, which clients without a topic do not load.
+  // The topic client is imported lazily, because it needs native code that other clients do not load.
   await loadNativeCode()
   const { connectByFinder, connectByTopic } = await import('./connection/topic-client.ts')
   const { token: _, ...others } = options
@@ -86,7 +89,7 @@ export async function connectTo(
   )
 }
 
-/** As `connectTo` with a token, but it does not wait for a node: the first call does. */
+/** Like `connectTo` with a token, but returns without waiting for a node. The first call waits instead. */
 export function openClient(
   urls: readonly string[],
   { token, tls }: { readonly token: string; readonly tls: TlsTrust },
@@ -103,26 +106,26 @@ function callerName(): string {
   return 'Deno' in globalThis ? `pid ${process.pid}` : `${hostname()}, pid ${process.pid}`
 }
 
-/** In UTC: the ticks must be the same on all machines. */
+/** Parses a cron expression in UTC, because the ticks must be the same on all machines. */
 async function readCron(expression: string): Promise<Ticks> {
   const { Cron } = await import('croner')
   return new Cron(expression, { timezone: 'UTC' })
 }
 
 /**
- * A mask keeps chosen bytes from the caches on the way (RFC 6455, 10.3), and costs both ends a pass over each byte. No cache lies between two
- * programs of one machine, so the mask is zero there.
+ * Matches loopback URLs. WebSocket masking protects proxies from cache poisoning (RFC 6455, 10.3), and costs both ends a pass over each byte.
+ * There is no proxy on loopback, so the mask is zero there.
  */
 const NEEDS_NO_MASK = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?(\/|$)/
 
-/** The default of `ws`. */
+/** The default `maxPayload` of the package `ws`. */
 const WS_PAYLOAD_BYTES_MAX = 100 * 1024 * 1024
 
 function openerWith(trust: TlsTrust): OpenSocket {
   return (url, protocols, shown) => {
     const fingerprint = shown?.fingerprint
     const known = fingerprint === undefined ? trust : { fingerprints: [fingerprint] }
-    // Under TLS the certificate shows who listens. Bun and Deno do not tell when they are connected.
+    // With TLS the certificate identifies the listener, so only ws:// needs this check. Bun and Deno do not report when the socket is connected.
     const mayAsk = url.startsWith('ws:') && !('Bun' in globalThis || 'Deno' in globalThis)
     const more = shown && mayAsk ? { finishRequest: sendingIf(shown.isStillThere) } : {}
     return new NodeWebSocket(openTls(known), more, url, protocols) as unknown as Socket
@@ -144,7 +147,7 @@ function webSocketWith(trust: TlsTrust): WebSocketConstructor {
   return NodeWebSocket.bind(null, openTls(trust), {})
 }
 
-/** One class for all connections: with one for each, the engine could not optimise the code that they share. */
+/** All connections share this class. With a class per connection, V8 could not optimise the code that they share. */
 class NodeWebSocket extends WebSocket {
   constructor(open: OpenTls, more: ClientOptions, url: string, protocols: string[] = []) {
     const encryption = url.startsWith('wss:') ? { createConnection: open as never } : {}

@@ -20,13 +20,13 @@ import type { Dispatcher } from './connection/dispatcher.ts'
 export interface ConsistentList {
   readonly revision: number
   /**
-   * Each key once, in order except for those that change meanwhile. Fails with `compacted` when more changes between two pages than the
-   * history holds.
+   * Yields each key once, in order except for keys that change meanwhile. Fails with `compacted` when more changes happen between two pages than
+   * the history holds.
    */
   readonly pages: AsyncIterable<readonly KvItem[]>
 }
 
-/** A watch from here answers at once with the revision after the present one, which a linearizable read finds. */
+/** A watch from this position answers at once with the current revision + 1, found by a linearizable read. */
 const PRESENT: WatchPosition = { from: 0, skip: 0 }
 
 export async function consistentList(
@@ -56,7 +56,8 @@ export async function consistentList(
     for (let after: Uint8Array | undefined; ; ) {
       const { items, more } = await pageAfter(after)
       const unchanged = items.filter((item) => item.revision <= revision)
-      // Keys up to `after` are done, and a change after the page was read replaces an item that the page has.
+      // A replaced item is yielded only if no page has it. Keys up to `after` are done, and a change after this page was read replaces an item that
+      // it has.
       const isMissing = ({ key, revision: written }: KvItem): boolean =>
         written <= revision &&
         (after === undefined || compareBytes(key, after) > 0) &&

@@ -1,11 +1,11 @@
 /** For jobs of the package node-cron: `setRunCoordinator(runCoordinator(db))`, and each tick runs on one of all copies of an app. */
 import type { Client } from './client.ts'
 
-/** A copy whose clock is behind may ask this late. */
+/** The minimum time for which a tick is remembered, because a copy of the app whose clock is behind may ask this late. */
 const KEEP_MS_MIN = 60 * 60 * 1000
 
 export interface RunCoordinator {
-  /** `key` names a job and its tick. True for one caller only. */
+  /** Resolves with true for exactly one caller. `key` names a job and its tick. */
   shouldRun(key: string, ttlMs: number): Promise<boolean>
 }
 

@@ -1,8 +1,8 @@
 /**
  * A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv writes into each value when it expires, and checks that.
  *
- * Keyv writes `NAMESPACE:` in front of each key, unless it has `useKeyPrefix: false`, and does not tell the store which. So the store goes
- * by the key. Below the prefix:
+ * Keyv prefixes each key with `NAMESPACE:` unless it has `useKeyPrefix: false`, and does not tell the store which applies. So the store
+ * infers it from the key. The layout below the store's prefix is:
  *
  *   NAMESPACE:KEY      a key that came with its namespace
  *   NAMESPACE:\0KEY    a bare key, which came without
@@ -35,10 +35,10 @@ export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvS
 
 /** Keyv's store interface. Made by `keyvStore`; only Keyv calls it. */
 export class KeyvStore {
-  /** Keyv 5 gives an iterator only to stores of the dialects that it knows. In etcd, too, a list of keys has an order. */
+  /** Keyv 5 offers an iterator only for stores of the dialects that it knows. This store claims etcd, whose keys are ordered too. */
   readonly opts = { dialect: 'etcd', url: '' }
   #namespace: string | undefined
-  /** Several instances of Keyv may share a store, and each sets its own. */
+  /** Every namespace that was set. Several instances of Keyv may share a store, and each sets its own. */
   readonly #namespaces = new Set<string>()
   readonly #db: KeyvClient
   readonly #prefix: string
@@ -50,7 +50,7 @@ export class KeyvStore {
     this.#leases = new TtlFallback(db, MEDIA_TYPE)
   }
 
-  /** Set by Keyv. */
+  /** The current namespace, which Keyv sets. */
   get namespace(): string | undefined {
     return this.#namespace
   }
@@ -61,7 +61,7 @@ export class KeyvStore {
     if (namespace) this.#namespaces.add(namespace)
   }
 
-  /** A linearizable read; undefined when the key is absent. */
+  /** Returns the value by a linearizable read, or undefined when the key is absent. */
   async get(key: string): Promise<string | undefined> {
     const value = await this.#db.get(this.#placeOf(key))
     if (value !== null) return value
@@ -69,18 +69,18 @@ export class KeyvStore {
     return old === null ? undefined : decodeUtf8(old.value)
   }
 
-  /** One read for each key, so the values may be of different revisions. */
+  /** Reads each key separately, so the values may be from different revisions. */
   getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
     return Promise.all(keys.map((key) => this.get(key)))
   }
 
-  /** The cluster deletes the key after `ttlMs`. */
+  /** Sets a key. The cluster deletes it after `ttlMs`. */
   async set(key: string, value: string, ttlMs?: number): Promise<void> {
     await this.#leases.put(this.#placeOf(key), value, ttlMs)
     await this.#deleteOld(key)
   }
 
-  /** True when the key existed. */
+  /** Deletes a key. Returns true when it existed. */
   async delete(key: string): Promise<boolean> {
     const [{ deleted }, wasOld] = await Promise.all([
       this.#db.delete(this.#placeOf(key)),
@@ -116,7 +116,7 @@ export class KeyvStore {
     return this.#isBare(key) ? this.#prefixOf(this.namespace) + BARE + key : this.#prefix + key
   }
 
-  /** What 0.1.0 stored for a bare key. */
+  /** Returns the item that 0.1.0 stored for a bare key, or null if there is none or its namespace was cleared since. */
   async #oldItem(key: string): Promise<KvItem | null> {
     if (!this.#isBare(key)) return null
     const item = await this.#db.getItem(this.#prefix + key)
@@ -125,7 +125,7 @@ export class KeyvStore {
     return item.revision > (cleared?.revision ?? 0) ? item : null
   }
 
-  /** It would come back when the newer value is gone. */
+  /** Deletes the item that 0.1.0 stored for a bare key. It would otherwise reappear when the newer value is gone. */
   async #deleteOld(key: string): Promise<boolean> {
     const old = await this.#oldItem(key)
     return old !== null && (await this.#db.cas(old.key, { revision: old.revision }, null)).succeeded

@@ -12,11 +12,11 @@ export interface TextItem extends Omit<KvItem, 'key' | 'value'> {
 }
 
 export interface Page<Item> {
-  /** In the order of the keys. */
+  /** The items, in key order. */
   readonly items: readonly Item[]
-  /** Further keys follow the last item. */
+  /** Whether further keys follow the last item. */
   readonly more: boolean
-  /** The revision that the page shows. Only with the options `from`, `to` or `atRevision`. */
+  /** The revision that the page shows. It is set only with the options `from`, `to` or `atRevision`. */
   readonly revision?: number
 }
 
@@ -39,7 +39,7 @@ export function listing<Item>(
     let left = range.limit ?? Number.POSITIVE_INFINITY
     for (let page = await first; ; ) {
       left -= page.items.length
-      // The bytes of the key: its text is another key when the bytes are not UTF-8.
+      // The next page starts after the key's raw bytes, because decoding alters a key that is not valid UTF-8.
       const after = page.items.at(-1)?.key
       if (!page.more || left <= 0 || after === undefined) return
       page = await readPage({ ...range, after, limit: Math.min(left, LIST_LIMIT_DEFAULT) })

@@ -1,6 +1,6 @@
 /**
- * The client library for Node, Bun and Deno: the same as for browsers. What a program leaves open, addresses or credentials, comes from the
- * environment and from the nodes of its user, as for commands.
+ * The client library for Node, Bun and Deno, with the same API as for browsers. Addresses or credentials that a program omits come from the
+ * environment and from the user's local nodes, as on the command line.
  */
 import { checkOptions } from '../base/options/check.ts'
 import type { Client } from './client.ts'
@@ -21,11 +21,11 @@ const CREDENTIAL_VARIABLES = [
 ]
 
 /**
- * Connects to the cluster that the node at any of `urls` belongs to. Without `urls` it is the cluster that a command would use: that of
- * `RAFT_P2P_DATA`, `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved context, else that of this user's nodes. A topic without a node on this machine
- * is looked for on the LAN and in the DHT, and on Node its nodes are reached behind NAT too. Without `token` and `topic`,
- * those of the environment count, and a node of this user is shown the token from its data directory. It fails as `connect` of the browser
- * entry does, and throws TopicError when the topic is malformed.
+ * Connects to the cluster through any of the nodes at `urls`. Without `urls` it picks the cluster as the command line does: from `RAFT_P2P_DATA`,
+ * `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved context, or else from this user's local nodes. A topic without a node on this machine is
+ * looked up on the LAN and in the DHT, and on Node its nodes are reached behind NAT too. Without `token` and `topic` it uses those of the
+ * environment, and for a local node of this user the token in its data directory. It fails like `connect` of the browser entry, and throws
+ * TopicError when the topic is malformed.
  */
 export async function connect(
   urls?: string | readonly string[] | ConnectOptions,
@@ -46,7 +46,7 @@ export async function connect(
   )
 }
 
-/** False for a list, and for what is neither, such as a URL: that must fail, and not lead to another cluster. */
+/** Accepts only a plain object. A URL object must fail: taken for options, it would connect to the default cluster instead. */
 function isOptions(given: unknown): given is ConnectOptions {
   return Object.prototype.toString.call(given) === '[object Object]'
 }
@@ -61,7 +61,7 @@ function isSet(variable: string): boolean {
   return isGranted({ name: 'env', variable }) && Boolean(process.env[variable])
 }
 
-/** Deno would ask the user for a permission that the program has not been given. */
+/** Checks a Deno permission without using it, because using one that is not granted would prompt the user. */
 function isGranted(permission: object): boolean {
   const { Deno } = globalThis as {
     Deno?: { permissions: { querySync(permission: object): { state: string } } }
@@ -69,7 +69,10 @@ function isGranted(permission: object): boolean {
   return Deno === undefined || Deno.permissions.querySync(permission).state === 'granted'
 }
 
-/** Where the kernel vouches for the program, as on Linux, no file is read and no token is sent. */
+/**
+ * Looks up a local node's token only after a refusal. Where the node identifies the user through the kernel, as on Linux, no file is read and no
+ * token is sent.
+ */
 function afterRefusal(
   { token, topic }: ConnectOptions,
   tls: ConnectOptions['tls'],
@@ -82,7 +85,7 @@ function afterRefusal(
         ({ writePassAt }) => writePassAt(url),
         () => null,
       )
-      // The program has said itself which certificates count.
+      // If the program passed `tls`, only the certificates that it named are trusted.
       return tls === undefined ? pass : pass && { ...pass, fingerprint: undefined }
     },
   }

@@ -4,14 +4,14 @@
  */
 
 export interface Producer<T> {
-  /** Null: it has nothing now, and later calls one of the two functions of its Consumer, once. What it throws ends the loop. */
+  /** Returns the next value, or null when there is none yet. After null it calls `wake` or `fail` of its Consumer once. Throwing ends the loop. */
   take(): T | null
-  /** The loop has ended. */
+  /** Called when the loop has ended. */
   end(): void
 }
 
 export interface Consumer {
-  /** It is time to `take` again. */
+  /** Tells the loop to call `take` again. */
   readonly wake: () => void
   /** Ends the loop with this error. */
   readonly fail: (error: unknown) => void
@@ -20,11 +20,11 @@ export interface Consumer {
 type Resolve<T> = (result: IteratorResult<T, never>) => void
 
 /**
- * A call without an answer. It is no object literal: V8 would see that those of this line live long and allocate them in the old
- * generation, where each would keep its value until a full collection.
+ * A pending call of `next`, `return` or `throw`. It is a class, because V8 would pretenure long-lived object literals into the old generation,
+ * where each would retain its value until a full collection.
  */
 class Step<T> {
-  /** Of `return` and `throw`. */
+  /** True for `return` and `throw`. */
   readonly isEnd: boolean
   readonly resolve: Resolve<T>
   readonly reject: (error: unknown) => void

@@ -11,7 +11,7 @@ import {
 import type { ListOptions } from './call-options.ts'
 import type { Page } from './listing.ts'
 
-/** Null: the options name none. Throws a TypeError. */
+/** Returns null when the options have neither `from`, `to` nor `atRevision`. Throws TypeError for an invalid one. */
 export function boundsOf({ from, to, atRevision }: ListOptions): ListBounds | null {
   if (from == null && to == null && atRevision == null) return null
   return {
@@ -26,7 +26,7 @@ export function checkedRevision(revision: number): number {
   throw new TypeError(`atRevision is a whole number of at least 1, not ${revision}`)
 }
 
-/** The answer to a range at `revision`, or at the present for 0. Throws a RaftError. */
+/** Decodes the answer to a range query at `revision`, where 0 means the current one. Throws a RaftError for a compacted or future revision. */
 export function pageAt(revision: number, answer: Uint8Array): Page<KvItem> {
   const page = decodeRangePage(answer)
   const mistake = revisionMistake(page, revision)

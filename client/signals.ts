@@ -3,7 +3,7 @@
  * lives for ever.
  */
 
-/** A reason for an abort that only unlinks. Without one the runtime makes an error, with a stack trace. */
+/** A shared reason for aborts that only free a signal. Without a reason the runtime creates an error with a stack trace each time. */
 export const NOT_NEEDED = new Error('the signal is not needed any more')
 
 /** One listener for each signal, however many callers share it: runtimes warn of more than ten. */

@@ -9,14 +9,14 @@ import { TtlFallback } from './coordination/ttl-fallback.ts'
 export interface UnstorageDriverOptions {
   /** What all keys begin with. Default `unstorage/`. */
   readonly prefix?: string
-  /** In seconds, for the items that are set without one. */
+  /** The default TTL in seconds, for items that are set without one. */
   readonly ttl?: number | undefined
-  /** Told why a watch ended too early, for example because the token has expired. Without it that is an unhandled rejection. */
+  /** Receives the error that ended a watch, such as an expired token. Without it the error is an unhandled rejection. */
   readonly onWatchError?: (error: unknown) => void
 }
 
 interface SetOptions {
-  /** In seconds; 0: the item does not expire. It is deleted less than a second late. */
+  /** The TTL in seconds; with 0 the item does not expire. It is deleted less than a second late. */
   readonly ttl?: number | undefined
 }
 
@@ -33,25 +33,25 @@ type Changed = (event: 'update' | 'remove', key: string) => unknown
 export interface UnstorageDriver {
   /** Always `raft-p2p`. */
   readonly name: string
-  /** As they were given. */
+  /** The options that were passed to `unstorageDriver`. */
   readonly options: UnstorageDriverOptions
-  /** A linearizable read, as all reads of the driver are. */
+  /** Whether the key exists. Like all reads of the driver, it is linearizable. */
   hasItem(key: string): Promise<boolean>
   /** The value as text (UTF-8); null when the key is absent. */
   getItem(key: string): Promise<string | null>
   /** The value as bytes; null when the key is absent. */
   getItemRaw(key: string): Promise<Uint8Array | null>
-  /** With `ttl` the item expires. */
+  /** Sets an item. With `ttl` it expires. */
   setItem(key: string, value: string, options?: SetOptions): Promise<void>
   /** As `setItem`, also for bytes. */
   setItemRaw(key: string, value: Value, options?: SetOptions): Promise<void>
-  /** An absent key is no error. */
+  /** Deletes an item. An absent key is not an error. */
   removeItem(key: string): Promise<void>
   /** All keys that begin with `base`, without the driver's prefix. */
   getKeys(base?: string): Promise<string[]>
   /** Deletes all keys that begin with `base`. */
   clear(base?: string): Promise<void>
-  /** Resolves when each later change will be told. The client of the driver stays open. */
+  /** Starts a watch, and resolves once no later change can be missed. The returned function stops the watch, and leaves the client open. */
   watch(changed: Changed): Promise<() => void>
 }
 

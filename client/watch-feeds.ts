@@ -1,7 +1,7 @@
 /**
- * Shares requests among the equal watches of a client. A feed is one request to a node, and hands each answer to all its subscribers. A
- * watch joins a feed at its own place, or opens one, only when it has taken all earlier answers. So a watch that is not read keeps the answers
- * to one request at most, and delays no other.
+ * Shares requests among a client's watches of the same keys. A feed is one request to a node, and hands each answer to all its subscribers. A
+ * watch joins a feed that is at its own position, or opens one, only when it has consumed all earlier answers. So a watch that is not read
+ * buffers the answers to one request at most, and delays no other watch.
  */
 import { LeaderLostError, RaftError } from '../protocol/errors.ts'
 import {
@@ -19,20 +19,20 @@ import { aborted } from './coordination/retry.ts'
 import type { Consumer } from './pull-loop.ts'
 import { NOT_NEEDED, onAbort } from './signals.ts'
 
-/** Between two attempts after a failure; the calls themselves wait and repeat too. */
+/** The pause before a retry. The dispatcher also retries within each call. */
 const PAUSE_MS = 250
-/** An answer comes every few seconds, so only an outage takes this long. */
+/** The timeout of a watch request. A node answers every few seconds, so only an outage takes this long. */
 export const ANSWER_MS_MAX = 30_000
-/** Of one request. A watch that is not read keeps this much, and the last answer. */
+/** The credit of one request. A watch that is not read buffers at most this much, plus the last answer. */
 const CREDIT_BYTES = 256 * 1024
 const NO_EVENTS: readonly KvEvent[] = []
 
-/** The open feeds of each client, by what they watch. The oldest is first, so watches gather there. */
+/** The open feeds of each client, by what they watch. Watches prefer the oldest matching feed, so that they converge on one. */
 const FEEDS = new WeakMap<Dispatcher, Map<string, Set<Feed>>>()
 
-/** The place after the last answer. */
+/** The position of a watch after the last answer. */
 export interface Position extends WatchPosition {
-  /** Events of revision `from`, which has further ones. */
+  /** The received events of revision `from`. They are held back until that revision is complete. */
   readonly held: readonly KvEvent[]
 }
 
@@ -51,14 +51,17 @@ export function advance(
   return [all.slice(0, cut), { from, skip, held: all.slice(cut) }]
 }
 
-/** Throws a lasting error again. An outage may last: the history goes on where the cursor stands. */
+/**
+ * Pauses before a retry, or rethrows an error that a retry cannot fix. Outages of any length are retried, because the watch resumes from its
+ * cursor.
+ */
 export async function pauseAfter(error: unknown): Promise<void> {
   if (!(error instanceof RaftError) || !error.retriable) throw error
   if (error instanceof LeaderLostError) throw error
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
 }
 
-/** One watch's way through the feeds. */
+/** The state of one watch as it moves from feed to feed. */
 export class Subscriber {
   readonly #dispatcher: Dispatcher
   readonly #watch: WatchCursor
@@ -67,7 +70,7 @@ export class Subscriber {
   readonly #consumer: Consumer
   readonly #feeds: Map<string, Set<Feed>>
   #position: Position
-  /** The events of the oldest answer that was not taken whole, and those of later answers. */
+  /** The events of the oldest answer that is not fully consumed. `#later` has those of later answers. */
   #events = NO_EVENTS
   #next = 0
   readonly #later: (readonly KvEvent[])[] = []
@@ -92,9 +95,12 @@ export class Subscriber {
     FEEDS.set(dispatcher, this.#feeds)
   }
 
-  /** The next change. Equal watches share it, so a caller must get a copy. Null: the consumer is told when to ask again. */
+  /**
+   * Returns the next change, which other watches share, so the user must get a copy. Returns null when there is none yet, and wakes the consumer
+   * later.
+   */
   take(): KvEvent | null {
-    // An abort makes it leave its feed, and cuts no revision in two.
+    // An abort removes the subscriber from its feed. It is thrown only between answers, so that no revision is delivered in part.
     if (this.#feed === null && this.#next === 0 && this.#signal?.aborted)
       throw aborted(this.#signal)
     const event = this.#events[this.#next]
@@ -122,7 +128,7 @@ export class Subscriber {
     this.#wake()
   }
 
-  /** A watch that does not wait finds out by a request of its own. */
+  /** Passes the feed's error to a waiting consumer. A consumer that is not waiting meets the error in its own next request. */
   fail(error: unknown): void {
     if (!this.#isWaiting) return
     this.#isWaiting = false
@@ -179,7 +185,7 @@ class Feed implements StreamRequest {
   readonly #equal: Set<Feed>
   readonly #emptied: () => void
 
-  /** The feed is among `equal` while it is open. The last one to leave them calls `emptied`. */
+  /** The feed stays in `equal`, the set of feeds for the same keys, while it is open. The last feed to leave the set calls `emptied`. */
   constructor(
     dispatcher: Dispatcher,
     watch: WatchCursor,
@@ -224,7 +230,7 @@ class Feed implements StreamRequest {
   }
 
   #hand(body: Uint8Array): void {
-    // Events are views, which must not keep a large frame of other answers in memory.
+    // Events are views of the body. A small body is copied, so that they do not retain a large frame of other answers.
     const own = 2 * body.length < body.buffer.byteLength ? body.slice() : body
     const [events, position] = advance(this.position, decodeChanges(own))
     this.position = position

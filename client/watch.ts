@@ -34,33 +34,36 @@ import {
   Subscriber,
 } from './watch-feeds.ts'
 
-/** All keys that begin with this, or one key. */
+/** A key prefix, or `{ key }` for a single key. */
 export type WatchTarget = BytesLike | { readonly key: BytesLike }
 
 export interface WatchOptions {
-  /** The `cursor` of the last event that you processed, or the first revision of interest. Default: what changes from now on. */
+  /**
+   * Where to start: the `cursor` of the last event that you processed, or the first revision of interest. By default only future changes are
+   * delivered.
+   */
   readonly from?: number | string | undefined
-  /** Begins with the present values, as puts, in the order of the keys. */
+  /** Delivers the current values first, as puts, in key order. */
   readonly initial?: boolean | undefined
-  /** Events come with what the key held before. */
+  /** Adds the key's previous item to each event. */
   readonly previous?: boolean | undefined
-  /** Called once: from now on no change is missed. */
+  /** Called once, when the watch has started. No later change is missed. */
   readonly onStart?: (() => void) | undefined
   /** Ends the watch: it fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** One change of one key. A deleted key has an empty value, and of its numbers only `revision`, that of the deletion. */
+/** One change of one key. For a deletion the value is empty, `revision` is that of the deletion, and the other numbers are 0. */
 export interface WatchEvent extends KvItem {
   /** Every write of a value is a `put`. A key whose lease ends gets a `delete`. */
   readonly type: KvEvent['type']
-  /** Null when the key was absent, or without the option `previous`. */
+  /** The item before the change. It is null when the key was absent, or without the option `previous`. */
   readonly previous: KvItem | null
-  /** It stands for a present value, and not for a change. */
+  /** True when the event is a current value from the option `initial`, and not a change. */
   readonly isInitial: boolean
   /**
-   * Give it as `from` to continue after this event, with the same target. Null for all initial values but the last: a watch that ended
-   * among them begins again with `initial`.
+   * Pass it as `from`, with the same target, to resume after this event. It is null for all initial values but the last: a watch that ended among
+   * them must start again with `initial`.
    */
   readonly cursor: string | null
 }
@@ -82,8 +85,9 @@ const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
 }
 
 /**
- * Without `from` it fails when it cannot begin within the client's time. With `from`, and once it has begun, only a lasting error ends it:
- * `compacted`, `aborted`, `unauthorised`; or `no-leader`, when the only node that the client reaches is cut off from a working majority.
+ * Starts a watch. Without `from` it fails when it cannot start within the client's timeout. With `from`, and once it has started, only a
+ * permanent error ends it: `compacted`, `aborted`, `unauthorised`; or `no-leader`, when the only node that the client reaches is cut off from a
+ * working majority.
  */
 export function watchKeys(
   dispatcher: Dispatcher,
@@ -107,7 +111,7 @@ export function watchKeys(
 
 /** Makes the events of one watch: the present values, then copies of the changes that it shares with equal watches. */
 class Events implements Producer<WatchEvent> {
-  /** Those that were not taken, the next one last. */
+  /** The initial items that are still to be delivered, in reverse order. */
   readonly #items: KvItem[]
   readonly #subscriber: Subscriber
   #place: WatchPosition
@@ -154,8 +158,8 @@ function eventOf(
 ): WatchEvent {
   const { key, value, revision, createRevision, version, lease, mediaType } = item
   return {
-    // A loop keeps its event until the next one. V8 would allocate a plain literal in the old generation, and its bytes would wait for a
-    // full collection. It does not do that with a clone.
+    // A loop retains its event until the next one, so V8 would pretenure a plain literal into the old generation, where its bytes would wait
+    // for a full collection. V8 does not pretenure a clone.
     ...BLANK_EVENT,
     type,
     key,
@@ -171,7 +175,7 @@ function eventOf(
   }
 }
 
-/** The start of a watch: its first revision and the present values. Each watch asks by itself, because these reads are linearizable. */
+/** Finds the first revision and the initial values of a watch. Watches do not share these reads, because each must be linearizable. */
 class Source {
   readonly #dispatcher: Dispatcher
   readonly #signal: AbortSignal | undefined
@@ -189,7 +193,7 @@ class Source {
     this.#position = positionAt(this.#cursor)
   }
 
-  /** Of the first change that the watch will give. Held events are not given yet. */
+  /** The position of the first change that the watch will deliver. Events that are held back count as undelivered. */
   get place(): WatchPosition {
     const { from, skip, held } = this.#position
     return { from, skip: skip - held.length }
@@ -204,8 +208,8 @@ class Source {
   }
 
   /**
-   * The items as of the revision at which the changes will go on. Writes go on while the client reads page after page. So it then applies the
-   * changes of that time from the history.
+   * Returns all items as of the revision from which the watch continues. Writes go on while the pages are read, so it then applies the changes of
+   * that period from the history.
    */
   async present(): Promise<KvItem[]> {
     const items = new Map<string, KvItem>()

@@ -1,13 +1,13 @@
-/** The addresses of nodes that a client knows: it was given some, and the cluster named others. */
+/** The node addresses that a client knows: those that it was given, and those that it learned from the cluster. */
 import { CLIENT_PATH } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
 
-/** More than any cluster has members; beyond it the oldest learned address is forgotten. */
+/** The most learned addresses that are kept, which is more than any cluster has members. Beyond it the oldest is dropped. */
 const LEARNED_MAX = 64
 
 /**
- * `ws://host:port`, `http://...` or `host:port`, with or without a path, becomes the address of the client endpoint. Throws TypeError
- * when it is no address.
+ * Normalises `ws://host:port`, `http://...` or `host:port`, with or without a path, to the URL of the client endpoint. Throws TypeError for an
+ * invalid address.
  */
 export function clientUrl(address: string): string {
   const withScheme = /^[a-z]+:\/\//i.test(address) ? address : `ws://${address}`
@@ -23,7 +23,7 @@ export function clientUrl(address: string): string {
   return url.href
 }
 
-/** The normal form of an address that a node named; null when it is none. */
+/** Normalises an address that a node reported. Returns null when it is invalid. */
 export function namedUrl(address: unknown): string | null {
   try {
     return typeof address === 'string' ? clientUrl(address) : null
@@ -32,7 +32,7 @@ export function namedUrl(address: unknown): string | null {
   }
 }
 
-/** A pattern would be tried anew at each slash: quadratic, and the address may come from a node. */
+/** Uses a loop, because a regular expression would take quadratic time on many slashes, and the address may come from a node. */
 function withoutSlashesAtEnd(path: string): string {
   let end = path.length
   while (path[end - 1] === '/') end--
@@ -41,15 +41,15 @@ function withoutSlashesAtEnd(path: string): string {
 
 /** Knows addresses that change, such as those from discovery. */
 export interface AddressSource {
-  /** Best first. */
+  /** Returns the addresses, the best first. */
   urls(): readonly string[]
-  /** Null: it knows no better address than the one that the cluster names. */
+  /** Returns the address to dial for this node, or null to use the one that the cluster reports. */
   urlOfNode(nodeKey: string): string | null
 }
 
 export class Addresses {
   readonly #source: AddressSource | undefined
-  /** By memberId. */
+  /** The node key of each member, by memberId. */
   #nodeKeys: ReadonlyMap<unknown, unknown> = new Map()
   readonly #given: readonly string[]
   readonly #learned = new Set<string>()
@@ -62,11 +62,11 @@ export class Addresses {
     options: {
       readonly learning: boolean
       /**
-       * What this client sends to a node. `token`: the client uses an address that a node named only with TLS and a verified certificate.
+       * How this client authenticates. `token`: it uses a learned address only with TLS and a verified certificate, to protect the token.
        * `proof`: it sends nothing before the node has proved the topic, and may use every address.
        */
       readonly trust?: 'none' | 'token' | 'proof'
-      /** Its addresses take the place of the given ones. */
+      /** If set, the addresses of this source replace the given ones. */
       readonly source?: AddressSource | undefined
     },
   ) {
@@ -80,7 +80,7 @@ export class Addresses {
     this.#secureOnly = trust === 'token' || (trust === 'none' && isSecure)
   }
 
-  /** Takes an address a node named. Returns its normal form, or null when the client must not use it. */
+  /** Remembers an address that a node reported. Returns its normal form, or null when the client must not use it. */
   learn(address: unknown): string | null {
     const url = this.#learning ? namedUrl(address) : null
     if (url === null) return null
@@ -98,14 +98,14 @@ export class Addresses {
     this.#nodeKeys = nodeKeys
   }
 
-  /** Where to dial the leader. Behind NAT the address that it names is a private one. */
+  /** Returns where to dial the leader. It prefers the source's address, because a leader behind NAT reports a private one. */
   ofLeader({ leaderId, leaderUrl }: LeaderInfo): string | null {
     const nodeKey = this.#nodeKeys.get(leaderId)
     const better = typeof nodeKey === 'string' ? this.#source?.urlOfNode(nodeKey) : null
     return this.learn(better ?? leaderUrl)
   }
 
-  /** Every address once, `last` (the one that just failed) at the end. */
+  /** Returns the dial order: every address once, with `last` (the one that just failed) at the end. */
   round(last: string | null): string[] {
     const known = this.#source?.urls().flatMap((url) => namedUrl(url) ?? []) ?? this.#given
     const all = [...new Set([...known, ...this.#learned])]

@@ -1,11 +1,11 @@
-/** Calls in the order in which they were made. A call that must be sent again returns to its old place. */
+/** A queue of calls in the order in which they were made. A call that must be sent again returns to its old position. */
 import type { Call } from './call.ts'
 
-/** Taken calls stay in the array until it is worth moving the rest. */
+/** Dequeued calls stay in the array until it is drained, or until there are this many and they fill half of it. */
 const COMPACT_AT = 1024
 
 export class CallQueue {
-  /** Calls that came back, last one first. */
+  /** The calls that were put back for a retry, the newest first. */
   #returned: Call[] = []
   #sorted = true
   #calls: Call[] = []
@@ -36,11 +36,11 @@ export class CallQueue {
     }
   }
 
-  /** Takes what `peek` showed. */
+  /** Removes the call that `peek` returned. */
   drop(): void {
     if (this.#returned.pop() !== undefined) return
     this.#head++
-    // Mostly all calls leave together. A call that stayed here would live long enough for the garbage collector to move it about.
+    // Usually all calls are sent together. Emptying the array then keeps them from surviving a garbage collection, which would copy them.
     const isEmpty = this.#head === this.#calls.length
     if (isEmpty || (this.#head >= COMPACT_AT && this.#head * 2 >= this.#calls.length)) {
       this.#calls.splice(0, this.#head)
@@ -56,7 +56,7 @@ export class CallQueue {
     )
   }
 
-  /** Calls often return one by one; they are sorted once, when they are looked at. */
+  /** Sorts the returned calls lazily, because they often come back one by one. */
   #sort(): void {
     if (!this.#sorted) this.#returned.sort((a, b) => b.order - a.order)
     this.#sorted = true

@@ -10,7 +10,7 @@ import type {
 } from '../../protocol/protocol.ts'
 import type { Session } from '../../protocol/session.ts'
 
-/** A watch that takes pushed changes from a node that has streams. Both fields move on with each push: a repeat continues from there. */
+/** A watch whose changes the node pushes. Each push advances `cursor` and reduces `creditBytes`, so that a retry resumes from there. */
 export interface StreamRequest {
   readonly type: 'stream'
   readonly cursor: WatchCursor
@@ -23,7 +23,7 @@ export type CallRequest =
   | {
       readonly type: 'write'
       readonly operation: Uint8Array
-      /** Its caller must learn the result. Once it may have been applied, neither the signal nor a lost quorum ends it. */
+      /** The caller must learn the result. Once the write may have been applied, neither the signal nor a lost quorum ends the call. */
       readonly isPatient?: true
     }
   | { readonly type: 'query'; readonly query: Uint8Array; readonly consistency: Consistency }
@@ -35,10 +35,10 @@ export type CallRequest =
       readonly type: 'admin'
       readonly name: Uint8Array
       readonly json: Uint8Array
-      /** It is about the asked node itself: another one must not do it in its place. */
+      /** The operation applies to the node that was asked, so it must not be sent to another one. */
       readonly ofNode: boolean
     }
-  /** The client's own: opens the session that writes need. */
+  /** The client makes this request itself, to open the session that writes need. */
   | { readonly type: 'openSession'; readonly key: Uint8Array }
 
 export interface CallResult {
@@ -48,11 +48,11 @@ export interface CallResult {
   readonly body: Uint8Array
 }
 
-/** Marks the options of a call that a closing client still carries (closing.ts). */
+/** Marks, in its options, a call that still runs while the client closes (closing.ts). */
 export const CLEAN_UP = Symbol('clean-up')
 
 export interface CallOptions {
-  /** Gives the call up: it fails with `aborted`. */
+  /** Cancels the call, which then fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
   /** How long the call may take altogether, retries included. */
   readonly timeoutMs?: number | undefined
@@ -67,40 +67,40 @@ interface CallParts {
   readonly madeMs: number
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** Makes the value for `resolve` of the answer. What it throws goes to `reject`. */
+  /** Decodes the answer into the value for `resolve`. An error that it throws goes to `reject`. */
   read(result: CallResult): unknown
   resolve(value: unknown): void
   reject(error: unknown): void
-  /** Told first when the call has ended in either way. */
+  /** The owner is notified when the call ends, before `resolve` or `reject`. */
   readonly owner: { released(call: Call): void }
 }
 
 export class Call {
   readonly request: CallRequest
-  /** The order in which calls were made; a call that is sent again keeps its place. */
+  /** A counter that orders calls by creation. A retry keeps its number. */
   readonly order: number
-  /** By performance.now(), like the other times here. */
+  /** When the call was made. All times here come from the monotonic clock, performance.now(). */
   readonly madeMs: number
   readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
   readonly isCleanUp: boolean
-  /** Where CallDeadlines keeps it. */
+  /** The bucket of CallDeadlines that holds this call. `slotIndex` is its index there. */
   slot: DeadlineSlot | null = null
   place = 0
-  /** Given at the first sending and kept for every repeat: what makes it exactly once. */
+  /** The session and the command are set at the first attempt and reused by every retry, so that the write runs exactly once. */
   session: Session | null = null
   command: Command | null = null
   /** The address of the node that was asked first. */
   askedAt: string | null = null
   /** The call was sent to a node, and has no answer yet. */
   inFlight = false
-  /** Of a watch in flight: tells the node that no answer is wanted any more. */
+  /** Cancels a long poll that is in flight, by telling the node that no answer is wanted. */
   unwatch: (() => void) | null = null
-  /** Of the last sending. */
+  /** The request id, send time and size of the latest attempt. */
   requestId = 0
   sentMs = 0
   sentBytes = 0
-  /** An attempt ended without a certain answer: it may have run. Stays true. */
+  /** Set for good once an attempt ends with an unknown result, so that the call may have run. */
   doubt = false
   /** The last refusal by a node, for the message when time runs out. */
   refusal: ErrorBody | null = null
@@ -125,7 +125,7 @@ export class Call {
     this.#owner = parts.owner
   }
 
-  /** A read has no effect, so this is never true for one. */
+  /** Whether the call may have taken effect. It is never true for a read. */
   get maybeApplied(): boolean {
     const type = this.request.type
     return (type === 'write' || type === 'admin') && (this.doubt || this.inFlight)
@@ -135,25 +135,25 @@ export class Call {
     return this.request.type === 'write' && this.request.isPatient === true && this.maybeApplied
   }
 
-  /** The node keeps it until something changes. */
+  /** Whether the call is a long poll, which the node holds until something changes. */
   get isPoll(): boolean {
     const { type } = this.request
     return type === 'watch' || type === 'stream' || type === 'turn'
   }
 
-  /** An answer to this call shows that the node reaches a majority. Other calls are answered by a node that is cut off, too. */
+  /** Whether a result of this call shows that the node reaches a majority. A node that is cut off can still answer other calls. */
   get provesService(): boolean {
     const { request } = this
     if (request.type === 'query') return request.consistency === 'linearizable'
     return request.type === 'write' || request.type === 'openSession'
   }
 
-  /** Reads or writes the state: what the limits of a node on open requests are about. */
+  /** Whether the call is a write or a query. A node's limits on open requests apply to these. */
   get isData(): boolean {
     return this.request.type === 'write' || this.request.type === 'query'
   }
 
-  /** An admin verb has no session that would make a repeat harmless. */
+  /** Whether the call may be sent again. An admin operation that may have run must not be, because no session deduplicates it. */
   get repeatable(): boolean {
     return this.request.type !== 'admin' || !this.maybeApplied
   }
@@ -164,7 +164,7 @@ export class Call {
     return !isBound || this.askedAt === null || this.askedAt === url
   }
 
-  /** The call stays open. The node serves it, so earlier refusals count no longer. */
+  /** Delivers pushed changes to a stream, which stays open. A push shows that the node serves it, so earlier refusals are cleared. */
   push(body: Uint8Array): void {
     if (this.settled || this.request.type !== 'stream') return
     this.refusal = null
@@ -205,7 +205,7 @@ export class Call {
     if (this.#settle()) this.#reject(error)
   }
 
-  /** An answer that the state machine can not have given: another machine, or another version. */
+  /** Returns the error for an answer that cannot be decoded, because the cluster runs another state machine or version. */
   #unreadable({ message: detail }: MalformedError): RaftError {
     const message = `the answer is not one of this state machine: ${detail}`
     const maybeApplied = this.request.type === 'write'
@@ -221,8 +221,8 @@ export class Call {
 }
 
 export interface DeadlineSlot {
-  /** It is due at number * SLOT_MS (deadlines.ts). */
+  /** The slot is due at `number * SLOT_MS` (deadlines.ts). */
   readonly number: number
-  /** In no order. */
+  /** The calls that time out in this slot, unordered. */
   readonly calls: Call[]
 }

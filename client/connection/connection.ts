@@ -19,13 +19,13 @@ export type WebSocketConstructor = new (
   protocols?: string[],
 ) => { close(code?: number, reason?: string): void }
 
-/** What all of them share, as far as it is used here. */
+/** The part of the WebSocket API that this client uses. */
 export interface Socket {
   binaryType: string
   readonly bufferedAmount: number
   onopen: (() => void) | null
   onmessage: ((event: { readonly data: unknown }) => void) | null
-  /** Browsers give no reason. */
+  /** In browsers the event has neither a message nor an error. */
   onerror:
     | ((event: {
         readonly message?: unknown
@@ -35,57 +35,57 @@ export interface Socket {
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null
   send(frame: Uint8Array): void
   close(code?: number, reason?: string): void
-  /** Only in `ws`. */
+  /** Only the package `ws` has this method. */
   terminate?(): void
-  /** Only in `ws`: the TCP socket. */
+  /** The underlying TCP socket, which only the package `ws` has. */
   readonly _socket?: { readonly bytesRead?: number } | null
-  /** Only with the topic: all that has arrived, also of a message that is not complete. */
+  /** The bytes received so far, including those of an incomplete message. Only the topic WebSocket has this field. */
   readonly receivedBytes?: number
 }
 
-/** Time to open the socket and to answer the first question. */
+/** The time limit for opening the socket and receiving the first status. */
 const DIAL_MS = 5_000
-/** The node owes answers and has sent nothing for this long: ask it for a sign of life. */
+/** After this much silence with answers outstanding, the client sends a liveness probe. */
 const SILENCE_MS = 500
-/** No answer to that question for this long: look for another node. A stopped process keeps its connections. */
+/** If the probe is unanswered for this long, the client looks for another node. TCP would not notice: a stopped process keeps its connections. */
 const SUSPECT_MS = 250
-/** What TCP carries in a round trip when 1 % of the packets are lost. The question waits behind the requests in the socket. */
+/** An estimate of what TCP carries per round trip at 1% packet loss. It matters because the probe queues behind the requests in the socket. */
 const BYTES_PER_ROUND_TRIP = 16 * 1024
-/** Still nothing after this long: the node counts as gone. */
+/** After this much further silence, the client ends the connection. */
 const GONE_MS = 2_750
 /**
- * As SILENCE_MS when only watches wait. It grows with the node's clients, so that a node gets at most some 500 such questions a second. At
- * the maximum it gets none: it answers each watch within 6 s, if only to say that nothing has changed.
+ * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's clients, so that a node gets at most about 500
+ * probes a second. At the maximum it gets none, because it answers each watch within 6 s even if nothing has changed.
  */
 const WATCHING_MS_MIN = 1_000
 const WATCHING_MS_PER_CLIENT = 2
 const WATCHING_MS_MAX = 7_000
-/** As SUSPECT_MS when only watches wait. */
+/** Replaces SUSPECT_MS when only long polls are in flight. */
 const WATCHING_SUSPECT_MS = 750
-/** A close that the other side does not answer. */
+/** How long to wait for the closing handshake before the socket is terminated. */
 const CLOSE_MS = 1_000
-/** Room for the requests of a usual turn. */
+/** The initial size of the frame buffer, enough for the requests of a typical event-loop turn. */
 const FRAME_BYTES = 4096
-/** Requests of one turn leave in one frame unless they are larger together; nodes bound what they accept. */
+/** The requests of one event-loop turn share a frame, which is sent early when it reaches this size. Nodes limit the size of a frame. */
 const FRAME_BYTES_MAX = 1024 * 1024
 /** Bytes of requests without an answer on one connection. */
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 /**
- * A request's id is its place among those without an answer, and a round that tells it from earlier requests at that place. The connection's
- * own requests have another one.
+ * A request id is `round * SLOTS + slot`. The slot indexes the pending calls, and the round tells the request from earlier ones in that slot.
+ * Rounds start at 1, so OWN_ID, the id of the connection's own requests, never collides.
  */
 const PLACES = 2 * WINDOW_MAX
 const ROUND_MAX = 2 ** 32 / PLACES - 1
 const OWN_ID = 1
 /** "Message too big" (RFC 6455). */
 const CLOSE_TOO_BIG = 1009
-/** "Try again later": how a node at its limit of clients refuses where no HTTP status can be seen. */
+/** "Try again later". A node at its client limit refuses with this close code where the client cannot see an HTTP status. */
 const CLOSE_TRY_LATER = 1013
 
 /** What a node said of itself when the connection opened. */
 export type Introduction = Readonly<ReturnType<typeof readIntroduction>>
 
-/** Why a connection ended. `refused`: dialling the same node again will not help. */
+/** Why a connection ended. If `refused` is true, dialling the same node again will not help. */
 export interface ConnectionFailure {
   readonly code: RaftErrorCode
   readonly message: string
@@ -98,14 +98,14 @@ export interface ConnectionOwner {
   /** The node answered; requests may be sent. Returns why this node must not be used, or null. */
   introduced(connection: Connection, introduction: Introduction): ConnectionFailure | null
   answered(connection: Connection, call: Call, answer: Answer): void
-  /** All answers of a frame were handed over. */
+  /** Called after all answers of a frame have been delivered. */
   answersRead(connection: Connection): void
   leader(connection: Connection, leader: LeaderInfo): void
-  /** Answers are due, and the node gives no sign of life. Once in each silence. */
+  /** Called when the node fails to answer a liveness probe, once per period of silence. */
   silent(connection: Connection): void
-  /** Calls that need a majority make no progress (stall-monitor.ts). Repeated while that lasts. */
+  /** Called repeatedly while calls that need a majority make no progress (stall-monitor.ts). */
   stalled(connection: Connection): void
-  /** Exactly once, unless `close` was called. `unanswered` is in no order. */
+  /** Called exactly once when the connection ends, unless `close` ended it. `unanswered` is unordered. */
   ended(connection: Connection, failure: ConnectionFailure, unanswered: Call[]): void
 }
 
@@ -120,34 +120,34 @@ export class Connection {
   hasStreams = false
   /** When the last message came, by performance.now(). */
   heardMs = 0
-  /** Refusals in a row that another node might not give. */
+  /** The number of consecutive refusals that another node might not give. */
   refusals = 0
   readonly #owner: ConnectionOwner
   readonly #socket: Socket
   #phase: 'dialling' | 'open' | 'ended' = 'dialling'
   #frame: ByteWriter | null = null
   #introduced = false
-  /** Calls without an answer, each at the place that its request id names. No Map, for the reason in deadlines.ts. */
+  /** The unanswered calls, indexed by the slot in their request id. It is an array, because a busy Map retains garbage (base/churn-map.ts). */
   #pending: (Call | null)[] = []
   #freePlaces: number[] = []
   #pendingBytes = 0
-  /** Watches among them: their answers may take a while. */
+  /** How many pending calls are long polls, whose answers may take a while. */
   #watches = 0
-  /** Calls among them that need a majority. */
+  /** How many pending calls need a majority. */
   #majorityCalls = 0
   readonly #stall = new StallMonitor(this, () => this.#owner.stalled(this))
   #round = 0
   #timer: ReturnType<typeof setTimeout> | null
   #problem = ''
-  /** Anything came since the watch looked last. */
+  /** Whether a message has arrived since the last liveness check. */
   #heard = false
   #silence: 'none' | 'asked' | 'suspected' = 'none'
   #bufferedBytes = 0
   #arrivedBefore = 0
   #openedMs = 0
-  /** How long the node took for its introduction. */
+  /** The round-trip time of the first status request. */
   #rttMs = 0
-  /** The timer was set while only watches waited. */
+  /** Whether the liveness timer runs with the longer timeout for long polls. */
   #isPatient = false
 
   /** Throws what the constructor of the WebSocket throws (a browser forbids some addresses). */
@@ -171,12 +171,12 @@ export class Connection {
     this.#timer = setTimeout(() => this.#end(notReached(`${url} did not answer in time`)), DIAL_MS)
   }
 
-  /** No answer is due. */
+  /** Whether no answer is outstanding, apart from long polls. */
   get idle(): boolean {
     return this.due === 0
   }
 
-  /** No sign of life while answers are due. */
+  /** Whether the node has failed to answer a liveness probe. */
   get isSilent(): boolean {
     return this.#silence === 'suspected' && !this.#heard
   }
@@ -189,7 +189,10 @@ export class Connection {
     return this.#stall.isStalled
   }
 
-  /** A watch is silent while nothing changes, so it counts only at a node without a leader. */
+  /**
+   * Whether a pending call waits for a majority. A long poll counts only at a node without a leader, because it is silent anyway while nothing
+   * changes.
+   */
   get needsMajority(): boolean {
     return this.#majorityCalls > 0 || (this.#watches > 0 && this.leader.leaderId === null)
   }
@@ -208,24 +211,24 @@ export class Connection {
     return this.#pending.length - this.#freePlaces.length
   }
 
-  /** Requests that the node answers as soon as it can. A watch waits for a change. */
+  /** The number of pending requests that the node answers as soon as it can, which excludes long polls. */
   get due(): number {
     return this.inFlight - this.#watches
   }
 
-  /** Of the requests without an answer. */
+  /** The total size of the unanswered requests in bytes. */
   get pendingBytes(): number {
     return this.#pendingBytes
   }
 
-  /** `window`: how many answers may be due. */
+  /** Whether another request may be sent. `window` is the limit for `due`. */
   hasRoom(window: number): boolean {
     return this.due < window && this.inFlight < PLACES && this.#pendingBytes < IN_FLIGHT_BYTES_MAX
   }
 
   /** Adds the request of a call to the frame under construction; `flush` sends it. */
   post(call: Call, write: (frame: ByteWriter, requestId: number) => void): void {
-    // Behind other requests it could make the frame too large for the node.
+    // A large request gets a frame of its own. Together with others it could exceed the node's size limit.
     if (sizeOfRequest(call.request) >= FRAME_BYTES_MAX) this.flush()
     const place = this.#freePlaces.pop() ?? this.#pending.length
     this.#round = this.#round === ROUND_MAX ? 1 : this.#round + 1
@@ -243,7 +246,7 @@ export class Connection {
     this.#write(write, OWN_ID)
   }
 
-  /** Frees the place of a watch without waiting for a change: the node answers at once. */
+  /** Cancels a long poll. The node answers it at once, which frees its slot. */
   unwatch({ requestId }: Call): void {
     if (this.#phase === 'ended') return
     this.ask((frame) => writeRequest(frame, { type: 'unwatch', requestId }))
@@ -264,7 +267,7 @@ export class Connection {
     this.#stall.start()
   }
 
-  /** Sends the frame under construction. Returns whether there was one that could leave. */
+  /** Sends the frame under construction. Returns false when there is none, or the socket is not open. */
   #sendFrame(): boolean {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
@@ -326,7 +329,7 @@ export class Connection {
     }
     const place = requestId % PLACES
     const call = this.#pending[place]
-    // An answer to a request that has its answer already is ignored.
+    // A duplicate answer is ignored.
     if (call?.requestId !== requestId) return
     if (answer.type === 'changes') return call.push(answer.body)
     this.#pending[place] = null
@@ -369,7 +372,7 @@ export class Connection {
     if (failure !== null) this.#end(failure)
   }
 
-  /** Looks after the connection while answers are due, and only then, so that an idle client keeps no timer. */
+  /** Schedules the next liveness check. Checks run only while requests are in flight, so that an idle client keeps no timer. */
   #watch(afterMs = this.#silenceMs): void {
     this.#heard = false
     this.#isPatient = this.#onlyWatches && this.#silence === 'none'
@@ -377,7 +380,7 @@ export class Connection {
     this.#arrivedBefore = this.#arrivedBytes
     this.#timer = setTimeout(() => {
       this.#timer = null
-      // A large request that is still leaving over a slow line is no silence, nor is a large answer that is arriving.
+      // A large request that is still being sent over a slow link does not count as silence, nor does a large answer that is arriving.
       const leaving = this.#backlogBytes !== this.#bufferedBytes
       const arriving = this.#arrivedBytes !== this.#arrivedBefore
       if (this.inFlight === 0 || this.#heard || leaving || arriving) {
@@ -399,20 +402,20 @@ export class Connection {
   }
 
   /**
-   * A few bytes are no backlog. A browser and an encrypted link hold each message for a moment, so
-   * the question to a stopped node would look like a request that is still leaving.
+   * The unsent bytes in the socket, where a small amount counts as 0. A browser and an encrypted link buffer each message briefly, so the probe
+   * to a stopped node would otherwise look like a request that is still being sent.
    */
   get #backlogBytes(): number {
     const { bufferedAmount } = this.#socket
     return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
   }
 
-  /** Browsers do not tell. */
+  /** The bytes received so far. It is always 0 in browsers, which do not report it. */
   get #arrivedBytes(): number {
     return this.#socket.receivedBytes ?? this.#socket._socket?.bytesRead ?? 0
   }
 
-  /** What the line may add to a sign of life: the question's round trip, one more for a lost packet, and a frame of requests before it. */
+  /** The network delay allowed for a probe: its round trip, another for a lost packet, and the time to send a frame of requests ahead of it. */
   get #travelMs(): number {
     const bytes = Math.min(this.#pendingBytes, FRAME_BYTES_MAX)
     return this.#rttMs * (2 + bytes / BYTES_PER_ROUND_TRIP)
@@ -472,19 +475,19 @@ export class Connection {
   }
 }
 
-/** Not as a Buffer, whose `slice` does not copy. */
+/** Returns a plain Uint8Array, never a Buffer, whose `slice` does not copy. */
 function bytesIn(data: unknown): Uint8Array {
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
   if (data instanceof ArrayBuffer) return new Uint8Array(data)
   throw new MalformedError('a text message')
 }
 
-/** A request for `post`. */
+/** Writes a status request. It has the signature that `post` and `ask` take. */
 export function askStatus(frame: ByteWriter, requestId: number): void {
   writeRequest(frame, { type: 'status', requestId })
 }
 
-/** The cheapest request that every node answers at once: a brief watch of a revision that never comes. */
+/** Writes the cheapest request that every node answers at once: a non-blocking watch from a revision that is never reached. */
 function askBriefly(frame: ByteWriter, requestId: number): void {
   const place = { from: Number.MAX_SAFE_INTEGER, skip: 0, target: new Uint8Array(0) }
   const cursor = { ...place, isKey: false, hasPrevious: false, isBrief: true }
@@ -495,7 +498,7 @@ export function notReached(message: string): ConnectionFailure {
   return { code: 'unreachable', message, refused: false, tooBig: false }
 }
 
-/** Of its certificate (node-tls.ts). */
+/** Returns the failure for a node whose TLS certificate was rejected (node-tls.ts). */
 function untrusted(message: string): ConnectionFailure {
   return { code: 'untrusted', message, refused: true, tooBig: false }
 }
@@ -514,17 +517,17 @@ function failureOf(
 ): ConnectionFailure {
   const status = /(?:response|status code): (\d{3})\b/.exec(problem)?.[1]
   if (status === '429' || event.code === CLOSE_TRY_LATER) {
-    // Not `refused`: a place may be free at the next attempt.
+    // `refused` is false, because a connection slot may be free at the next attempt.
     const message = `${url} has too many clients (--max-clients); try again, or another node`
     return { code: 'overloaded', message, refused: false, tooBig: false }
   }
-  // Inside a connection nodes refuse with the same numbers, in the range of WebSocket codes that is free for applications.
+  // On an open connection a node refuses with the close code 4000 + HTTP status, in the range that is reserved for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {
     const message = `${url} refused this client: give connect the token that \`raft-p2p token\` prints`
     return { code, message, refused: true, tooBig: false }
   }
-  // What a node with TLS does to a request in clear.
+  // A node that uses TLS resets a plaintext connection.
   const inClear = url.startsWith('ws:') && /socket hang up|ECONNRESET/.test(problem)
   const advice = inClear ? '; if the node uses TLS, connect with wss://' : ''
   const detail =

@@ -1,7 +1,7 @@
 /**
- * Keeps one usable connection to the cluster: dials the known nodes in turn, reconnects with back-off and jitter, and moves to the
- * leader, or away from a node that can not serve, in the background. A move waits until the old connection has answered, so that nothing
- * is sent twice and nothing overtakes, and gives up waiting after a moment. It does not wait for a node that is silent or stalled.
+ * Keeps one usable connection to the cluster. It dials the known nodes one after another, and reconnects with back-off and jitter. In the
+ * background it moves to the leader, or away from a node that cannot serve. A move first drains the old connection for up to DRAIN_MS, so that no
+ * call is sent twice or reordered. It does not wait for a node that is silent or stalled.
  */
 
 import type { Answer } from '../../protocol/protocol.ts'
@@ -25,12 +25,12 @@ const BACKOFF_MS_MAX = 1_000
 /** How long a move waits for answers on the old connection before it sends the rest again on the new one. */
 const DRAIN_MS = 1_000
 /**
- * When a leader with 5,000 idle clients dies, and all come back at once, the other nodes do nothing else for more than a second. So a client
- * without a call takes a random part of this time for each client that its node had. A call ends the wait.
+ * Spreads out reconnects. When a leader with 5,000 idle clients dies and all reconnect at once, the other nodes are blocked for more than a
+ * second. So an idle client waits a random time of up to RETURN_MS per client of its node. A new call ends the wait.
  */
 const RETURN_MS = 2
 const RETURN_MS_MAX = 30_000
-/** Refusals in a row after which another node is tried: one may just be the moment of an election. */
+/** After this many consecutive refusals the client tries another node. A single one may be due to a brief election. */
 const REFUSALS_MAX = 2
 
 export interface ConnectorEvents {
@@ -54,7 +54,7 @@ export interface ConnectorOptions {
   readonly protocols: readonly string[]
   readonly addresses: Addresses
   readonly followLeader: boolean
-  /** The cluster to talk to; null takes the first one met. */
+  /** The id of the cluster to talk to, or null to accept the first one reached. */
   readonly clusterId: string | null
 }
 
@@ -62,7 +62,7 @@ export class Connector implements ConnectionOwner {
   readonly #options: ConnectorOptions
   readonly #events: ConnectorEvents
   #current: Connection | null = null
-  /** Introduced; takes over when `#current` has answered everything. */
+  /** The connection that takes over once `#current` is drained. Its node has sent its status already. */
   #next: Connection | null = null
   /** A dial to the leader while `#current` serves. */
   #candidate: Connection | null = null
@@ -75,14 +75,14 @@ export class Connector implements ConnectionOwner {
   #timer: ReturnType<typeof setTimeout> | undefined
   #drainTimer: ReturnType<typeof setTimeout> | undefined
   #lastUrl: string | null = null
-  /** Of the node that the client was connected to last. */
+  /** How many clients the node had that this client was last connected to. */
   #clients = 0
   #returnTimer: ReturnType<typeof setTimeout> | null = null
   #clusterId: string | null
   #leader: LeaderInfo | null = null
-  /** The leader of this term could not serve. The client does not go back to it. */
+  /** The term whose leader could not serve. The client does not go back to that leader. */
   #failedTerm = 0
-  /** The highest term of which a leader is known. */
+  /** The highest term for which a leader is known. */
   #ledTerm = 0
   #problem: ConnectionFailure | null = null
   #closed = false
@@ -107,7 +107,7 @@ export class Connector implements ConnectionOwner {
     return this.#leader
   }
 
-  /** Why there is no connection, or null while there is one. A refusal outweighs a node that was not reached. */
+  /** Why there is no connection, or null while there is one. A refusal is reported in preference to an unreachable node. */
   get problem(): ConnectionFailure | null {
     return this.#current === null ? this.#problem : null
   }
@@ -116,7 +116,7 @@ export class Connector implements ConnectionOwner {
     this.#startRound()
   }
 
-  /** Ends the wait of `#inTurn`. The client has a call now, or its time has come. */
+  /** Ends the delay of `#afterJitter`, because the client has a call or the delay is over. */
   stopWaiting(): void {
     if (this.#returnTimer === null) return
     this.#stopReturnTimer()
@@ -124,7 +124,7 @@ export class Connector implements ConnectionOwner {
     else this.#follow()
   }
 
-  /** `last`, if given, leaves as the final frame of the present connection. Returns what was not answered. */
+  /** Closes all connections, and returns the unanswered calls. `last` may add a final request to the current connection. */
   close(last?: (connection: Connection) => void): Call[] {
     if (this.#closed) return []
     this.#closed = true
@@ -142,12 +142,12 @@ export class Connector implements ConnectionOwner {
     return unanswered
   }
 
-  /** Another node is being dialled or about to take over. */
+  /** Whether another node is being dialled or is about to take over. */
   get isSearching(): boolean {
     return this.#next !== null || this.#current === null || this.#scouts.mayFindMore(this.#current)
   }
 
-  /** A node refused a call for a reason that another node may not have. `forLong`: the node says that this will last. */
+  /** Records that a node refused a call for a reason that another node may not have. `forLong` means that the node expects this to last. */
   noteRefusal(connection: Connection, forLong: boolean): void {
     connection.refusals = forLong ? REFUSALS_MAX : connection.refusals + 1
     if (connection === this.#current) this.#lookAround()
@@ -187,7 +187,7 @@ export class Connector implements ConnectionOwner {
     if (this.#noteLeader(leader)) this.#inTurn(() => this.#follow())
   }
 
-  /** False for old news: a node that lags behind names an old leader. */
+  /** Records the leader. Returns false for a report from an older term, which a lagging node may send. */
   #noteLeader(leader: LeaderInfo): boolean {
     if (this.#leader !== null && leader.term < this.#leader.term) return false
     this.#leader = leader
@@ -199,7 +199,7 @@ export class Connector implements ConnectionOwner {
     return true
   }
 
-  /** Runs at once if the client has calls. Otherwise it waits, and longer when the node had more clients (RETURN_MS). */
+  /** Calls `run` at once if the client has calls. An idle client instead starts a random delay (RETURN_MS), which ends in `stopWaiting`. */
   #inTurn(run: () => void): void {
     this.#stopReturnTimer()
     const clients = this.#current?.clients ?? this.#clients
@@ -208,7 +208,7 @@ export class Connector implements ConnectionOwner {
     this.#returnTimer = setTimeout(() => this.stopWaiting(), waitMs)
   }
 
-  /** A stopped process keeps its connections: another node is asked before this one counts as gone. */
+  /** Tries other nodes before the silent connection times out. A stopped process keeps its connections open. */
   silent(connection: Connection): void {
     if (connection === this.#current) this.#lookAround()
   }
@@ -275,7 +275,7 @@ export class Connector implements ConnectionOwner {
     this.#timer = setTimeout(() => this.#startRound(), delayMs * (0.5 + Math.random()))
   }
 
-  /** Null when the runtime forbids the address outright, as a page served over https does with ws://. */
+  /** Returns null when the runtime forbids the address outright, as a page served over https does with ws://. */
   #dial(url: string): Connection | null {
     try {
       return new Connection(url, this.#options, this)
@@ -310,7 +310,7 @@ export class Connector implements ConnectionOwner {
     this.#events.flushSoon()
   }
 
-  /** Dials the leader if the client is connected to another node. Once for each leader. */
+  /** Dials the leader if the client is connected to another node, unless that dial is already under way. */
   #follow(): void {
     const leader = this.#leader
     const current = this.#current
@@ -325,7 +325,10 @@ export class Connector implements ConnectionOwner {
     this.#candidate = this.#dial(url)
   }
 
-  /** A leader that has lost its disk may be back at its address, as a node without a number. */
+  /**
+   * Remembers the term if this connection is to its leader. The URL is compared too: a leader that lost its disk may be back there without a
+   * memberId.
+   */
   #noteFailure({ memberId, url }: Connection): void {
     const leader = this.#leader
     if (leader === null || leader.leaderId === null) return
@@ -340,7 +343,7 @@ export class Connector implements ConnectionOwner {
     return current !== null && (hasFailed(current) || current.isStalled) ? current : null
   }
 
-  /** While the present node is in trouble: moves to a better one if a scout has found it, and else goes on searching. */
+  /** If the current node is in trouble, moves to a better one that a scout has found, or else keeps searching. */
   #lookAround(): void {
     const current = this.#troubled
     if (current === null) return
@@ -357,7 +360,7 @@ export class Connector implements ConnectionOwner {
     this.#moveTo(scout)
   }
 
-  /** In a cluster that is only busy, no node knows better than the leader. So its clients stay. */
+  /** Whether the scout's node knows a leader that the current node does not. That is never so when the leader is merely busy, so its clients stay. */
   #knowsBetter(scout: Connection, current: Connection): boolean {
     const { leaderId, term } = scout.leader
     if (leaderId === null) return false
@@ -390,7 +393,7 @@ export class Connector implements ConnectionOwner {
     }
     this.#adopt(next)
     this.#noteLeader(next.leader)
-    // It may have changed while the move was under way.
+    // The leader may have changed while the move was under way.
     this.#follow()
   }
 
@@ -400,12 +403,12 @@ export class Connector implements ConnectionOwner {
   }
 }
 
-/** Any other node is worth a try. */
+/** Whether the node is silent or keeps refusing, so that any other node is worth a try. */
 function hasFailed(connection: Connection): boolean {
   return connection.isSilent || connection.refusals >= REFUSALS_MAX
 }
 
-/** It is no use to wait for its answers. An admin verb cannot be sent again, so it is waited for while the node lives. */
+/** Whether draining the connection is pointless. An admin operation cannot be sent again, so its answer is awaited unless the node is silent. */
 function isStuck(connection: Connection): boolean {
   return connection.isSilent || (connection.isStalled && connection.isRepeatable)
 }

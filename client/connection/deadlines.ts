@@ -1,19 +1,19 @@
 /**
- * Every open call, by the moment at which its time is over. One timer serves all: most calls are answered long before, and a timer for each
- * costs more than the rest of its bookkeeping.
+ * Tracks the deadline of every open call with a single timer. Most calls are answered long before their deadline, and a timer per call would cost
+ * more than the rest of its bookkeeping.
  */
 import type { Call, DeadlineSlot } from './call.ts'
 
-/** Calls that end within the same few milliseconds end together, the earlier ones that much late. */
+/** The width of a slot, a bucket of deadlines. A call times out up to this much late. */
 const SLOT_MS = 10
-/** A timer takes no more. It looks again then. */
+/** The longest delay that setTimeout accepts. For a later deadline the timer is set again. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 export class CallDeadlines {
   readonly #expire: (call: Call) => void
   /**
-   * Few, the newest last. It is no Map: what a busy Map held lately survives the quick garbage collections, because V8's old tables of a Map
-   * still point to it.
+   * The slots, the newest last. There are few. It is an array, because the deleted entries of a busy Map survive minor garbage collections
+   * (base/churn-map.ts).
    */
   readonly #slots: DeadlineSlot[] = []
   #timer: ReturnType<typeof setTimeout> | null = null
@@ -24,7 +24,7 @@ export class CallDeadlines {
     this.#expire = expire
   }
 
-  /** In the order in which they were made. */
+  /** The open calls, in the order in which they were made. */
   get calls(): Call[] {
     const calls = this.#slots.flatMap((slot) => slot.calls)
     return calls.sort((a, b) => a.order - b.order)
@@ -52,7 +52,7 @@ export class CallDeadlines {
     const last = slot?.calls.pop()
     if (slot === null || last === undefined) return
     if (slot.calls.length === 0) this.#slots.splice(this.#slots.indexOf(slot), 1)
-    // The last call takes the place of this one.
+    // The last call of the slot fills the gap.
     else if (place < slot.calls.length) {
       slot.calls[place] = last
       last.place = place
@@ -76,7 +76,7 @@ export class CallDeadlines {
     let nextMs = Number.POSITIVE_INFINITY
     this.#timer = null
     this.#wakeMs = nextMs
-    // Several are due when the process stood still.
+    // Several slots are due after the process was paused.
     const slots = [...this.#slots].sort((a, b) => a.number - b.number)
     for (const { number, calls } of slots) {
       if (number * SLOT_MS <= nowMs) for (const call of [...calls]) this.#expire(call)

@@ -1,7 +1,7 @@
 /**
- * Takes each call to its answer: gives writes a number in the session, sends calls in order while there is room, repeats calls that were
- * lost or refused for the moment, and gives up at the deadline. A write is repeated with the same session and sequence
- * only, so that it runs once, however often it is sent (thesis 6.3).
+ * Drives each call to its answer: gives writes a sequence number in the session, sends calls in order while the window has room, retries calls
+ * that were lost or temporarily refused, and gives up at the deadline. A write is retried only with the same session and sequence, so that it
+ * runs once, however often it is sent (thesis 6.3).
  */
 import type { ByteWriter } from '../../protocol/bytes.ts'
 import {
@@ -33,22 +33,22 @@ import { RequestWindow, WINDOW_MAX } from './flow-control.ts'
 import { requireSendable, sizeOfRequest } from './request-size.ts'
 
 /**
- * What a node is given for one attempt: longer than an election, and short enough that a call outlives a node which is cut off
- * from the others but still talks to clients.
+ * The timeout of one attempt. It is longer than an election, and short enough to leave time for a retry when a node is cut off from the others
+ * but still talks to clients.
  */
 const ATTEMPT_MS = 4_000
 /**
- * An attempt gets that time once more for so many unanswered bytes: on a slow line each repeat would be replicated again. In whole steps,
- * because a node batches only neighbouring requests with the same timeout.
+ * An attempt gets another ATTEMPT_MS for each this many unanswered bytes, because on a slow link each retry would be replicated again. The
+ * timeout grows in whole steps, because a node batches only adjacent requests with the same timeout.
  */
 const BYTES_PER_ATTEMPT = 64 * 1024
-/** Between a passing refusal and the next attempt; doubles up to the second one, with jitter. */
+/** The back-off after a transient refusal. It doubles from the minimum to the maximum, with jitter. */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500
-/** A node that lost its majority refuses a call: how long the client looks for another node that has one. */
+/** How long the client looks for a node with a majority after a node without one has refused a call. */
 const QUORUM_MS_MAX = 500
 
-/** Refusals that pass by themselves. `timeout` is treated alike while the call's own time lasts. */
+/** The transient refusals, which are retried until the call's deadline. `timeout` here is that of a single attempt. */
 const PASSING: ReadonlySet<RaftErrorCode> = new Set<RaftErrorCode>([
   'no-leader',
   'not-founded',
@@ -80,7 +80,7 @@ export class Dispatcher implements ConnectorEvents {
   #pauses = 0
   #pauseTimer: ReturnType<typeof setTimeout> | null = null
   #closed = false
-  /** Only clean-up calls are taken. */
+  /** While it is true, only clean-up calls are accepted. */
   #isClosing = false
   /** The reason of the signal that closed the client. */
   #closeCause: unknown
@@ -103,7 +103,7 @@ export class Dispatcher implements ConnectorEvents {
     return this.#open.isEmpty
   }
 
-  /** `read` makes what the caller gets of the answer. */
+  /** Sends a request, and resolves with its answer as decoded by `read`. */
   call<T>(
     request: CallRequest,
     options: CleanUpOptions,
@@ -116,7 +116,7 @@ export class Dispatcher implements ConnectorEvents {
         request,
         order: this.#nextOrder++,
         madeMs: performance.now(),
-        // A time that is no number is over at once. A frame could not hold it.
+        // NaN becomes 0, so the call times out at once. NaN could not be encoded in a frame.
         timeoutMs: Number(options.timeoutMs ?? this.#timeoutMs) || 0,
         signal,
         isCleanUp: options[CLEAN_UP] === true,
@@ -154,7 +154,7 @@ export class Dispatcher implements ConnectorEvents {
     }
   }
 
-  /** Idempotent. What is unanswered fails with `aborted`. */
+  /** Closes the connection, and fails all unanswered calls with `aborted`. Idempotent. */
   close(cause?: unknown): void {
     if (this.#closed) return
     this.#closed = true
@@ -189,7 +189,7 @@ export class Dispatcher implements ConnectorEvents {
     if (this.#flushing) return
     if (this.#writes.isEmpty && this.#others.isEmpty && this.#opening === null) return
     this.#flushing = true
-    // All calls of one turn leave together.
+    // The microtask lets all calls of one event-loop turn share a frame.
     queueMicrotask(() => {
       this.#flushing = false
       this.#flush()
@@ -238,13 +238,13 @@ export class Dispatcher implements ConnectorEvents {
 
   // --- the life of a call --------------------------------------------------------------------------------------
 
-  /** The call has ended, and its caller is about to know. */
+  /** Cleans up after a call that has ended, just before its promise settles. */
   released(call: Call): void {
     this.#open.remove(call)
     if (call.signal !== undefined) this.#unlisten(call, call.signal)
     if (call.command !== null) call.session?.forget(call.command.sequence)
     if (call.inFlight) call.unwatch?.()
-    // Its place in the session's window is free.
+    // The session's window may have room for another write.
     this.flushSoon()
   }
 
@@ -297,7 +297,7 @@ export class Dispatcher implements ConnectorEvents {
       return
     }
     if (error.quorumLost === true && !call.mustGoOn && this.#isCutOff(connection, call)) {
-      // The node speaks of this attempt; an earlier one may have reached a leader.
+      // The node's "nothing was changed" is true only of this attempt. An earlier one may have reached a leader.
       const { code, message } = error
       const told = call.maybeApplied
         ? message.replace(UNCHANGED, 'it may have been applied')
@@ -313,7 +313,7 @@ export class Dispatcher implements ConnectorEvents {
     this.#pause()
   }
 
-  /** Whether the client has tried every other node: none reaches a majority, so the call fails now. */
+  /** Records a lost-quorum refusal. Returns true when the call should fail: every other node was tried, or QUORUM_MS_MAX has passed. */
   #isCutOff(connection: Connection, call: Call): boolean {
     const nowMs = performance.now()
     const wasSearched = this.#wasSearched(connection, call)
@@ -322,15 +322,15 @@ export class Dispatcher implements ConnectorEvents {
     return wasSearched || nowMs - sinceMs >= QUORUM_MS_MAX
   }
 
-  /** The same node has refused this call before, and the client has found no other one since. */
+  /** Whether the same node has refused this call before, and the search for another node has ended. */
   #wasSearched(connection: Connection, call: Call): boolean {
     return call.cutOff?.url === connection.url && !this.#connector.isSearching
   }
 
-  /** The time of a call is over: fails it with the best reason that is known. */
+  /** Fails a call whose deadline has passed, with the most specific reason that is known. */
   #expire(call: Call): void {
     const waitedFor = this.#connector.problem
-    // A write that waits for a session was not refused itself.
+    // A write that still waits for a session reports the refusal of `openSession`, because it was never sent itself.
     const refusal = call.refusal ?? (call.session === null ? this.#openingRefusal(call) : null)
     if (call.maybeApplied) {
       const reason = waitedFor === null ? '' : ` (${waitedFor.message})`
@@ -391,8 +391,8 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /**
-   * The call has waited here for most of its time, and the answer would come too late. Under overload this is true of each call in turn. If
-   * the client sent them, the node would only run writes whose callers have given up.
+   * Whether the call has spent most of its timeout in the queue, and its answer would come too late. Under overload this is true of each call
+   * that reaches the head of the queue. If the client sent them, the node would only run writes whose callers have given up.
    */
   #isTooLate({ isData, deadlineMs, madeMs }: Call, nowMs: number): boolean {
     const leftMs = deadlineMs - nowMs
@@ -403,7 +403,7 @@ export class Dispatcher implements ConnectorEvents {
   #take(nowMs: number): Call | null {
     const write = this.#writes.peek()
     const mayWrite = write !== null && this.#maySend(write, nowMs)
-    // Asked for after the session, because opening one is a call among the others.
+    // `#others` is read after this, because `#maySend` may add the call that opens the session to it, and this line may cancel that call.
     if (write === null) this.#cancelOpening()
     const other = this.#others.peek()
     if (write !== null && mayWrite && (other === null || write.order < other.order)) {
@@ -481,7 +481,7 @@ export class Dispatcher implements ConnectorEvents {
     }
   }
 
-  /** Gives a write its place in the session before it is sent for the first time. */
+  /** Gives a write its sequence number in the session before it is sent for the first time. */
   #number(call: Call, operation: Uint8Array): Command {
     const session = this.#session
     if (session === null) throw new Error('bug: a write was sent without a session')
@@ -489,13 +489,13 @@ export class Dispatcher implements ConnectorEvents {
     return session.admit(operation)
   }
 
-  /** The call is about the node that it was sent to first, and the client is connected to another node now. */
+  /** Fails a call that is bound to the node it was first sent to, after the client has moved to another node. */
   #failMoved(call: Call): void {
     const { code, message } = call.refusal ?? notReached(`${call.askedAt} was left`)
     call.fail(code, message, { retriable: true })
   }
 
-  /** May be repeated: the cluster forgets a session that is not used. */
+  /** Opens a session. Retries are safe, because a surplus session expires unused. */
   #openSession(): void {
     if (this.#opening !== null) return
     const key = newSessionKey()
@@ -520,7 +520,7 @@ export class Dispatcher implements ConnectorEvents {
     this.#others.putBack([opening])
   }
 
-  /** No write waits for the session any more. If the cluster opens it anyway, it expires there unused. */
+  /** Cancels the opening of a session that no write waits for. If the cluster opens it anyway, it expires unused. */
   #cancelOpening(): void {
     const opening = this.#opening
     this.#opening = null
@@ -537,7 +537,7 @@ export class Dispatcher implements ConnectorEvents {
 
   // --- signals -------------------------------------------------------------------------------------------------
 
-  /** One listener a signal, however many calls share it: runtimes warn of more. */
+  /** Adds one listener per signal, however many calls share it, because runtimes warn about many listeners. */
   #listen(call: Call, signal: AbortSignal): void {
     let known = this.#signals.get(signal)
     if (known === undefined) {

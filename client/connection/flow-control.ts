@@ -1,22 +1,22 @@
 /**
- * How many requests a client keeps with its node. A node that has too much to do refuses some as `overloaded`, and a refusal costs it half
- * as much as an answer. Clients that send everything again would keep it busy with refusals. So the window halves when a request is refused,
- * and grows with each answer, as TCP's does.
+ * Limits how many requests a client has in flight. An overloaded node refuses some as `overloaded`, and a refusal costs it half as much as an
+ * answer. Clients that resent everything would keep it busy with refusals. So the window halves when a request is refused, and grows with each
+ * answer, like TCP's congestion window.
  *
- * Example: 200 clients with 1,000 open writes each meet a node that takes 20,000. After a few rounds each client sends about 100 at a
- * time and keeps the others. When the other clients leave, its window is whole again after some 70 rounds.
+ * Example: 200 clients with 1,000 open writes each meet a node that accepts 20,000. After a few round trips each client sends about 100 at a time
+ * and queues the others. When the other clients leave, its window is back at the maximum after about 70 round trips.
  */
 
-/** A full session window of writes, and as many reads. */
+/** The largest window: a full session window of writes, and as many reads. */
 export const WINDOW_MAX = 2048
-/** What a round of answers adds: one request, and this share of the window. */
+/** A full window of answers grows the window by one request plus this fraction of its size. */
 const GROWTH = 1 / 16
 
 export class RequestWindow {
   #size = WINDOW_MAX
-  /** Without an answer when the client last sent something: a client that does not fill its window learns nothing about the rest of it. */
+  /** The requests in flight at the last send. A refusal halves this if it is below the window, because the unused part of the window is untested. */
   #used = 0
-  /** Requests that had left when the window halved. What becomes of them says nothing about the smaller window. */
+  /** How many requests from before the last halving are unanswered. Their refusals do not halve the window again. */
   #earlier = 0
 
   get size(): number {
@@ -32,7 +32,7 @@ export class RequestWindow {
     this.#size = Math.min(WINDOW_MAX, this.#size + 1 / this.#size + GROWTH)
   }
 
-  /** `due`: the other requests without an answer. */
+  /** Records an `overloaded` refusal. `due` is the number of other unanswered requests. */
   refused(due: number): void {
     if (this.#earlier > 0) {
       this.#earlier--
@@ -42,7 +42,7 @@ export class RequestWindow {
     this.#earlier = due
   }
 
-  /** The connection ended: no answer will come to what had left. */
+  /** Records that the connection ended, so that the requests in flight will get no answer. */
   lost(): void {
     this.#earlier = 0
   }

@@ -1,29 +1,29 @@
 /**
- * The WebSocket class that shows a node of this user the token from that node's data directory. The token is looked up anew for each
- * connection: it must never go to another address, nor to a program that has taken the port of a node that has ended.
+ * A WebSocket class that authenticates to a local node of this user with the token from that node's data directory. The token is looked up anew
+ * for each connection: it must never go to another address, nor to a program that has taken the port of a node that has ended.
  */
 import { TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
 import type { Socket, WebSocketConstructor } from './connection.ts'
 
-/** What a running node has left in its data directory. */
+/** The address and credentials that a running node has written to its data directory. */
 export interface LocalPass {
-  /** Where it listens. For `localhost` that is 127.0.0.1: another program may have the port on ::1. */
+  /** The node's exact address. For `localhost` that is 127.0.0.1, because another program may have the same port on ::1. */
   readonly url: string
   readonly token: string
   readonly fingerprint: string | undefined
 }
 
 export interface LocalAccess {
-  /** Null unless a node of this user listens at this client URL now. Never rejects. */
+  /** Returns the pass of the node of this user that listens at this client URL, or null if there is none. Never rejects. */
   passAt(url: string): Promise<LocalPass | null>
-  /** These client URLs are dialled only with a pass. Any other gets one after it has refused the client. */
+  /** These client URLs are dialled only with a pass. Any other is tried without one first, and with one after a refusal. */
   readonly onlyWithPass: readonly string[]
 }
 
 export interface Shown {
-  /** Of one more certificate that counts. */
+  /** The fingerprint of the node's own certificate, which is trusted for this connection. */
   readonly fingerprint: string | undefined
-  /** Ask it between connecting and sending the token: the node may have ended since the pass was looked up. */
+  /** Checks that the node still runs. Call it between connecting and sending the token: the node may have ended since the pass was looked up. */
   readonly isStillThere: () => Promise<boolean>
 }
 
@@ -88,7 +88,7 @@ class LocalWebSocket implements Socket {
     this.#socket?.terminate?.()
   }
 
-  /** `failure`: what the owner hears if there is no pass. */
+  /** Looks up the pass and dials with it. If there is none, it reports `failure` through `onerror`. */
   async #showPass(failure: ErrorEvent): Promise<void> {
     const { url, protocols, open, access } = this.#dial
     const pass = await access.passAt(url)
@@ -114,7 +114,7 @@ class LocalWebSocket implements Socket {
   }
 }
 
-/** For want of a token, or because of the node's certificate. Bun does not name the status. */
+/** Whether the handshake failed for a missing token or an untrusted certificate. Bun says "Expected 101" without the HTTP status. */
 function isRefusal({ message, error }: ErrorEvent): boolean {
   return error?.code === 'untrusted' || /: 401\b|Expected 101/.test(String(message))
 }

@@ -1,23 +1,26 @@
 /**
- * What a client without addresses asks of discovery, for as long as it lives. Types only: discovery is native code, which the client
- * library loads only when it needs it.
+ * The interface through which a client without addresses uses discovery. This file has only types, because discovery needs native code, which the
+ * client library loads lazily.
  */
 import type { AddressSource } from './addresses.ts'
 
 export interface NodeFinder extends AddressSource {
-  /** The addresses that the user gave with `--peer`: another topic there is the user's mistake. */
+  /** The addresses that the user gave with `--peer`. A node with another topic at one of them is reported as the user's mistake. */
   readonly named: readonly string[]
-  /** A WebSocket of `ws` that is still connecting; null when this address is dialled by TCP. Its type would need those of Node. */
+  /**
+   * Starts a hole punch and returns the connecting `ws` WebSocket, or null when this address is dialled by TCP. It is typed as `object` to avoid
+   * Node's types.
+   */
   punch(url: string): object | null
-  /** A connection was made, or has ended. While there is none it looks eagerly: nodes may have come or moved. */
+  /** Reports that a connection was made or has ended. Without a connection the finder searches eagerly, because nodes may have appeared or moved. */
   connected(isUp: boolean): void
-  /** After the time to connect is over: whether to go on, because a slow punch is under way. */
+  /** Whether to keep connecting after the timeout, because a slow hole punch is under way. */
   needsMoreTime(): boolean
-  /** Why no node is reached, and what helps. */
+  /** Returns a message that says why no node was reached, and what to do. */
   explain(): string
-  /** Once, when the client is closed. */
+  /** Frees the finder. It is called once, when the client is closed. */
   release(): void
 }
 
-/** Each client opens one. Clients of one cluster share what lies behind it. */
+/** Opens a finder for one client. The finders of one cluster share the underlying discovery. */
 export type OpenFinder = () => Promise<NodeFinder>

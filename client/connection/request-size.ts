@@ -4,10 +4,10 @@ import { errorBody } from '../../protocol/protocol.ts'
 import { MESSAGE_BYTES_MAX } from '../../protocol/request-limits.ts'
 import type { CallRequest } from './call.ts'
 
-/** More than the ids, the timeout and the session in front of any request. */
+/** An upper bound for the ids, the timeout and the session fields in front of any request. */
 const HEADER_BYTES = 128
 
-/** At least what the request takes in a message. */
+/** Returns an upper bound for the encoded size of the request in bytes. */
 export function sizeOfRequest(request: CallRequest): number {
   switch (request.type) {
     case 'write':
@@ -27,7 +27,7 @@ export function sizeOfRequest(request: CallRequest): number {
   }
 }
 
-/** Throws a RaftError. */
+/** Throws a RaftError with `too-large` when the request exceeds the message size limit. */
 export function requireSendable(request: CallRequest): void {
   const bytes = sizeOfRequest(request)
   if (bytes <= MESSAGE_BYTES_MAX) return

@@ -14,15 +14,15 @@ const LINGER_MS = 3_000
 
 export interface ScoutParts {
   readonly addresses: Addresses
-  /** Null: the address cannot be dialled. */
+  /** Returns null when the address cannot be dialled. */
   readonly dial: (url: string) => Connection | null
-  /** The connection that the client may have to leave. Null while that one serves. */
+  /** Returns the client's current connection if it is silent, refusing or stalled, and null while it works. */
   readonly troubled: () => Connection | null
 }
 
 export class Scouts {
   readonly #parts: ScoutParts
-  /** By address. Some are still dialling. */
+  /** The scout connections by address, including those that are still dialling. */
   readonly #connections = new Map<string, Connection>()
   /** When each address last failed. */
   readonly #failedMs = new Map<string, number>()
@@ -37,7 +37,7 @@ export class Scouts {
     return this.#connections.get(connection.url) === connection
   }
 
-  /** The scouts whose nodes have answered, in the order of the addresses behind that of `own`. */
+  /** Returns the scouts whose nodes have answered, in address order, starting after the address of `own`. */
   ready(own: Connection): Connection[] {
     return this.#others(own)
       .flatMap((url) => this.#connections.get(url) ?? [])
@@ -59,7 +59,8 @@ export class Scouts {
     this.#lingerTimer = setTimeout(() => this.close(), LINGER_MS)
     const nowMs = performance.now()
     const free = this.#others(own).filter((url) => !this.#connections.has(url))
-    // A follower that stalls may be the only broken node. One that refuses may name a leader that has refused before.
+    // After a stall the leader is dialled first, because only this follower may be broken. A node that refuses may name a leader that has refused
+    // too.
     const leaderUrl = own.refusals === 0 ? namedUrl(own.leader.leaderUrl) : null
     const fresh = free.filter((one) => !this.#failedMs.has(one))
     const url =
@@ -81,7 +82,7 @@ export class Scouts {
     if (isFirst) this.#searchOn()
   }
 
-  /** Closes all scouts except `kept`, which is no scout any more. */
+  /** Closes all scouts except `kept`, which the caller takes over. */
   close(kept?: Connection): void {
     this.#stopStagger()
     clearTimeout(this.#lingerTimer)

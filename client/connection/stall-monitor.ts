@@ -3,21 +3,21 @@
  * requests, but commits nothing. A stall is only a reason to ask other nodes (scouts.ts): a busy cluster looks the same.
  */
 
-/** With the time to dial, well under half a second. */
+/** The shortest wait that counts as a stall. Together with a dial it stays well under half a second. */
 const PATIENCE_MS_MIN = 200
-/** The default election timeout: after a silent fault there is no new leader before it. */
+/** The longest wait before a stall is reported. It is the default election timeout: after a silent fault there is no new leader any sooner. */
 const PATIENCE_MS_MAX = 1_000
 /** Added for each client of the node, so that a short pause does not make thousands dial at once. */
 const PATIENCE_MS_PER_CLIENT = 0.25
-/** After a blocked event loop, timers run before sockets are read. So a stall is confirmed by a second look. */
+/** The delay of a second check that confirms a stall. After a blocked event loop, timers run before sockets are read. */
 const CONFIRM_MS = 25
-/** Between two reports of one stall. */
+/** The interval between two reports of the same stall. */
 const AGAIN_MS = 100
 
 export interface StallSubject {
   /** How many clients the node has. */
   readonly clients: number
-  /** Something waits that only a node with a majority can answer. */
+  /** Whether a pending call can be answered only by a node with a majority. */
   readonly needsMajority: boolean
 }
 
@@ -25,11 +25,11 @@ export class StallMonitor {
   readonly #subject: StallSubject
   readonly #stalled: () => void
   /**
-   * Since when the client has waited without progress; null: it does not wait. An error is no progress, so calls with short timeouts add up
+   * When the wait without progress began, or null when the client is not waiting. An error is not progress, so calls with short timeouts add up
    * to a stall.
    */
   #sinceMs: number | null = null
-  /** The length of the last wait that ended with progress. A slow cluster gets more patience. */
+  /** The length of the last wait that ended with progress. The stall timeout adapts to it, so that a slow cluster gets longer. */
   #lastWaitMs = 0
   #phase: 'patient' | 'confirming' | 'stalled' = 'patient'
   #timer: ReturnType<typeof setTimeout> | null = null
@@ -53,12 +53,12 @@ export class StallMonitor {
 
   /** The node has served a call that needs a majority. */
   progressed(nowMs: number): void {
-    // The answers of one frame end one wait.
+    // Only the first answer of a frame measures the wait. The others have the same `nowMs`.
     if (this.#sinceMs !== null && this.#sinceMs < nowMs) this.#lastWaitMs = nowMs - this.#sinceMs
     this.restart(nowMs)
   }
 
-  /** Gives the node its full time again, as when it has found a leader. */
+  /** Restarts the stall timeout, for example when the node has found a leader. */
   restart(nowMs: number): void {
     this.#sinceMs = this.#subject.needsMajority ? nowMs : null
     this.#phase = 'patient'
@@ -87,7 +87,7 @@ export class StallMonitor {
       return
     }
     const leftMs = this.#leftMs()
-    // The next wait may get less patience than this one.
+    // The sleep is capped, because the timeout may shrink before the timer fires.
     if (leftMs > 0) return this.#lookIn(Math.min(leftMs, PATIENCE_MS_MIN))
     this.#phase = this.#phase === 'patient' ? 'confirming' : 'stalled'
     this.#lookIn(this.#phase === 'confirming' ? CONFIRM_MS : AGAIN_MS)

@@ -1,4 +1,4 @@
-/** Connects a client that knows the topic. Loaded late: it brings native code. */
+/** Connects a client that knows the topic. It is imported lazily, because it loads native code. */
 
 import { warn } from '../../base/options/warn.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -13,7 +13,7 @@ import type { WebSocketConstructor } from './connection.ts'
 import type { NodeFinder } from './node-finder.ts'
 import { type TopicAccess, topicWebSocket } from './topic-web-socket.ts'
 
-/** `topic`: as a person wrote it, the bytes of a topic file, or the link capability. */
+/** `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability. */
 export function connectByTopic<Client>(
   topic: string | Uint8Array,
   access: Omit<TopicAccess, 'capability'>,
@@ -29,7 +29,7 @@ export function connectByTopic<Client>(
   })
 }
 
-/** The finder is released with the client, or when there is none. */
+/** Connects through discovery. Releases the finder when the client ends, or when connecting fails. */
 export async function connectByFinder<Client extends { readonly ended: AbortSignal }>(
   finder: NodeFinder,
   connect: () => Promise<Client>,

@@ -29,22 +29,22 @@ export interface TopicAccess {
   readonly capability: Uint8Array
   readonly role: ClientRole
   readonly operator?: boolean | undefined
-  /** The addresses that the user gave. Any other may be a private address of another network, and lead to a foreign machine here. */
+  /** The addresses that the user gave. Any other may be a private address of another network, which here leads to an unrelated machine. */
   readonly named?: readonly string[]
   readonly finder?: NodeFinder
 }
 
-/** An answer holds what one turn of the node had for this client. */
+/** The largest message from the node. One message holds all its answers to this client from one event-loop turn. */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 /** HTTP's 401 in the range of WebSocket codes that is free for applications. */
 const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
-  // The newest first. All connections of a client share the keys.
+  // The client keys (client-key.ts) that nodes have sent, the newest first. All connections of a client share them.
   const keys: Uint8Array[] = []
   return class extends TopicWebSocket {
-    /** Read by the client: it may follow any address, because each node proves itself. */
+    /** Tells the client that it may dial any learned address, because each node proves the topic. */
     static readonly provesNodes = true
     static readonly source = access.finder
 
@@ -59,9 +59,9 @@ function directWebSocket(url: string): WebSocket {
   return new WebSocket(peerUrl, {
     perMessageDeflate: false,
     maxPayload: MESSAGE_BYTES_MAX,
-    // TLS is only an envelope here: the node proves the topic inside.
+    // The certificate is not checked, because the node authenticates inside TLS by proving the topic.
     rejectUnauthorized: false,
-    // A zero mask costs nothing, and these bytes are encrypted.
+    // The mask stays zero, which saves a pass over the bytes. They are encrypted already.
     generateMask: () => {},
   })
 }
@@ -135,7 +135,7 @@ class TopicWebSocket {
     })
   }
 
-  /** Whether the node has proved the topic. */
+  /** Handles one step of the topic proof. Returns whether the node has proved the topic. */
   #prove(channel: NoiseChannel, { outcome, say }: ProofStep): boolean {
     if (say !== null) channel.write(say)
     if (outcome === 'wait') return false
@@ -153,7 +153,7 @@ class TopicWebSocket {
     return false
   }
 
-  /** The node also sends its hello for nodes, which a client ignores. */
+  /** Waits for the node's welcome, and then opens the socket. The hello that the node sends for other nodes is ignored. */
   #await(channel: NoiseChannel, bytes: Uint8Array): void {
     if (!isClientWelcome(bytes)) return
     const socket = new WebSocketOverChannel(channel, { messageBytesMax: ANSWER_BYTES_MAX })

@@ -1,6 +1,6 @@
 /**
- * One caller's claim in a queue (protocol/kv/claims.ts): how it is put, and how the caller learns of its turn. From feature level 2 the
- * cluster does both. Before, the library puts the same key itself, and lists the queue.
+ * Puts one caller's claim into a queue (protocol/kv/claims.ts), and waits until it holds the lock. From feature level 2 the cluster does both.
+ * Below that, the library puts the same key itself and lists the queue.
  */
 import { RaftError } from '../../protocol/errors.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
@@ -18,13 +18,13 @@ import { listedClaims } from './queues.ts'
 import { isUnsupported } from './retry.ts'
 import type { Wait } from './wait.ts'
 
-/** A node that has no room for a long poll answers at once. The next one follows no sooner. */
+/** The minimum interval between two long polls. A node that has no room for one answers at once. */
 const POLL_MS_MIN = 1_000
 
 export interface WantedClaim {
-  /** What all claims of the queue begin with. */
+  /** The common key prefix of all claims in the queue. */
   readonly prefix: string
-  /** So many of the oldest claims are holders. */
+  /** The number of permits: this many of the oldest claims hold the lock. */
   readonly places: number
   readonly value: string
   readonly ttlMs: number
@@ -33,13 +33,13 @@ export interface WantedClaim {
 export interface Claim {
   readonly lease: KeptLease
   readonly token: number
-  /** The answer that came with it said so. */
+  /** Whether the answer to the claim already said that it holds the lock. */
   readonly isHeld: boolean
-  /** Waits until it is among the `places` oldest, or gone. Abort the signal afterwards. */
+  /** Waits until the claim is among the `places` oldest, or is gone. Abort the signal afterwards, to free the wait's resources. */
   settled(places: number, signal: AbortSignal): Promise<Exclude<ClaimStatus, 'waiting'>>
 }
 
-/** Null: it was not put, and the caller tries again. */
+/** Puts a claim under a new lease. Returns null when the lease ended first, and the caller must try again. */
 export async function putClaim(
   db: LeaseClient,
   wanted: WantedClaim,
@@ -64,7 +64,7 @@ async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Pr
   const { id, token, isHeld, elapsedMs } = await wait.retried(async () => {
     const elapsedMs = clock.measure()
     const asked = db.claim({ type: 'claim', queue, ttlMs, places, value }, wait.signal)
-    // Only the answer names the lease. Without it the claim would block its queue for `ttlMs`.
+    // If the wait is aborted, the late answer's lease is revoked. Otherwise the claim would block its queue for `ttlMs`.
     const answer = await wait.race(asked, (late) => void revoke(db, late.lease, { clock }))
     return { ...answer, id: answer.lease, elapsedMs }
   })
@@ -105,7 +105,7 @@ async function claimInSteps(db: LeaseClient, wanted: WantedClaim, wait: Wait): P
         { signal: wait.signal },
       )
       if (succeeded) return revision
-      // The answer to the attempt before was lost. Or a user's key has this very name.
+      // The key exists: either an earlier attempt put it and its answer was lost, or an unrelated key has the same name.
       const [present] = results[0].items
       if (present?.lease === lease.id) return present.createRevision
       throw new RaftError(errorOfRefusal('no-lease'))
@@ -145,7 +145,7 @@ async function listUntilSettled(
     if (places > 1 || before === undefined) {
       return lookUntil(db, { ...looking, target: prefix }, async () => (await look()).turn)
     }
-    // One key for each caller of a lock: a holder that leaves wakes only the next one.
+    // Each waiter for a lock watches only its predecessor's key, so a release wakes only the next waiter.
     await untilGone(before.key, before.createRevision)
   }
 }

@@ -1,14 +1,14 @@
-/** Time, as locks, `once` and schedules see it. */
+/** The clock of locks, `once` and schedules. */
 import { onAbort } from '../signals.ts'
 
-/** Timers take no more. */
+/** The longest delay that setTimeout accepts. */
 const WAIT_MS_MAX = 2 ** 31 - 1
 
-/** Tests have a simulated one. */
+/** An interface, so that tests can simulate time. */
 export interface Clock {
-  /** The time of day. */
+  /** Returns the wall clock in milliseconds since the epoch. */
   now(): number
-  /** Starts to measure. The result tells how many milliseconds have passed since then. */
+  /** Starts a stopwatch. The returned function gives the milliseconds since then. */
   measure(): () => number
   /** Ends early, without an error, when the signal aborts. */
   wait(ms: number, signal?: AbortSignal): Promise<void>
@@ -18,7 +18,7 @@ export const SYSTEM_CLOCK: Clock = {
   now: () => Date.now(),
   measure() {
     const [startMs, startDateMs] = [performance.now(), Date.now()]
-    // On Linux the first clock stands still while the machine sleeps. The time of day does not, but it may be set back.
+    // On Linux the monotonic clock stops while the machine is suspended. The wall clock does not, but it may be set back.
     return () => Math.max(performance.now() - startMs, Date.now() - startDateMs)
   },
   wait(ms, signal) {

@@ -9,11 +9,11 @@ import { electionQueue, type LockOptions, lockQueue, waitForLock } from './locks
 import { beginBatch, finishBatch, type OnceOptions } from './once.ts'
 import type { Result } from './result-values.ts'
 
-/** The caller keeps the lease alive from now on. Its time began anew a moment ago. */
+/** The lease that is handed to the caller, who must keep it alive. It has just been renewed. */
 export interface Handed {
   readonly lease: number
   readonly token: number
-  /** It has `token` as its `createRevision` for as long as the caller holds. */
+  /** The key whose `createRevision` equals `token` for as long as the caller is the holder. */
   readonly key: string
 }
 
@@ -39,7 +39,7 @@ export class Delegate {
     return { lease: begun.kept.id, token: begun.token, key: begun.runner }
   }
 
-  /** May be repeated. */
+  /** Stores the result of a `once` run and revokes its lease. It is safe to retry. */
   async finish(
     { name, lease, token, result }: Omit<Handed, 'key'> & { name: string; result: Result },
     options: Pick<OnceOptions, 'keepMs' | 'signal'>,

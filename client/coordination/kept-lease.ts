@@ -1,7 +1,7 @@
 /**
- * A lease that this process keeps alive, and the signal that tells when it can no longer prove that the lease lives. Locks and runs stand on
- * it. The evidence is the time since the last successful keep-alive was *sent*: the cluster began the lease anew after that moment, and a
- * lease never ends early. A caller that only waits needs no evidence, and keeps its place for as long as the cluster does.
+ * A lease that this process keeps alive, with a signal that aborts when the lease may have expired. Locks and `once` build on it. The lease's age
+ * is measured from when the last successful keep-alive was *sent*: the cluster renewed the lease after that moment, and a lease never expires
+ * early. A waiter ignores the age, and stays in its queue for as long as the cluster keeps the lease.
  */
 
 import { RaftError } from '../../protocol/errors.ts'
@@ -13,14 +13,14 @@ import type { LeaseClient } from './lease-client.ts'
 import { retried } from './retry.ts'
 import type { Wait } from './wait.ts'
 
-/** The signal aborts after this share of the lease. The rest is for work to stop in, and for clocks that run at different speeds. */
+/** The signal aborts after this fraction of the TTL. The rest is a margin for the work to stop, and for clock drift. */
 const SAFE_SHARE = 0.9
 const KEEP_SHARE = 0.3
-/** Work begins with evidence that is no older. */
+/** If the lease is older than this fraction of the TTL, it is renewed before work begins. */
 const FRESH_SHARE = 0.5
-/** A caller that gets its lease from a delegate does not know the age of the evidence. */
+/** A delegate renews a lease that is older than this before handing it over, because the receiver cannot know its age. */
 const HANDED_MS_MAX = 100
-/** A clock may stand still while the machine sleeps, and timers with it. So this process compares both clocks this often, and at least every second. */
+/** The lease's age is checked after this fraction of the TTL, and at least every second, because timers may stop while the machine is suspended. */
 const LOOK_SHARE = 0.1
 const LOOK_MS_MAX = 1_000
 /** How long a caller that has given up waits for the revocation of its lease. */
@@ -29,7 +29,7 @@ const GIVE_UP_MS = 150
 export interface LeaseParts {
   readonly id: number
   readonly ttlMs: number
-  /** Since before the request that granted it was sent. */
+  /** Returns the time since just before the request that granted the lease was sent. */
   readonly elapsedMs: () => number
   readonly clock: Clock
 }
@@ -45,7 +45,7 @@ export class KeptLease {
   readonly #ttlMs: number
   readonly #clock: Clock
   readonly #end = new AbortController()
-  /** Since the last successful keep-alive was sent. */
+  /** Returns the lease's age: the time since the last successful keep-alive was sent. */
   #elapsedMs: () => number
   #isAsking = false
   #isReliedOn = false
@@ -74,7 +74,7 @@ export class KeptLease {
     void this.#run()
   }
 
-  /** Aborts when the lease has ended or is released. After `rely` also before it can have ended. */
+  /** Aborts when the lease has ended or is released. After `rely`, it also aborts shortly before the lease could expire. */
   get signal(): AbortSignal {
     return this.#end.signal
   }
@@ -83,7 +83,7 @@ export class KeptLease {
     return other === undefined ? this.signal : linkedSignal(this.signal, other).signal
   }
 
-  /** Work is about to begin under the lease. False: it has ended. */
+  /** Call this before work begins under the lease. It renews an old lease, and starts to enforce its age. Returns false when the lease has ended. */
   async rely(wait: Wait, { isDelegated }: Delegation): Promise<boolean> {
     let ageMsMax = isDelegated === true ? HANDED_MS_MAX : this.#ttlMs * FRESH_SHARE
     while (!this.signal.aborted && this.#elapsedMs() >= ageMsMax) {
@@ -94,7 +94,7 @@ export class KeptLease {
     return this.isAlive()
   }
 
-  /** Asks the clock as well: in a process that was frozen, the signal may abort a moment later. */
+  /** Whether the lease is still safe to use. It checks the clock too, because the signal may abort late in a process that was frozen. */
   isAlive(): boolean {
     if (this.#leftMs() <= 0) {
       this.lose('may have ended: the cluster was out of reach, or this process stood still')
@@ -107,7 +107,7 @@ export class KeptLease {
     return this.isAlive() || (this.#endedByClose && this.#leftMs() > 0)
   }
 
-  /** Keeps it alive no longer, and revokes nothing. */
+  /** Stops the keep-alives and aborts the signal, without revoking the lease. */
   lose(why: string): void {
     if (!this.signal.aborted) this.#end.abort(lost(why))
   }
@@ -119,7 +119,7 @@ export class KeptLease {
     return revoke(this.#db, this.id, { clock: this.#clock, timeoutMs })
   }
 
-  /** As `release`, for a caller whose time is up. */
+  /** Like `release`, but waits only briefly. It is for a caller that has timed out or was aborted. */
   giveUp(): Promise<void> {
     return briefly(this.release(), this.#clock)
   }
@@ -132,7 +132,7 @@ export class KeptLease {
   async #run(): Promise<void> {
     while (this.isAlive()) {
       if (!this.#isAsking && this.#elapsedMs() >= this.#ttlMs * KEEP_SHARE) void this.#keep()
-      // All callers look at the same moments of the wall clock, so the renewals of a thousand waiters share a few log entries.
+      // The checks are aligned to the wall clock, so that the renewals of a thousand waiters are batched into a few log entries.
       const everyMs = Math.min(this.#ttlMs * LOOK_SHARE, LOOK_MS_MAX)
       const lookMs = everyMs - (this.#clock.now() % everyMs)
       await this.#clock.wait(Math.min(this.#leftMs(), lookMs), this.signal)
@@ -144,7 +144,7 @@ export class KeptLease {
     try {
       await this.#renew(this.signal)
     } catch {
-      // The next look asks again.
+      // The next check retries the renewal.
     } finally {
       this.#isAsking = false
     }
@@ -163,8 +163,8 @@ export class KeptLease {
 }
 
 /**
- * Resolves after the first attempt, and never fails. Further attempts follow while the client has its connection, or the next caller would wait for
- * the rest of `ttlMs` after a short outage.
+ * Revokes a lease. Resolves after the first attempt, and never fails. Retries continue in the background until the client ends, because after a
+ * short outage the next caller would otherwise wait for the rest of `ttlMs`.
  */
 export function revoke(
   db: LeaseClient,
@@ -178,7 +178,7 @@ export function revoke(
   })
 }
 
-/** Waits for the clean-up of a caller whose time is up, but only for a moment. It goes on after that. */
+/** Waits at most GIVE_UP_MS for a clean-up, which then continues in the background. */
 export async function briefly(cleanUp: Promise<unknown>, clock: Clock): Promise<void> {
   const done = new AbortController()
   const end = (): void => done.abort(NOT_NEEDED)
@@ -186,7 +186,7 @@ export async function briefly(cleanUp: Promise<unknown>, clock: Clock): Promise<
   await clock.wait(GIVE_UP_MS, done.signal)
 }
 
-/** Throws TypeError. */
+/** Throws TypeError unless `ttlMs` is a valid TTL for a lease. */
 export function checkLeaseTime(ttlMs: number): void {
   if (Number.isInteger(ttlMs) && ttlMs >= LEASE_TTL_MS_MIN && ttlMs <= LEASE_TTL_MS_MAX) return
   throw new TypeError(`a lease lives for 1 second to 24 hours, not ${ttlMs} ms`)

@@ -1,11 +1,14 @@
 /**
- * The callers of one client that wait in one queue. None can hold before the older ones do, so only the oldest few ask the node for their
- * turn: ten thousand calls of one semaphore need no ten thousand long polls.
+ * Orders the callers of one client that wait in the same queue. None can get the lock before the older ones, so only the oldest few poll the
+ * node: ten thousand calls on one semaphore do not need ten thousand long polls.
  */
 import { onAbort } from '../signals.ts'
 import type { LeaseClient } from './lease-client.ts'
 
-/** One more than the places, so that the next caller is at the node already when its turn comes; and no more than this. */
+/**
+ * The most callers that poll at once. Below this limit it is the number of permits + 1, so that the next caller is already polling when a permit
+ * is freed.
+ */
 const ASKING_MAX = 64
 
 interface Waiter {
@@ -13,10 +16,10 @@ interface Waiter {
   readonly wake: () => void
 }
 
-/** The oldest first. */
+/** The waiters of each client by queue, the oldest first. */
 const WAITERS = new WeakMap<LeaseClient, Map<string, Waiter[]>>()
 
-/** Resolves when this caller is to ask, or when the signal aborts. The caller stays among the waiters until the signal aborts. */
+/** Resolves when this caller may poll, or when the signal aborts. The caller stays among the waiters until the signal aborts. */
 export function amongOldest(
   db: LeaseClient,
   { prefix, places, token }: { prefix: string; places: number; token: number },

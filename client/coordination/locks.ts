@@ -1,6 +1,6 @@
 /**
- * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the places. A claim's
- * `createRevision` is its place in the order and its fencing token. docs/guide/locks.md says what a lock can and cannot mean.
+ * Locks, semaphores and elections. Each caller puts a *claim*, a key with a lease of its own, and the oldest claims hold the permits. A claim's
+ * `createRevision` is its position in the queue and its fencing token. docs/guide/locks.md states the guarantees and limits.
  */
 import { LeaderLostError, type RaftError } from '../../protocol/errors.ts'
 import { lockNoteOf } from '../../protocol/kv/queues.ts'
@@ -17,40 +17,40 @@ import { retried } from './retry.ts'
 import { Wait } from './wait.ts'
 
 export interface LockOptions {
-  /** How long others wait after the holder has vanished: 1 second to 24 hours, 10 seconds by default. */
+  /** The TTL of the lock's lease, which is how long others wait after the holder has vanished: 1 second to 24 hours, 10 seconds by default. */
   readonly ttlMs?: number | undefined
-  /** Fails with `timeout` when the lock is not free by then; 0 asks once. Without it the call waits as long as it takes, outages included. */
+  /** How long to wait for the lock before failing with `timeout`; 0 tries once. By default the call waits indefinitely, also through outages. */
   readonly waitMs?: number | undefined
   /**
-   * The work goes on in another process, such as a child, when this one is gone. Then others always wait for `ttlMs`. Without it a node on
-   * the same machine frees the lock at once. Default false.
+   * Set this if the work may continue in another process, such as a child, after this one exits. Others then always wait for `ttlMs`. By default
+   * a node on the same machine frees the lock as soon as this process exits.
    */
   readonly outlivesProcess?: boolean | undefined
-  /** The dashboard shows this name beside a lock or semaphore. Default: that of `connect`. */
+  /** The name that the dashboard shows beside a lock or semaphore. The default is the `caller` option of `connect`. */
   readonly caller?: string | undefined
-  /** Ends the wait. While the lock is held, it aborts the signal of the work, and the lock is free when the work has ended. */
+  /** Cancels the wait. Once the lock is held, it aborts the signal of the work instead, and the lock is released when the work ends. */
   readonly signal?: AbortSignal | undefined
 }
 
 export interface Held {
-  /** Higher than that of every holder before. What the lock protects should refuse lower ones. */
+  /** The fencing token, higher than that of every earlier holder. The protected resource should refuse lower ones. */
   readonly token: number
-  /** Aborts before another caller can get the lock. Stop then. */
+  /** Aborts before another caller can get the lock. The work must then stop. */
   readonly signal: AbortSignal
-  /** For transactions: `if: [proof]` holds only while the lock is held, so that a late write changes nothing. */
+  /** A comparison for transactions: `if: [proof]` is true only while the lock is held, so that a late write changes nothing. */
   readonly proof: Compare
-  /** The lock ends with this lease. A key that is put with it is deleted then. */
+  /** The id of the lock's lease. A key that is put with it is deleted when the lock is released or lost. */
   readonly lease: number
 }
 
-/** An office won in an election. With `await using` the caller resigns at the end of the block. */
+/** The leadership that `elect` has won. With `await using` the caller resigns at the end of the block. */
 export interface Office extends Held, AsyncDisposable {
-  /** Gives it up at once. */
+  /** Gives up the leadership at once. */
   resign(): Promise<void>
 }
 
 export interface Elected {
-  /** What the leader gave to `elect`. */
+  /** The value that the leader passed to `elect`. */
   readonly value: string
   /** The leader's fencing token. */
   readonly token: number
@@ -66,10 +66,10 @@ export interface HeldPlace {
 
 type Queue = Omit<WantedClaim, 'ttlMs'>
 
-/** Most locks are held for a shorter time, and need no long poll for the end of their claim. */
+/** A holder starts to poll for the loss of its claim only after this time. Most locks are released sooner, which saves the long poll. */
 const UNWATCHED_MS = 100
 
-/** Throws TypeError. */
+/** Describes the queue of a lock or semaphore. Throws TypeError for an invalid number of permits. */
 export function lockQueue(name: string, places: number, caller: string | undefined): Queue {
   if (!Number.isSafeInteger(places) || places < 1) {
     throw new TypeError(`a semaphore has at least 1 place, not ${places}`)
@@ -110,13 +110,13 @@ export async function elect(
   const resign = () => kept.release()
   onAbort(kept.signal, onAbort(options.signal, resign))
   onAbort(kept.signal, () => {
-    // A later listener of the signal still runs before the revocation leaves. Work in another process may go on.
+    // Closing the client resigns, unless the work may go on in another process. Later abort listeners still run before the revocation is sent.
     if (db.closed.aborted && options.outlivesProcess !== true) void resign()
   })
   return { ...held, resign, [Symbol.asyncDispose]: resign }
 }
 
-/** Yields the elected caller, now and after each change. Null: there is none. Quick changes may be left out. */
+/** Yields the elected caller, or null while there is none, at once and after each change. Rapid changes may be skipped. */
 export async function* elected(
   db: LeaseClient,
   name: string,
@@ -127,7 +127,7 @@ export async function* elected(
   const stop = linkedSignal(given, db.closed)
   const { signal } = stop
   const onFailure = (error: RaftError): void => {
-    // The cluster goes on without this node, and the caller would keep a leader that is none.
+    // This error is not retried: the cluster goes on without this node, and the caller would keep trusting a stale leader.
     if (error instanceof LeaderLostError) throw error
   }
   const retry = { clock, signal, onFailure }
@@ -157,7 +157,7 @@ export async function* elected(
   }
 }
 
-/** Waits until this caller holds a place. */
+/** Waits until this caller holds a permit. */
 export async function waitForLock(
   db: LeaseClient,
   queue: Queue,
@@ -192,7 +192,7 @@ export async function waitForLock(
   })
 }
 
-/** False: the claim is gone. */
+/** Waits until the claim holds a permit. Returns false when the claim is gone. */
 async function isTurn(claim: Claim, places: number, wait: Wait): Promise<boolean> {
   const stop = linkedSignal(wait.signal, claim.lease.signal)
   try {

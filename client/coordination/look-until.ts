@@ -1,22 +1,22 @@
-/** Waits for a state of some keys, however old their last change is. */
+/** Waits until some keys reach a state, by reading them again after each change. */
 import { RaftError } from '../../protocol/errors.ts'
 import { linkedSignal, NOT_NEEDED } from '../signals.ts'
 import type { WatchEvent, WatchTarget } from '../watch.ts'
 import type { Clock } from './clock.ts'
 import type { LeaseClient } from './lease-client.ts'
 
-/** Between two looks of a client that may open no further watch. */
+/** The polling interval when the client has reached its limit of watches. */
 const UNWATCHED_MS = 1_000
 
 interface Looking {
   readonly target: WatchTarget
-  /** The changes after which it looks again. */
+  /** The type of event that triggers another read. */
   readonly type: WatchEvent['type']
   readonly signal: AbortSignal
   readonly clock: Clock
 }
 
-/** Calls `look` until it has a result. The watch begins before the first look, so no change is missed, and no history is needed. */
+/** Calls `look` until it returns a value other than null. The watch starts before the first call, so no change is missed, and no history is needed. */
 export async function lookUntil<T>(
   db: LeaseClient,
   { target, type, signal, clock }: Looking,
@@ -41,7 +41,7 @@ export async function lookUntil<T>(
   try {
     for (;;) {
       const changed = nextChange()
-      // The race also takes the error with which the watch ends behind the last look.
+      // The race also handles the rejection of `changed` when the watch is aborted after the last read.
       await Promise.race([started, changed])
       const found = await look()
       if (found !== null) return found

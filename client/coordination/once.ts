@@ -1,7 +1,7 @@
 /**
- * Runs a function on one of the callers that name the same key, and gives its result to all of them. Two keys tell how far it is:
- * `once/KEY/run` is there from the start of a run on and holds its result later, and `once/KEY/runner` lives as long as the lease of the
- * caller that runs. docs/guide/locks.md says what "once" can and cannot mean.
+ * Runs a function on one of the callers that name the same key, and gives its result to all of them. Two keys track its progress. `once/KEY/run`
+ * holds a start marker (the *mark*) when a run begins, and later its result. `once/KEY/runner` lives as long as the lease of the caller that runs
+ * the function. docs/guide/locks.md states the guarantees and limits.
  */
 import { equalBytes } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -28,15 +28,18 @@ import { Wait } from './wait.ts'
 
 export interface OnceOptions {
   /**
-   * What happens when a run does not finish, because its process died, was out of reach for longer than `ttlMs`, or the function threw. False:
-   * it never runs again, and all other callers fail with `unfinished`. True: another caller runs it again. Default false.
+   * Whether another caller runs the function again when a run does not finish, because its process died, was out of reach for longer than
+   * `ttlMs`, or the function threw. By default it never runs again, and all other callers fail with `unfinished`.
    */
   readonly retry?: boolean | undefined
-  /** How long the result is kept, 24 hours by default. After that the key is new. `Infinity` keeps it until it is deleted. */
+  /** How long the result is kept, 24 hours by default. After that the function can run again. `Infinity` keeps the result until it is deleted. */
   readonly keepMs?: number | undefined
   /** How long others wait after the runner has vanished: 10 seconds by default. */
   readonly ttlMs?: number | undefined
-  /** Fails with `timeout` when there is no result by then, and the function has not begun here. Without it the call waits as long as it takes. */
+  /**
+   * How long to wait for another caller's result before failing with `timeout`. It does not limit the function itself. By default the call waits
+   * indefinitely.
+   */
   readonly waitMs?: number | undefined
   /** Ends the wait, and aborts the signal of the function. */
   readonly signal?: AbortSignal | undefined
@@ -44,10 +47,13 @@ export interface OnceOptions {
 
 const FOREVER = Number.POSITIVE_INFINITY
 const KEEP_MS_DEFAULT = 24 * 60 * 60 * 1000
-/** The function has run, so after the caller's signal its result is still worth this wait. */
+/** How long storing the result is still retried after the caller's signal has aborted, because the function has already run. */
 const FINISH_MS = 10_000
 
-/** After an election a live caller, whose lease has ended in the outage, gets this long to take up its own mark again. */
+/**
+ * After a change of leader, others wait this long before they report `unfinished`. A live caller whose lease expired in the outage can retake its
+ * mark meanwhile.
+ */
 const RETAKE_MS = 2_000
 
 const STARTED = ONCE_TYPES.started
@@ -94,11 +100,11 @@ export async function beginBatch(
   clock: Clock,
 ): Promise<Result | Run> {
   const { retry = false, ttlMs = LEASE_MS_DEFAULT, isDelegated = false } = options
-  // Said now, and not after the function has run.
+  // The options are validated here, so that a mistake fails before the function runs.
   const keepMs = keepMsOf(options)
   checkLeaseTime(ttlMs)
   const keys = keysOf(key)
-  // Without `retry` the mark must stay: it is all that keeps the function from running again.
+  // Without `retry` the mark never expires, because only the mark keeps the function from running again.
   const markMs = retry ? ttlMs + (keepMs === FOREVER ? KEEP_MS_DEFAULT : keepMs) : FOREVER
   return Wait.during({ db, clock, what: keys.run }, options, async (wait) => {
     const start = new Start(db, keys, wait)
@@ -130,7 +136,7 @@ export async function beginBatch(
 
 /**
  * One caller's attempts to mark the run as begun. The mark's value is the id of the caller's lease. So a caller whose answer was lost, or whose
- * lease has ended before the function began, knows its own mark: no function ran under it.
+ * lease ended before the function began, recognises its own mark and knows that the function has not run under it.
  */
 class Start {
   readonly #db: LeaseClient
@@ -138,7 +144,7 @@ class Start {
   readonly #wait: Wait
   readonly #marks: string[] = []
   #kept: KeptLease | null = null
-  /** No function has ever begun under this key. */
+  /** True until this caller sees the mark of another caller, whose function may have begun. */
   #isFirst = true
 
   constructor(db: LeaseClient, keys: Keys, wait: Wait) {
@@ -151,7 +157,7 @@ class Start {
     return this.#marks.includes(decodeUtf8(run.value))
   }
 
-  /** Null: another caller was quicker, or the lease has ended. */
+  /** Tries to start the run under a new lease. Returns null when another caller was quicker, or the lease has ended. */
   async attempt(
     before: KvItem | undefined,
     options: { ttlMs: number; markMs: number; isDelegated: boolean },
@@ -171,7 +177,7 @@ class Start {
     return null
   }
 
-  /** The caller gives up, and no function has run under its marks. */
+  /** Removes this caller's marks and releases its lease, when it gives up before the function has begun. */
   async takeBack(): Promise<void> {
     const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]
     const retry = { clock: this.#wait.clock, signal: db.ended }
@@ -188,12 +194,13 @@ class Start {
         await retried(() => db.txn(parts, cleanUp), retry)
       }
     }
-    // The others wait while the lease lives. A mark that is still on its way may come behind the first look, but not behind the lease's end.
+    // The marks are removed before the release, while the others still wait, and again after it: a mark in flight may be applied until the lease
+    // ends.
     const released = unmark().finally(() => kept?.release())
     await briefly(released.then(unmark), this.#wait.clock)
   }
 
-  /** Returns the token. Safe to repeat. */
+  /** Puts the mark and the runner key. Returns the token, or null when another caller was quicker or the lease has ended. It is safe to retry. */
   async #mark(lease: number, before: KvItem | undefined, markMs: number): Promise<number | null> {
     const [db, { run, runner }, { signal }] = [this.#db, this.#keys, this.#wait]
     try {
@@ -243,7 +250,7 @@ export async function finishBatch(
       const put = ['put', run, result.value, { mediaType: result.mediaType, ...expiry }] as const
       return db.txn({ if: condition, do: [put, ['delete', runner]] }, cleanUp)
     })
-  // A delegate does not know what its caller has sent before.
+  // A delegate cannot know whether its caller has sent this result before, so it assumes that it may be stored already.
   let isInDoubt = options.isDelegated === true
   const attempt = async (): Promise<boolean> => {
     if ((await store([[run, 'revision', '=', token]])).succeeded) return true
@@ -272,7 +279,7 @@ export async function finishBatch(
   throw lost('had ended, and another caller ran the function again')
 }
 
-/** Runs a transaction whose put expires after `ttlMs`. Before feature level 2 that takes a lease, and more than its longest time is for ever. */
+/** Runs a transaction whose put expires after `ttlMs`. Below feature level 2 this needs a lease, and a time above the longest lease never expires. */
 async function expiring<Outcome extends { readonly succeeded: boolean }>(
   db: LeaseClient,
   ttlMs: number,

@@ -5,23 +5,23 @@
 import { encodeJson } from '../../base/json.ts'
 import { HOLD_LEASES, HOLDS_CHANGES } from '../../protocol/protocol.ts'
 
-/** Nodes take no longer list. For further leases the time to live counts. */
+/** The most leases that a node accepts in one request. Any further leases end only by their TTL. */
 const TOLD_MAX = 1_000
 
 export class ProcessLeases {
   readonly #pid: number
   /** Resolves with whether the node can see this process. */
   readonly #send: (name: string, json: Uint8Array) => Promise<unknown>
-  /** With the further processes that must be gone. */
+  /** Maps each lease to the ids of the other processes that must also exit before it ends. */
   readonly #leases = new Map<number, readonly number[]>()
-  /** The leases that were added or have ended since the node was told. Null: too many. */
+  /** The leases that were added or have ended since the last report. Null means that the next report must list all leases. */
   #changed: Set<number> | null = null
   /** The node has said that it needs only the changes. */
   #takesChanges = false
   #connection = 0
   #isSeen = true
   #telling: Promise<void> | null = null
-  /** Resolves when the last request has left. */
+  /** Resolves when the last report has been written to the socket. */
   #sent: Promise<void> = Promise.resolve()
 
   constructor(pid: number, send: (name: string, json: Uint8Array) => Promise<unknown>) {
@@ -29,16 +29,16 @@ export class ProcessLeases {
     this.#send = send
   }
 
-  /** Resolves when the node knows, or is sure to read it. A process that dies after that is noticed, however soon. */
+  /** Registers a lease. Resolves when the node has the report or is sure to read it, so that any later exit of the process is noticed. */
   add(lease: number, others: readonly number[] = []): Promise<void> {
     this.#leases.set(lease, others)
     this.#note(lease)
     const told = this.#tell()
-    // The node has verified this process, and reads a request before the end of its connection. Further processes it must still find.
+    // A node that has verified this process reads the report even if the connection then closes. Other pids need the answer: it must find them alive.
     return this.#takesChanges && others.length === 0 ? this.#sent : told
   }
 
-  /** Has ended. The node learns it with the next one: to end a lease twice does nothing. */
+  /** Forgets a lease that has ended. The node learns this with the next report, which is soon enough: ending a lease twice does nothing. */
   delete(lease: number): void {
     if (this.#leases.delete(lease)) this.#note(lease)
   }
@@ -47,7 +47,7 @@ export class ProcessLeases {
     if ((this.#changed?.add(lease).size ?? 0) > TOLD_MAX) this.#changed = null
   }
 
-  /** Another connection, maybe to another node. */
+  /** Reports all leases again on a new connection, which may be to another node. */
   connected(): void {
     this.#connection++
     this.#isSeen = true
@@ -55,7 +55,7 @@ export class ProcessLeases {
     if (this.#leases.size > 0) void this.#tell()
   }
 
-  /** Once for all changes of a turn. Never fails: if the node was not told, the time to live counts. */
+  /** Sends one report for all changes of this event-loop turn. It never fails: without the report, the leases end by their TTL. */
   #tell(): Promise<void> {
     if (!this.#isSeen) return Promise.resolve()
     if (this.#telling !== null) return this.#telling
@@ -73,7 +73,7 @@ export class ProcessLeases {
       const ended = changed?.filter((lease) => !this.#leases.has(lease)) ?? null
       const json = encodeJson({ pid: this.#pid, leases, ended })
       const asked = this.#send(HOLD_LEASES, json).catch(() => true)
-      // Behind the microtask in which the calls of this turn are written.
+      // This runs after the microtask in which the dispatcher writes the queued calls.
       queueMicrotask(sent)
       const answer = await asked
       if (connection !== this.#connection) return

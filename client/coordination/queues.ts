@@ -26,7 +26,7 @@ export async function queuesUnder(
   }
 }
 
-/** The oldest first. Pages are read one after the other, but a claim older than the caller's cannot appear between them. */
+/** Lists the claims under `prefix`, the oldest first. Paging is safe, because no claim older than the caller's can appear between two pages. */
 export async function listedClaims(
   db: LeaseClient,
   prefix: string,

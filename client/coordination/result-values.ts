@@ -8,10 +8,10 @@ import type { KvItem } from '../../protocol/protocol.ts'
 
 export type Result = Pick<KvItem, 'value' | 'mediaType'>
 
-/** The function has run, so a value that JSON changes gets a warning and no error, which would leave the run unfinished for good. */
+/** Encodes a result. A value that JSON alters gets only a warning: the function has run, and an error would leave the run unfinished for good. */
 export function encodeResult(value: unknown): Result {
   const isBytes = value instanceof Uint8Array
-  // `undefined` is an empty text. Bytes are copied, because the other callers get no Buffer either.
+  // `undefined` is stored as an empty value. Bytes are copied, so that this caller gets a plain Uint8Array like the others, not a Buffer.
   const bytes = isBytes ? new Uint8Array(value) : new TextEncoder().encode(jsonOf(value))
   if (bytes.length <= RESULT_BYTES_MAX) {
     return { value: bytes, mediaType: isBytes ? ONCE_TYPES.bytes : ONCE_TYPES.json }
@@ -39,13 +39,13 @@ function jsonOf(result: unknown): string {
   return JSON.stringify(result, check) ?? ''
 }
 
-/** Names a value that does not come back from JSON as it was. Null: it does. */
+/** Describes a value that does not survive a JSON round trip. Returns null for one that does. */
 function changedKind(value: unknown, isInArray: boolean): string | null {
   if (value === undefined) return isInArray ? 'undefined in an array' : null
   if (typeof value === 'number') return Number.isFinite(value) ? null : `the number ${value}`
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return null
-  // Each realm has an Object.prototype of its own.
+  // Plain objects are recognised by the depth of their prototype chain, because each realm has its own Object.prototype.
   const prototype = Object.getPrototypeOf(value)
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return null
   return `an instance of ${value.constructor?.name || 'a class'}`

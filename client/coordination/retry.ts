@@ -1,21 +1,21 @@
-/** The one retry loop of locks, elections, `once` and schedules. It outlasts outages and a full state; only its signal ends it. */
+/** The retry loop of locks, elections, `once` and schedules. It keeps retrying through outages and `quota` errors, without a time limit. */
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type { Clock } from './clock.ts'
 
-/** Between two attempts. It doubles, so that a thousand waiters leave a full cluster in peace. */
+/** The back-off between attempts. It doubles, so that a thousand waiters do not flood a cluster that is at its quota. */
 const PAUSE_MS_MIN = 125
 const PAUSE_MS_MAX = 1_000
 
-/** Not marked `retriable`, because the same call fails again until someone makes room, or the caller reads anew. */
+/** These codes are retried although they are not `retriable`: the call can succeed once someone frees space, or the caller reads again. */
 const PASSING: ReadonlySet<RaftErrorCode> = new Set(['quota', 'compacted'])
-/** A call that the caller gave up may have been applied, too. */
+/** These codes are never retried, even with `maybeApplied`, which an aborted write has too. */
 const FINAL: ReadonlySet<RaftErrorCode> = new Set(['aborted', 'not-found', 'unauthorised'])
 
 export interface Retry {
   readonly clock: Clock
   /** Link it to `closed` of the client, so that `close()` ends a pause too. */
   readonly signal: AbortSignal | undefined
-  /** Told of each failure that is waited out. What it throws ends the loop. */
+  /** Called for each failure that will be retried. An error that it throws ends the loop. */
   readonly onFailure?: ((error: RaftError) => void) | undefined
 }
 
@@ -44,7 +44,7 @@ function mayPass(error: unknown): error is RaftError {
   return error.retriable || error.maybeApplied || PASSING.has(error.code)
 }
 
-/** The cluster has a member of 0.1.0, and nothing was changed. */
+/** Whether the call was refused without effect, because the cluster has a member that runs 0.1.0. */
 export function isUnsupported(error: unknown): boolean {
   return error instanceof RaftError && error.code === 'unsupported'
 }

@@ -2,7 +2,7 @@
  * The keys of a schedule. Each holds a time such as `2026-12-17T03:00:00.000Z`, and maybe a space and a note:
  *
  *     schedule/NAME         the newest tick that was taken, and by whom; without a note, when the schedule was first registered
- *     schedule/NAME/since   from when on the ticks in the note are those of the schedule
+ *     schedule/NAME/since   when the current cron pattern, which is the note, took effect
  *
  * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the second key.
  */
@@ -22,9 +22,9 @@ export interface ScheduleClient {
 }
 
 export interface Stamp {
-  /** Of the key; 0 when it is absent. */
+  /** The revision of the key, or 0 when it is absent. */
   readonly revision: number
-  /** Null: the key is absent, or holds something else. */
+  /** The time in the key, or null when the key is absent or holds something else. */
   readonly timeMs: number | null
   readonly note: string
 }
@@ -42,14 +42,14 @@ export async function stampAt(
   signal: AbortSignal,
 ): Promise<Stamp> {
   const [item] = (await db.listBytes(key, { limit: 1, signal })).items
-  // The key is in ASCII, and comes before all others that begin with it.
+  // Comparing lengths is enough: the key is ASCII, and sorts before all other keys that begin with it.
   if (item?.key.length !== key.length) return { revision: 0, timeMs: null, note: '' }
   const [, time = '', note = ''] = STAMP.exec(new TextDecoder().decode(item.value)) ?? []
   const timeMs = Date.parse(time)
   return { revision: item.revision, timeMs: Number.isNaN(timeMs) ? null : timeMs, note }
 }
 
-/** Writes only if the key is as it was `seen`. Returns the new revision; null: the key has changed. */
+/** Writes the stamp only if the key is unchanged since `seen`. Returns the new revision, or null when the key has changed. */
 export async function replaceStamp(
   db: ScheduleClient,
   key: string,

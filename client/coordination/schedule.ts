@@ -20,11 +20,11 @@ import type { Ticks } from './ticks.ts'
 export type { Ticks } from './ticks.ts'
 
 export interface Tick {
-  /** When it was due. */
+  /** When the tick was due. */
   readonly at: Date
   /** The last tick before it that a process took. Ticks between the two were skipped. */
   readonly previous: Date
-  /** Higher than that of every tick before. What the function changes should refuse lower ones. */
+  /** A fencing token, higher than that of every earlier tick. A resource that the function changes should refuse lower ones. */
   readonly token: number
 }
 
@@ -36,8 +36,8 @@ export interface ScheduleOptions {
    */
   readonly lateMs?: number | undefined
   /**
-   * Told what the function threw. Without it the schedule ends in this process, and its promise fails with the error. Also told why a tick
-   * cannot run, for example with `quota`; the tick's `token` is 0 then.
+   * Receives the errors that the function throws. Without it the schedule ends in this process, and its promise rejects with the error. It also
+   * receives the reason when a tick cannot run, such as `quota`; the tick's `token` is then 0.
    */
   readonly onError?: ((error: unknown, tick: Tick) => void) | undefined
   /** Ends the schedule in this process, as closing the client does. A run that has begun goes on. */
@@ -45,11 +45,11 @@ export interface ScheduleOptions {
 }
 
 const LATE_MS_DEFAULT = 60_000
-/** The time of day may be set anew and the key deleted, so a long wait looks at both now and then. */
+/** A long wait is interrupted at this interval, because the wall clock may be set or the key deleted meanwhile. */
 const LOOK_MS = 30_000
-/** Sound clocks differ by less. */
+/** The tolerated clock skew. A stored time that is further in the future comes from a wrong clock. */
 const AHEAD_MS_MAX = 60_000
-/** The note of a key that was made again. Unlike a first registration, it stands for ticks that were taken. */
+/** The note of a key that was recreated after a deletion. Unlike the empty note of a first registration, it says that ticks were taken. */
 const RESTORED = 'restored'
 
 export async function schedule(
@@ -94,14 +94,14 @@ class Registrant {
   readonly #parts: RegistrantParts
   readonly #keys: ReturnType<typeof keysOfSchedule>
   readonly #own = crypto.getRandomValues(new Uint32Array(2)).join('-')
-  /** No tick up to here is taken, whatever the key says. */
+  /** This process takes no tick at or before this time, whatever the key says. */
   #floorMs = 0
   #isRegistered = false
-  /** Of the key, when it last held a usable time. */
+  /** The revision of the key when it last held a usable time. */
   #revision = 0
   /** The tick that this process tried to take without getting an answer. */
   #unanswered: Omit<Tick, 'token'> | null = null
-  /** What it has reported since the key last moved on. */
+  /** The obstacles that were reported since the key last changed. */
   readonly #told = new Set<Obstacle>()
 
   constructor(parts: RegistrantParts) {
@@ -109,7 +109,7 @@ class Registrant {
     this.#keys = keysOfSchedule(parts.name)
   }
 
-  /** Waits until this process has taken a tick. Null: the schedule has ended. */
+  /** Waits until this process has taken a tick. Returns null when the schedule has ended. */
   async take(): Promise<Tick | null> {
     const { clock, signal } = this.#parts
     const onFailure = (error: RaftError): void => {
@@ -126,7 +126,7 @@ class Registrant {
     }
   }
 
-  /** Looks at the key, and then takes a tick, repairs the key, or waits. No write has the signal: a tick that was taken must run. */
+  /** Reads the key, and then takes a tick, repairs the key, or waits. Writes are not abortable, because a tick that was taken must run. */
   async #step(): Promise<Tick | null | 'again'> {
     const { db, clock, signal, lateMs } = this.#parts
     if (!this.#isRegistered) this.#floorMs = await this.#register()
@@ -158,7 +158,7 @@ class Registrant {
     return { ...tick, token }
   }
 
-  /** Records a change of the ticks. Returns the time of the last change, for no tick from before it is caught up with. */
+  /** Records the cron pattern if it has changed. Returns the time of its last change, because earlier ticks are not caught up. */
   async #register(): Promise<number> {
     const { db, ticks, clock, signal } = this.#parts
     const note = ticks.getPattern?.()?.trim()
@@ -168,13 +168,13 @@ class Registrant {
       if (seen.revision > 0 && seen.timeMs === null) return 0
       if (seen.timeMs !== null && seen.note === note && !this.#isAhead(seen.timeMs))
         return seen.timeMs
-      // Without a record, the ticks are taken to be those that the schedule has always had.
+      // Without a record, the pattern is assumed never to have changed.
       const timeMs = seen.revision === 0 ? 0 : clock.now()
       await replaceStamp(db, this.#keys.since, seen, { timeMs, note })
     }
   }
 
-  /** A schedule begins with the present. After a deletion too: another process may have taken the ticks until now. */
+  /** Creates the key at the current time. That holds after a deletion too, because another process may have taken the earlier ticks. */
   async #create(absent: Stamp): Promise<'again'> {
     const { db, clock } = this.#parts
     const wasThere = this.#revision > 0
@@ -190,7 +190,10 @@ class Registrant {
     return 'again'
   }
 
-  /** Takes in what the key says. Null, and reported: no tick can be taken while the key stays so. */
+  /**
+   * Updates the floor from the key, and returns the time of the newest taken tick. Reports an obstacle and returns null when the key blocks all
+   * ticks.
+   */
   #newestTick({ timeMs, note, revision }: Stamp): number | null {
     const { clock, onError } = this.#parts
     if (timeMs === null) {
@@ -204,7 +207,7 @@ class Registrant {
       return this.#refuse('ahead', `${what}: correct the wrong clock, then delete the key`)
     }
     if (!isAhead) this.#floorMs = Math.max(this.#floorMs, timeMs)
-    // A clock that was ahead registered the schedule. No tick is taken yet, so it can begin now instead.
+    // A process whose clock was ahead registered the schedule. No tick is taken yet, so the schedule can start from the current time instead.
     else if (revision !== this.#revision) this.#floorMs = Math.max(this.#floorMs, clock.now())
     if (revision !== this.#revision) this.#told.clear()
     this.#revision = revision
@@ -230,7 +233,7 @@ class Registrant {
     return new RaftError({ code: 'bad-request', message, retriable: false, maybeApplied: false })
   }
 
-  /** Once for each kind of obstacle, until the schedule moves again. */
+  /** Reports an obstacle, once for each kind until the key changes. */
   #tell(kind: Obstacle, error: RaftError): void {
     if (this.#told.has(kind)) return
     this.#told.add(kind)

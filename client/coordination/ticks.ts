@@ -4,21 +4,21 @@
  */
 import { warn } from '../../base/options/warn.ts'
 
-/** The first tick after a moment; null: there is none. `new Cron('0 3 * * *', { timezone: 'UTC' })` of the package croner is one. */
+/** A source of tick times, such as `new Cron('0 3 * * *', { timezone: 'UTC' })` from the package croner. */
 export interface Ticks {
-  /** The first tick later than `after`; null when there is none. */
+  /** Returns the first tick later than `after`, or null when there is none. */
   nextRun(after: Date): Date | null
-  /** Names the ticks, as croner's method does. With it, a schedule notices that they have changed. */
+  /** Returns a string that identifies the ticks, as croner's method does. A schedule uses it to notice that they have changed. */
   getPattern?(): string | undefined
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000
 /** No time zone changes its offset and changes it back within this time. */
 const STEP_MS = 6 * DAY_MS
-/** croner also takes one date. With an offset, it is the same moment in every time zone. */
+/** Matches a single date with a UTC offset, which croner also accepts. It is the same instant in every time zone. */
 const HAS_OFFSET = /:.*(Z|[+-]\d\d:?\d\d)$/i
 
-/** What a caller gave to `schedule`. Throws TypeError when an expression never matches, or the time zone is unknown. */
+/** Turns the argument of `schedule` into Ticks. Throws TypeError when an expression never matches, or the time zone is unknown. */
 export async function ticksOf(
   given: string | Ticks,
   parse: ((expression: string) => Promise<Ticks>) | undefined,
@@ -35,7 +35,7 @@ export async function ticksOf(
   return given
 }
 
-/** An expression that has had its last tick is no mistake: the program that ran it may start again. */
+/** Throws for an expression that matches no date at all. One whose ticks are all in the past is accepted, because its program may be restarted. */
 function requireMatch(expression: string, ticks: Ticks): void {
   if ((ticks.nextRun(new Date()) ?? ticks.nextRun(new Date(0))) !== null) return
   throw new TypeError(`the cron expression "${expression}" matches no date`)
@@ -64,8 +64,8 @@ interface Zoned {
   readonly inUtc: Ticks
   readonly offsetAt: OffsetAt
   /**
-   * It names its minutes and hours. Such a time is due when the local clock first reaches or passes it, so once on every day. Other
-   * expressions are due whenever the local clock shows a match.
+   * Whether the expression has fixed minutes and hours. Such a time is due when the local clock first reaches or passes it, so exactly once
+   * across a daylight saving change. Other expressions are due whenever the local clock shows a match.
    */
   readonly isFixed: boolean
 }
@@ -84,7 +84,7 @@ function nextInZone(afterMs: number, { inUtc, offsetAt, isFixed }: Zoned): Date 
   }
 }
 
-/** The latest time that the local clock has shown by then. It is ahead of the clock after that was set back. */
+/** Returns the latest local time that was shown up to `atMs`. It is ahead of the local clock after that was set back for daylight saving. */
 function latestLocalMs(atMs: number, offsetAt: OffsetAt): number {
   const beforeMs = (firstChange(atMs - DAY_MS, atMs, offsetAt) ?? atMs) - 1
   return Math.max(atMs + offsetAt(atMs), beforeMs + offsetAt(beforeMs))

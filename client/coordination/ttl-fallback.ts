@@ -1,7 +1,7 @@
 /**
- * Puts the values of a cache with their time to live. A cluster below feature level 2 has no `ttlMs`, and only so many leases. There,
- * values of about the same age share one: each lives at least as long as it was given, and at most four times as long. No lease lasts
- * longer than 24 hours, so a longer time is then for ever.
+ * Puts the values of a cache with their TTL. A cluster below feature level 2 has no `ttlMs`, and a limited number of leases. There, values with a
+ * similar TTL share a lease: each lives at least as long as its TTL, and at most four times as long. No lease lasts longer than 24 hours, so a
+ * value with a longer TTL never expires there.
  */
 
 import { RaftError } from '../../protocol/errors.ts'
@@ -17,15 +17,15 @@ import { SYSTEM_CLOCK } from './clock.ts'
 
 export type CacheClient = Pick<Client, 'grantLease' | 'keepLease' | 'put'>
 
-/** After this time the cluster may have been upgraded. */
+/** How long after a refusal `ttlMs` is tried again, because the cluster may have been upgraded. */
 const ASK_AGAIN_MS = 60_000
-/** A value with more than this shares a lease that is kept alive for it. */
+/** A value with a longer TTL than this renews its shared lease when it is put. */
 const SHARED_MS_MAX = LEASE_TTL_MS_MAX / 2
 
 interface SharedLease {
   readonly id: Promise<{ readonly lease: number }>
   readonly ttlMs: number
-  /** Since before it was granted. */
+  /** Returns the time since just before the lease was requested. */
   readonly elapsedMs: () => number
   keysLeft: number
 }
@@ -33,9 +33,9 @@ interface SharedLease {
 export class TtlFallback {
   readonly #db: CacheClient
   readonly #mediaType: string | undefined
-  /** Since the cluster last refused `ttlMs`. */
+  /** Returns the time since the cluster last refused `ttlMs`. */
   #sinceRefusalMs = () => Number.POSITIVE_INFINITY
-  /** By the time to live of the lease. */
+  /** The lease that new values share, for each lease TTL. */
   readonly #current = new Map<number, SharedLease>()
 
   constructor(db: CacheClient, mediaType?: string) {
@@ -43,7 +43,7 @@ export class TtlFallback {
     this.#mediaType = mediaType
   }
 
-  /** As in Keyv and unstorage, a time of 0 is for ever. A negative one is over at once. */
+  /** Puts a value. As in Keyv and unstorage, a TTL of 0 never expires. A negative one expires at once. */
   async put(key: string, value: string | Uint8Array, wantedMs?: number): Promise<void> {
     const put = async (attributes: PutAttributes) => {
       await this.#db.put(key, value, { ...attributes, mediaType: this.#mediaType })
@@ -75,7 +75,7 @@ export class TtlFallback {
     try {
       await putWith(shared)
     } catch (error) {
-      // A later value gets another lease. This one does too, if its lease was revoked, or ended while this process stood still.
+      // Later values get a new lease. This value is retried with one if its lease was revoked, or expired while this process was paused.
       this.#current.delete(shared.ttlMs)
       if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
       await putWith(this.#leaseFor(sharedMs))

@@ -5,11 +5,11 @@ import type { Clock } from './clock.ts'
 import type { LeaseClient } from './lease-client.ts'
 import { aborted, retried } from './retry.ts'
 
-/** However short `waitMs` is, a free lock is had if the cluster answers within this time. */
+/** The minimum time that the cluster gets to answer, so that even a very short `waitMs` can acquire a free lock. */
 const ANSWER_MS_MIN = 500
-/** For `waitMs: 0`, which asks once. A failover must not look like a lock that is taken. */
+/** The time that the cluster gets to answer with `waitMs: 0`. It covers a failover, which must not look like a lock that is taken. */
 const ASK_ONCE_MS = 3_000
-/** Less than a timer takes. */
+/** Long waits are split into steps of this length, which is below the limit of setTimeout. */
 const STEP_MS_MAX = 24 * 60 * 60 * 1000
 
 export interface WaitOptions {
@@ -25,7 +25,7 @@ export class Wait {
   #isBlocked = false
   #failure: RaftError | null = null
 
-  /** `what` is the subject of the error `timeout`, such as `lock/billing`. */
+  /** Runs `run` with a new Wait. `what` names the awaited thing in the `timeout` error, such as `lock/billing`. */
   static async during<T>(
     { db, clock, what }: { db: LeaseClient; clock: Clock; what: string },
     { waitMs, signal }: WaitOptions,
@@ -51,7 +51,7 @@ export class Wait {
     return this.#end.signal
   }
 
-  /** The cluster has said that another caller is first. Throws when there is no time left to wait for that one. */
+  /** Records that another caller is ahead in the queue. Throws when `waitMs` has already passed. */
   blocked(): void {
     this.#isBlocked = true
     this.#failure = null
@@ -59,7 +59,7 @@ export class Wait {
     if (this.signal.aborted) throw aborted(this.signal)
   }
 
-  /** `signal` ends it instead of the wait's own, and must be linked to that. */
+  /** Retries `attempt` until the wait ends. A custom `signal` must be linked to the wait's own. */
   retried<T>(attempt: () => Promise<T>, signal = this.signal): Promise<T> {
     const onFailure = (error: RaftError): void => {
       this.#failure = error
@@ -67,7 +67,7 @@ export class Wait {
     return retried(attempt, { clock: this.clock, signal, onFailure })
   }
 
-  /** For a call that the signal does not end. It goes on, and `late` gets its result. */
+  /** Awaits a call that cannot be aborted. If the wait ends first, this rejects, the call goes on, and `late` gets its result. */
   race<T>(call: Promise<T>, late: (result: T) => void = () => {}): Promise<T> {
     return new Promise((resolve, reject) => {
       const cancel = onAbort(this.signal, () => reject(aborted(this.signal)))

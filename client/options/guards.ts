@@ -8,7 +8,7 @@ import { STEP_TYPES } from '../../protocol/kv/operation-table.ts'
 /** A name with one of these words is a guard whatever its value, as in `ifRevision: 7`. */
 const GUARD_WORD =
   /^(if|unless|guards?|(pre)?cond(itions?)?|compar(es?|isons?)|expect(s|ed)?|dry(run)?|nx|xx|absent|exists)$/
-/** These also name harmless things, as in `when: new Date()`. */
+/** A name with one of these words is a guard unless its value is a string, a number or a date, as in `when: new Date()`. */
 const WEAK_GUARD_WORD = /^(when|where|checks?|requires?|asserts?|match)$/
 const TARGETS: readonly unknown[] = [...COMPARE_TARGETS, 'exists', 'absent']
 
@@ -22,7 +22,7 @@ export function couldBeGuardOrSteps(name: string, value: unknown): boolean {
   return isComparisonOrStep(list) || (Array.isArray(list) && list.some(isComparisonOrStep))
 }
 
-/** It knows the arrays of the library, and the objects of the HTTP API and of etcd. */
+/** Recognises a comparison or a step in the library's array form, and in the object forms of the HTTP API and of etcd. */
 function isComparisonOrStep(value: unknown): boolean {
   if (Array.isArray(value)) {
     return value.length > 1 && (STEP_TYPES.includes(value[0]) || TARGETS.includes(value[1]))

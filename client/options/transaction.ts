@@ -48,7 +48,7 @@ const PARTS: Rules<TransactionInput<Steps, Steps>> = {
 
 const BOUND = /^(from|to|start|end|after|limit)$/
 
-/** What stands behind the name of each step. */
+/** The names of the arguments of each step. */
 const ARGUMENTS: { readonly [Name in Step[0]]: readonly string[] } = {
   put: ['key', 'value', 'attributes'],
   append: ['key', 'value'],
@@ -59,7 +59,7 @@ const ARGUMENTS: { readonly [Name in Step[0]]: readonly string[] } = {
   list: ['prefix', 'range'],
 }
 
-/** Throws TypeError. */
+/** Validates a transaction, and maps `compare` and `then` to `if` and `do`. Throws TypeError. */
 export function checkedTransaction(
   given: TransactionInput<Steps, Steps>,
 ): TransactionParts<Steps, Steps> {
@@ -79,7 +79,10 @@ export function checkedTransaction(
   return parts
 }
 
-/** An unknown name is an error if it may be meant as the end: without one, all later keys are deleted. In a step, so is a guard or another bound. */
+/**
+ * Validates the range of deleteRange. Without `to` an unknown field is an error, because a misspelt `to` would delete all later keys. In a
+ * transaction step, a field that looks like a guard or a bound is an error too.
+ */
 export function checkRange(range: RangeLike, isStep = false): void {
   if (typeof range !== 'object' || range === null) {
     throw new TypeError('deleteRange takes { prefix } or { from, to }')
@@ -131,7 +134,7 @@ function checkStepOptions(where: string, options: unknown, rules: Record<string,
   } else checkFields(where, options, rules, couldBeGuardOrSteps)
 }
 
-/** Judges the surplus elements of a comparison or a step, and warns of harmless ones. */
+/** Returns false when a surplus element of a comparison or a step could be a guard or a step. Other surplus elements get a warning. */
 function isHarmless(where: string, surplus: readonly unknown[]): boolean {
   if (surplus.every((one) => one === undefined)) return true
   const fields = surplus.flatMap((one) => (one?.constructor === Object ? Object.entries(one) : []))

@@ -1,4 +1,4 @@
-/** What a page bundles: client/client.ts reaches only its own folder and protocol/, compiles without Node, and stays small. */
+/** The browser bundle: client/client.ts reaches only client/, protocol/ and base/, compiles without Node, and stays small. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -12,7 +12,7 @@ import type { LeaderInfo as ServiceLeaderInfo } from '../../../node/service.ts'
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 
 const ANY_IMPORT = /(?:from|import\s*\(?)\s*'([^']+)'/g
-/** Without `import('...')`, which loads a file only when it is needed. */
+/** Matches static imports only. `import('...')` loads a file lazily. */
 const STATIC_IMPORT = /(?:from|import)\s*'([^']+)'/g
 
 /** Every file that `entry` loads, with the specifiers it imports; type-only imports count too. */
@@ -34,13 +34,13 @@ function importsOf(entry: string, pattern = ANY_IMPORT): Map<string, string[]> {
 const browser = suite('client in a browser')
 
 browser(
-  'the import graph of the browser entry stays inside client/ and protocol/, without packages',
+  'the import graph of the browser entry stays inside client/, protocol/ and base/, without packages',
   () => {
     const graph = importsOf('client/client.ts')
     assert.ok(graph.size >= 8, 'the graph was read')
     for (const [file, specifiers] of graph) {
       const name = relative(ROOT, file)
-      assert.match(name, /^(client|protocol)\//)
+      assert.match(name, /^(client|protocol|base)\//)
       assert.is.not(name, 'client/node.ts')
       for (const specifier of specifiers)
         assert.match(specifier, /^\./, `${name} imports ${specifier}`)

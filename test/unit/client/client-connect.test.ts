@@ -37,7 +37,7 @@ connecting('a token that is withdrawn fails the calls that wait', async () => {
     db = await within(connect([cluster.node(1).url, other.node(1).url], { token: 'right' }))
     await db.put('k', 'v')
     await cluster.stop()
-    // The one left refuses, the other is gone: not the same as "all refuse", so the call uses its time.
+    // One node refuses and the other is down. That differs from "all refuse", so the call waits for its timeout.
     const error = await failure(db.get('k', { timeoutMs: 400 * patience() }))
     assert.is(error.code, 'unauthorised')
     assert.is(error.maybeApplied, false)

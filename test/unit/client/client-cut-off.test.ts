@@ -25,7 +25,7 @@ async function atNodeCutOff(nodes: number, body: (lab: Lab) => Promise<void>): P
   }
 }
 
-/** While a write waits, something is asked all the time that node 1 can answer by itself; the write must find node 2. */
+/** Keeps sending a request that node 1 can answer alone, while a write waits. The write must still find node 2. */
 async function leavesDespite(lab: Lab, ask: (lab: Lab) => Promise<unknown>): Promise<void> {
   let done = false
   const write = lab.db.put('k', 'w', { timeoutMs: 8_000 }).finally(() => {
@@ -54,7 +54,7 @@ for (const dead of [2, 3]) {
 
 cutOff('two nodes are dead, or refuse as well: the last one is found', () =>
   atNodeCutOff(4, async ({ cluster, db }) => {
-    // Nobody knows the address of the leader, who would be gone to otherwise.
+    // No node knows the leader's address. Otherwise the client would move to the leader.
     cluster.lead(9)
     await cluster.node(2).stop()
     cluster.node(3).judge = () => 'no-leader'
@@ -83,7 +83,7 @@ cutOff('a node that has lost its majority is left at once for one that has one',
   }),
 )
 
-/** None of these may wait until its time is up, which is longer than the test may take. */
+/** These calls must fail before their timeout, which is longer than the test may take. */
 const FOR_LONG = { timeoutMs: 60_000 }
 
 cutOff('the majority is lost everywhere: every call ends, and says that nothing was changed', () =>

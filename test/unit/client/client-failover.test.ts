@@ -113,7 +113,7 @@ once('a node that takes only some requests at a time is not sent all others agai
     await db.put('first', 'opens the session')
     const node = cluster.node(1)
     let taken = 0
-    // What the node can do until the next turn.
+    // This is the node's capacity for one event-loop turn.
     node.judge = (request) => {
       if (taken === 0) setImmediate(() => (taken = 0))
       return !isOperation(request) || taken++ < 50 ? 'serve' : 'overloaded'
@@ -121,7 +121,7 @@ once('a node that takes only some requests at a time is not sent all others agai
     await Promise.all(Array.from({ length: 2000 }, (_, i) => db.put(`k${i}`, 'v')))
     assert.is(cluster.runs, 2001)
     const refused = node.requests.length - cluster.runs - 1
-    // The first window of 1,024 writes, half of the next one, and so on. To send all that wait each time takes 25,000 refusals.
+    // The refusals are the first window of 1,024 writes, half of the next one, and so on. Resending all waiting writes each time would cause 25,000.
     assert.ok(refused < 4000, `${refused} writes were refused`)
   }),
 )
@@ -215,7 +215,7 @@ once(
                   let before: string | null = null
                   for (let step = 0; step < steps; step++) {
                     const next = `${worker}.${step}`
-                    // Run twice, or out of turn, and the comparison fails.
+                    // The comparison fails if a write runs twice or out of order.
                     const { succeeded } = await db.cas(`k${worker}`, before, next)
                     assert.ok(succeeded, `${next} did not find ${before}`)
                     before = next
@@ -372,7 +372,7 @@ leading('a move waits for the answers that are due and sends nothing twice', () 
     // A crowded node is given a whole second before it counts as stalled, which is enough for a slow machine.
     cluster.clients = 4000
     cluster.lead(2)
-    // Not when node 2 has accepted the connection: the client still sends to node 1 until node 2 has said who it is.
+    // It is not enough that node 2 has accepted the connection: the client still sends to node 1 until node 2 has sent its status.
     await until(() => two.introduced === 1, 'the client to know node 2')
     const late = [db.put('a', '3'), db.get('b')]
     release()
@@ -468,7 +468,7 @@ nodes(
     const db = await within(connect(cluster.urls))
     try {
       await db.put('k', 'v')
-      // The longest wait there is: half a minute.
+      // This causes the longest reconnect delay, half a minute.
       Math.random = () => 0.999
       await cluster.node(1).stop()
       await new Promise((resolve) => setTimeout(resolve, 100))
@@ -547,7 +547,7 @@ nodes('a node that takes its time but answers questions is not given up', () =>
     })
     let questions = 0
     cluster.node(1).onStatus = () => {
-      // Two questions are more silence than a node without an answer to them would be forgiven.
+      // Two probes take longer than the client would tolerate a node that did not answer them.
       if (++questions === 2) release()
     }
     await db.put('k', 'w')

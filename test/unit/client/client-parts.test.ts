@@ -10,7 +10,7 @@ import { until } from '../../support/stand-in-cluster.ts'
 
 const deadlines = suite('deadlines of calls')
 
-/** Calls that end as they expire; `timeoutsMs` in the order in which they are made. */
+/** Creates calls that end when they expire. `timeoutsMs` is in the order in which they are made. */
 function open(timeoutsMs: readonly number[]) {
   const expired: number[] = []
   const table = new CallDeadlines((call) => {
@@ -81,7 +81,7 @@ session('tells the lowest sequence without an answer, through many rounds of the
       const answered = [...open][seed % open.size] as number
       open.delete(answered)
       writes.forget(answered)
-      // A second time changes nothing, even when a later write has the place.
+      // Forgetting a write twice changes nothing, even when a later write has its slot.
       writes.forget(answered)
     }
     assert.is(writes.isIdle, open.size === 0)
@@ -123,7 +123,7 @@ sending('clients that share a node come to fair shares of what it takes', () => 
   const windows = Array.from({ length: 20 }, () => new RequestWindow())
   let [answered, refused] = [0, 0]
   for (let round = 0; round < 400; round++) {
-    // Each client sends what it may, and the node takes requests in turns.
+    // Each client sends what its window allows, and the node accepts requests round-robin.
     const open = windows.map(({ size }) => size)
     for (const window of windows) window.sent(window.size)
     let room = takes

@@ -1,5 +1,5 @@
 // long
-/** A value that takes longer on the line than a node may be silent: the client keeps its connection, and sends it once. */
+/** When a value takes longer to transfer than the silence timeout, the client keeps its connection and sends the value once. */
 import { once } from 'node:events'
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net'
 import { test } from 'uvu'

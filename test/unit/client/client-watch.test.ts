@@ -283,7 +283,7 @@ async function begin(lab: Lab, db: Client, target: string, options: WatchOptions
   return { loop, first }
 }
 
-/** Counts the requests of watches that reach the node, except those for signs of life. */
+/** Counts the watch requests that reach the node, except liveness probes. */
 function countRequests({ service }: Lab): () => number {
   let count = 0
   const readChanges = service.readChanges.bind(service)
@@ -360,7 +360,7 @@ watching('a watch that is not read delays no equal one, keeps little, and rejoin
     (await within(both)).map(({ value }) => value.revision),
     [41, 41],
   )
-  // It has what its credit allowed, and the rest is gone.
+  // The watch has the events that its credit allowed. The history has dropped the rest.
   let kept = 1
   const drain = async () => {
     for await (const { revision } of forgotten.loop) assert.is(revision, ++kept)

@@ -1,4 +1,4 @@
-/** The store for Keyv: its own test suite, and what that does not ask. */
+/** The store for Keyv: Keyv's own test suite, and the cases that it does not cover. */
 import { keyvIteratorTests, keyvNamespaceTest, default as keyvTestSuite } from '@keyv/test-suite'
 import Keyv, { type KeyvOptions } from 'keyv'
 import { suite } from 'uvu'

@@ -27,7 +27,7 @@ function codeOf(call: Promise<unknown>): Promise<unknown> {
 
 const all = suite('locks')
 
-/** Against a cluster of 0.1.0 and against a present one. */
+/** Runs a test against a 0.1.0 cluster and against a current one. */
 function test(name: string, run: (level: number) => Promise<void>): void {
   for (const level of [1, 2]) all(`${name} (level ${level})`, () => run(level))
 }
@@ -147,7 +147,7 @@ test('a holder of a long lease hears soon that its machine has slept', async (le
   const world = new SimulatedWorld(level)
   const process = world.process()
   let sleptMs = 0
-  // Timers stand still while a machine sleeps, and the time of day goes on.
+  // Timers stop while a machine is suspended, and the wall clock goes on.
   const clock: Clock = {
     now: () => process.now() + sleptMs,
     measure() {

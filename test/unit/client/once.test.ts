@@ -26,7 +26,7 @@ function codeOf(call: Promise<unknown>): Promise<unknown> {
 
 const all = suite('once')
 
-/** Against a cluster of 0.1.0 and against a present one. */
+/** Runs a test against a 0.1.0 cluster and against a current one. */
 function test(name: string, run: (level: number) => Promise<void>): void {
   for (const level of [1, 2]) all(`${name} (level ${level})`, () => run(level))
 }

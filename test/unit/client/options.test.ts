@@ -27,7 +27,7 @@ test.after(async () => {
   await closeLabs()
 })
 
-/** As a program without types gives it. */
+/** Bypasses the type checker, to pass a value as an untyped program would. */
 function loose(value: unknown): never {
   return value as never
 }
@@ -159,7 +159,7 @@ const CALLS = {
   },
 }
 
-/** With a signal that has aborted, so that each one ends at once. */
+/** Calls each method with an aborted signal, so that it ends at once. */
 async function callEach(options: object): Promise<void> {
   for (const [name, given] of Object.entries(CALLS)) {
     const method = db[name as keyof typeof CALLS] as (...all: unknown[]) => unknown

@@ -208,7 +208,7 @@ topics('a client that reads nothing is cut off, and no other', async () => {
     reader.socket.send(writer.finish())
   }
   assert.is(gateway.clientCount, 3)
-  // Nothing that the node says is taken from its socket any more.
+  // The client stops reading from its socket.
   upstreams[0]?.unpipe().pause()
   for (let i = 0; i < 200; i++) ask()
   await eventually('the cut', () => gateway.clientCount === 2)

@@ -111,7 +111,7 @@ test('a watch that cannot begin fails, and one that ends too early says why', as
   assert.is(told, expired)
 })
 
-/** In seconds; Infinity: the item does not expire. Log time stands still in this service. */
+/** Returns the TTL in seconds, or Infinity when the item does not expire. Log time does not advance in this service. */
 async function endOf(key: string): Promise<number> {
   const { lease = 0 } = (await db.getItem(`unstorage/${key}`)) ?? {}
   return lease === 0 ? Number.POSITIVE_INFINITY : Math.floor(deadlineOf(lease) / 1000)
@@ -147,7 +147,7 @@ test('below feature level 2, items of about the same age share a lease, for up t
     [131_072, 2],
     [86_400_000, 2],
   ])
-  // As if the process had stood still until the leases had ended.
+  // This simulates a process that was paused until the leases had expired.
   for (const { lease } of (await db.leases()).leases) await db.revokeLease(lease)
   for (const ttl of [60, 86_400]) await driver.setItem(`${ttl}`, '', { ttl })
   assert.equal(await storage.getKeys(), ['0', '60', '86400', '86401'])

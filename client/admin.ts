@@ -140,12 +140,12 @@ export async function setConfig(
 
 async function change(
   client: AdminClient,
-  verb: string,
+  operation: string,
   wanted: Readonly<Record<string, unknown>>,
   { dryRun, ifConfig, ...options }: ChangeOptions,
 ): Promise<ChangeResult> {
   const args = { ...wanted, dryRun: dryRun || undefined, ifConfig }
-  return (await client.admin(verb, args, callOf(options))) as ChangeResult
+  return (await client.admin(operation, args, callOf(options))) as ChangeResult
 }
 
 /** Rotates the cluster's secret, and with it every token. Old credentials stay valid for `graceMs`, 10 minutes by default. */

@@ -98,7 +98,7 @@ import {
   type Held,
   type LockOptions,
   type Office,
-  withPlace,
+  withPermit,
 } from './coordination/locks.ts'
 import { type OnceOptions, once } from './coordination/once.ts'
 import { ProcessLeases } from './coordination/process-leases.ts'
@@ -155,7 +155,7 @@ export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
 /** The default timeout of a call in milliseconds, retries included. */
 export const TIMEOUT_MS_DEFAULT = 10_000
 /** The timeout of the long poll for a claim's status. A node answers well before it. */
-const TURN_MS_MAX = 30_000
+const CLAIM_POLL_MS_MAX = 30_000
 
 /** What `cas` expects of a key: a value, null for an absent key, a revision, or `{ exists: true }` for any value. */
 export type Expected = BytesLike | null | { readonly revision: number } | { readonly exists: true }
@@ -413,7 +413,7 @@ export class Client implements OperationMethods {
     let revision = 0
     for (;;) {
       try {
-        const result = await this.#wide(operation, decodeRangeDeleteResult, options)
+        const result = await this.#multiKey(operation, decodeRangeDeleteResult, options)
         deleted += result.deleted
         // Another client may have deleted the rest. Then the last result has no revision.
         revision = Math.max(revision, result.revision)
@@ -449,7 +449,10 @@ export class Client implements OperationMethods {
       const result = decodeTransactionResult(body)
       return result.refused === undefined ? resultsFrom(parts, result) : result
     }
-    return (await this.#wide(toTransaction(parts), read, options)) as TransactionOutcome<Do, Else>
+    return (await this.#multiKey(toTransaction(parts), read, options)) as TransactionOutcome<
+      Do,
+      Else
+    >
   }
 
   /**
@@ -459,7 +462,11 @@ export class Client implements OperationMethods {
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<{ lease: number }> {
     checkMethod('grantLease', options)
     checkLeaseTime(ttlMs)
-    const { lease } = await this.#wide({ type: 'grantLease', ttlMs }, decodeLeaseResult, options)
+    const { lease } = await this.#multiKey(
+      { type: 'grantLease', ttlMs },
+      decodeLeaseResult,
+      options,
+    )
     if (options.endsWithProcess === true) await this.#processLeases?.add(lease)
     return { lease }
   }
@@ -467,7 +474,7 @@ export class Client implements OperationMethods {
   /** Renews a lease for its full `ttlMs`. Fails with `not-found` when it has ended. */
   async keepLease(lease: number, options: CallOptions = {}): Promise<{ ttlMs: number }> {
     checkMethod('keepLease', options)
-    const { ttlMs } = await this.#wide({ type: 'keepLease', lease }, decodeLeaseResult, options)
+    const { ttlMs } = await this.#multiKey({ type: 'keepLease', lease }, decodeLeaseResult, options)
     return { ttlMs }
   }
 
@@ -475,7 +482,7 @@ export class Client implements OperationMethods {
   async revokeLease(lease: number, options: CallOptions = {}): Promise<void> {
     checkMethod('revokeLease', options)
     this.#processLeases?.delete(lease)
-    await this.#wide({ type: 'revokeLease', lease }, decodeLeaseResult, options)
+    await this.#multiKey({ type: 'revokeLease', lease }, decodeLeaseResult, options)
   }
 
   /**
@@ -510,7 +517,7 @@ export class Client implements OperationMethods {
     options: LockOptions = {},
   ): Promise<T> {
     checkMethod('lock', options)
-    return this.#withPlace({ name, places: 1 }, work, options)
+    return this.#withPermit({ name, places: 1 }, work, options)
   }
 
   /** Runs `work` under a lock that up to `places` callers can hold at once. All callers must pass the same number of permits. */
@@ -521,7 +528,7 @@ export class Client implements OperationMethods {
     options: LockOptions = {},
   ): Promise<T> {
     checkMethod('semaphore', options)
-    return this.#withPlace({ name, places }, work, options)
+    return this.#withPermit({ name, places }, work, options)
   }
 
   /**
@@ -565,12 +572,12 @@ export class Client implements OperationMethods {
   /** @internal Puts a claim. Once the write may have been applied, the signal cannot abort it: it ends with its answer, or when the client ends. */
   claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult> {
     const options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [CLEAN_UP]: true }
-    return this.#wide(operation, decodeClaimResult, options, { isPatient: true })
+    return this.#multiKey(operation, decodeClaimResult, options, { isPatient: true })
   }
 
   /** @internal Long-polls the status of a claim. */
   turn(claim: ClaimRequest, signal: AbortSignal): Promise<ClaimStatus> {
-    const options = { signal, timeoutMs: TURN_MS_MAX }
+    const options = { signal, timeoutMs: CLAIM_POLL_MS_MAX }
     return this.#dispatcher.call({ type: 'turn', claim }, options, ({ body }) =>
       decodeClaimStatus(body),
     )
@@ -722,7 +729,7 @@ export class Client implements OperationMethods {
    */
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
-    return this.#verb(name, args, options, readJson)
+    return this.#adminCall(name, args, options, readJson)
   }
 
   /**
@@ -731,8 +738,9 @@ export class Client implements OperationMethods {
    */
   async snapshot(options: CallOptions = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)
-    const info = (await this.#verb('snapshot.open', {}, options, readJson)) as SnapshotInfo
-    const read = (offset: number) => this.#verb('snapshot.read', { offset }, {}, ({ body }) => body)
+    const info = (await this.#adminCall('snapshot.open', {}, options, readJson)) as SnapshotInfo
+    const read = (offset: number) =>
+      this.#adminCall('snapshot.read', { offset }, {}, ({ body }) => body)
     async function* chunks(): AsyncGenerator<Uint8Array> {
       for (let offset = 0; offset < info.sizeBytes; ) {
         const part = await read(offset)
@@ -795,7 +803,7 @@ export class Client implements OperationMethods {
     )
   }
 
-  #verb<T>(
+  #adminCall<T>(
     name: string,
     args: unknown,
     options: CallOptions,
@@ -820,7 +828,7 @@ export class Client implements OperationMethods {
     return this.#dispatcher.call(request, {}, readJson)
   }
 
-  async #wide<Result extends object>(
+  async #multiKey<Result extends object>(
     operation: MultiKeyOperation,
     decode: (body: Uint8Array) => Result & { readonly refused?: ResultRefusal },
     options: CallOptions,
@@ -837,12 +845,12 @@ export class Client implements OperationMethods {
     return CLEAN_UP in Object(options) ? this.#closing.waitFor(answered) : answered
   }
 
-  #withPlace<T>(
+  #withPermit<T>(
     lock: { readonly name: string; readonly places: number },
     work: (held: Held) => T | Promise<T>,
     options: LockOptions,
   ): Promise<T> {
-    return this.#closing.waitFor(withPlace(this, lock, work, { caller: this.#caller, ...options }))
+    return this.#closing.waitFor(withPermit(this, lock, work, { caller: this.#caller, ...options }))
   }
 
   /** Writes one key unconditionally. The result is the same as that of a transaction with only this step. */

@@ -40,8 +40,8 @@ export async function consistentList(
     hasPrevious: true,
     isBrief: true,
   }
-  function changesAt(place: WatchPosition): Promise<Changes> {
-    const cursor = cursorAt(watch, place)
+  function changesAt(position: WatchPosition): Promise<Changes> {
+    const cursor = cursorAt(watch, position)
     return dispatcher.call({ type: 'watch', cursor }, {}, ({ body }) => decodeChanges(body))
   }
   function pageAfter(after: Uint8Array | undefined): Promise<KvList> {
@@ -49,8 +49,8 @@ export async function consistentList(
     const request = { type: 'query', query, consistency: 'linearizable' } as const
     return dispatcher.call(request, {}, ({ body }) => decodeKvList(body))
   }
-  let place: WatchPosition = await changesAt(PRESENT)
-  const revision = place.from - 1
+  let position: WatchPosition = await changesAt(PRESENT)
+  const revision = position.from - 1
 
   async function* pages(): AsyncGenerator<readonly KvItem[]> {
     for (let after: Uint8Array | undefined; ; ) {
@@ -63,9 +63,9 @@ export async function consistentList(
         (after === undefined || compareBytes(key, after) > 0) &&
         !hasKey(unchanged, key)
       const end = (await changesAt(PRESENT)).from
-      while (place.from < end) {
-        const { from, skip, events } = await changesAt(place)
-        place = { from, skip }
+      while (position.from < end) {
+        const { from, skip, events } = await changesAt(position)
+        position = { from, skip }
         const replaced = events.flatMap(({ previous }) => previous ?? []).filter(isMissing)
         if (replaced.length > 0) yield replaced
       }

@@ -63,7 +63,7 @@ export class KeyvStore {
 
   /** Returns the value by a linearizable read, or undefined when the key is absent. */
   async get(key: string): Promise<string | undefined> {
-    const value = await this.#db.get(this.#placeOf(key))
+    const value = await this.#db.get(this.#storedKeyOf(key))
     if (value !== null) return value
     const old = await this.#oldItem(key)
     return old === null ? undefined : decodeUtf8(old.value)
@@ -76,14 +76,14 @@ export class KeyvStore {
 
   /** Sets a key. The cluster deletes it after `ttlMs`. */
   async set(key: string, value: string, ttlMs?: number): Promise<void> {
-    await this.#leases.put(this.#placeOf(key), value, ttlMs)
+    await this.#leases.put(this.#storedKeyOf(key), value, ttlMs)
     await this.#deleteOld(key)
   }
 
   /** Deletes a key. Returns true when it existed. */
   async delete(key: string): Promise<boolean> {
     const [{ deleted }, wasOld] = await Promise.all([
-      this.#db.delete(this.#placeOf(key)),
+      this.#db.delete(this.#storedKeyOf(key)),
       this.#deleteOld(key),
     ])
     return deleted || wasOld
@@ -112,7 +112,7 @@ export class KeyvStore {
     return !!this.namespace && ![...this.#namespaces].some((one) => key.startsWith(`${one}:`))
   }
 
-  #placeOf(key: string): string {
+  #storedKeyOf(key: string): string {
     return this.#isBare(key) ? this.#prefixOf(this.namespace) + BARE + key : this.#prefix + key
   }
 

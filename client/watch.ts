@@ -96,7 +96,7 @@ export function watchKeys(
 ): AsyncGenerator<WatchEvent, never, undefined> {
   return pullLoop(async (consumer) => {
     const { from = 0, initial = false, previous = false, signal } = options
-    const start = placeOf(from)
+    const start = positionOf(from)
     if (initial && start.from > 0)
       throw new TypeError('a watch begins with `initial` or `from`, not both')
     const isKey = typeof target === 'object' && 'key' in target
@@ -105,7 +105,7 @@ export function watchKeys(
     await source.begin(start)
     options.onStart?.()
     const items = initial ? await source.present() : []
-    return new Events(items, source.place, source.subscribe(consumer))
+    return new Events(items, source.start, source.subscribe(consumer))
   })
 }
 
@@ -114,27 +114,27 @@ class Events implements Producer<WatchEvent> {
   /** The initial items that are still to be delivered, in reverse order. */
   readonly #items: KvItem[]
   readonly #subscriber: Subscriber
-  #place: WatchPosition
+  #position: WatchPosition
 
-  constructor(items: KvItem[], place: WatchPosition, subscriber: Subscriber) {
+  constructor(items: KvItem[], position: WatchPosition, subscriber: Subscriber) {
     this.#items = items.reverse()
-    this.#place = place
+    this.#position = position
     this.#subscriber = subscriber
   }
 
   take(): WatchEvent | null {
     const present = this.#items.pop()
     if (present !== undefined) {
-      const cursor = this.#items.length === 0 ? formatPosition(this.#place) : null
+      const cursor = this.#items.length === 0 ? formatPosition(this.#position) : null
       return eventOf('put', present, null, true, cursor)
     }
     const change = this.#subscriber.take()
     if (change === null) return null
     const { type, item, previous } = change
     const isLast = !this.#subscriber.hasMoreOf(item.revision)
-    this.#place = positionAfter(this.#place, item.revision, isLast)
+    this.#position = positionAfter(this.#position, item.revision, isLast)
     const before = previous === null ? null : copyOf(previous)
-    return eventOf(type, copyOf(item), before, false, formatPosition(this.#place))
+    return eventOf(type, copyOf(item), before, false, formatPosition(this.#position))
   }
 
   end(): void {
@@ -142,9 +142,10 @@ class Events implements Producer<WatchEvent> {
   }
 }
 
-function placeOf(from: number | string): WatchPosition {
-  const place = typeof from === 'string' ? parsePosition(from) : { from, skip: 0 }
-  if (place !== null && Number.isSafeInteger(place.from) && place.from >= 0) return place
+function positionOf(from: number | string): WatchPosition {
+  const position = typeof from === 'string' ? parsePosition(from) : { from, skip: 0 }
+  if (position !== null && Number.isSafeInteger(position.from) && position.from >= 0)
+    return position
   const shown = typeof from === 'string' ? `"${from}"` : from
   throw new TypeError(`${shown} is not a revision, nor the cursor of an event`)
 }
@@ -194,7 +195,7 @@ class Source {
   }
 
   /** The position of the first change that the watch will deliver. Events that are held back count as undelivered. */
-  get place(): WatchPosition {
+  get start(): WatchPosition {
     const { from, skip, held } = this.#position
     return { from, skip: skip - held.length }
   }

@@ -67,12 +67,12 @@ export function cursorAt(
 
 /** Returns the position after the next event, which has `revision`. `isLast` means that the revision has no further event for this watch. */
 export function positionAfter(
-  place: WatchPosition,
+  position: WatchPosition,
   revision: number,
   isLast: boolean,
 ): WatchPosition {
   if (isLast) return { from: revision + 1, skip: 0 }
-  return { from: revision, skip: (place.from === revision ? place.skip : 0) + 1 }
+  return { from: revision, skip: (position.from === revision ? position.skip : 0) + 1 }
 }
 
 /** The cursor that users see. `17:2` continues with the third event of revision 17. */

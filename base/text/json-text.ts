@@ -18,13 +18,13 @@ const CAUSES: Readonly<Record<string, string>> = {
   EndOfFileExpected: 'more text follows the value',
 }
 
-type Place = readonly [line: number, column: number]
+type Location = readonly [line: number, column: number]
 
 /** An array or object that is not closed yet. */
 interface Open {
   readonly members: unknown[] | Map<string, unknown>
   key: string
-  keyAt: Place
+  keyAt: Location
 }
 
 /**
@@ -37,9 +37,9 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
   let open: Open = { members: top, key: '', keyAt: [0, 0] }
   let count = 0
 
-  function refuse(cause: string, [line, column]: Place): never {
-    const place = `line ${line + firstLine}, column ${column + 1}`
-    throw new UsageError(`${source} is not JSON: ${place}: ${cause}`)
+  function refuse(cause: string, [line, column]: Location): never {
+    const location = `line ${line + firstLine}, column ${column + 1}`
+    throw new UsageError(`${source} is not JSON: ${location}: ${cause}`)
   }
   function add(value: unknown): void {
     const { members, key, keyAt } = open
@@ -53,7 +53,7 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
       refuse(`the key ${JSON.stringify(key.slice(0, 64))} is given twice`, keyAt)
     }
   }
-  function begin(members: Open['members'], at: Place): void {
+  function begin(members: Open['members'], at: Location): void {
     if (outer.length === JSON_DEPTH_MAX) refuse(`nested deeper than ${JSON_DEPTH_MAX} levels`, at)
     outer.push(open)
     open = { members, key: '', keyAt: at }
@@ -64,7 +64,7 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
     add(Array.isArray(members) ? members : Object.fromEntries(members))
   }
   /** Refuses a string with a lone surrogate, which UTF-8 cannot encode: it would be stored as U+FFFD. */
-  function whole<T>(value: T, at: Place): T {
+  function whole<T>(value: T, at: Location): T {
     const isBroken = typeof value === 'string' && /\p{Surrogate}/u.test(value)
     return isBroken ? refuse('a string has half of a surrogate pair', at) : value
   }

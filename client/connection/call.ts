@@ -86,7 +86,7 @@ export class Call {
   readonly isCleanUp: boolean
   /** The bucket of CallDeadlines that holds this call. `slotIndex` is its index there. */
   slot: DeadlineSlot | null = null
-  place = 0
+  slotIndex = 0
   /** The session and the command are set at the first attempt and reused by every retry, so that the write runs exactly once. */
   session: Session | null = null
   command: Command | null = null

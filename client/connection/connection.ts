@@ -74,8 +74,8 @@ const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
  * A request id is `round * SLOTS + slot`. The slot indexes the pending calls, and the round tells the request from earlier ones in that slot.
  * Rounds start at 1, so OWN_ID, the id of the connection's own requests, never collides.
  */
-const PLACES = 2 * WINDOW_MAX
-const ROUND_MAX = 2 ** 32 / PLACES - 1
+const SLOTS = 2 * WINDOW_MAX
+const ROUND_MAX = 2 ** 32 / SLOTS - 1
 const OWN_ID = 1
 /** "Message too big" (RFC 6455). */
 const CLOSE_TOO_BIG = 1009
@@ -129,10 +129,10 @@ export class Connection {
   #introduced = false
   /** The unanswered calls, indexed by the slot in their request id. It is an array, because a busy Map retains garbage (base/churn-map.ts). */
   #pending: (Call | null)[] = []
-  #freePlaces: number[] = []
+  #freeSlots: number[] = []
   #pendingBytes = 0
   /** How many pending calls are long polls, whose answers may take a while. */
-  #watches = 0
+  #polls = 0
   /** How many pending calls need a majority. */
   #majorityCalls = 0
   readonly #stall = new StallMonitor(this, () => this.#owner.stalled(this))
@@ -194,7 +194,7 @@ export class Connection {
    * changes.
    */
   get needsMajority(): boolean {
-    return this.#majorityCalls > 0 || (this.#watches > 0 && this.leader.leaderId === null)
+    return this.#majorityCalls > 0 || (this.#polls > 0 && this.leader.leaderId === null)
   }
 
   /** The node says that it is the leader. */
@@ -208,12 +208,12 @@ export class Connection {
   }
 
   get inFlight(): number {
-    return this.#pending.length - this.#freePlaces.length
+    return this.#pending.length - this.#freeSlots.length
   }
 
   /** The number of pending requests that the node answers as soon as it can, which excludes long polls. */
   get due(): number {
-    return this.inFlight - this.#watches
+    return this.inFlight - this.#polls
   }
 
   /** The total size of the unanswered requests in bytes. */
@@ -223,20 +223,20 @@ export class Connection {
 
   /** Whether another request may be sent. `window` is the limit for `due`. */
   hasRoom(window: number): boolean {
-    return this.due < window && this.inFlight < PLACES && this.#pendingBytes < IN_FLIGHT_BYTES_MAX
+    return this.due < window && this.inFlight < SLOTS && this.#pendingBytes < IN_FLIGHT_BYTES_MAX
   }
 
   /** Adds the request of a call to the frame under construction; `flush` sends it. */
   post(call: Call, write: (frame: ByteWriter, requestId: number) => void): void {
     // A large request gets a frame of its own. Together with others it could exceed the node's size limit.
     if (sizeOfRequest(call.request) >= FRAME_BYTES_MAX) this.flush()
-    const place = this.#freePlaces.pop() ?? this.#pending.length
+    const slot = this.#freeSlots.pop() ?? this.#pending.length
     this.#round = this.#round === ROUND_MAX ? 1 : this.#round + 1
-    call.requestId = this.#round * PLACES + place
+    call.requestId = this.#round * SLOTS + slot
     call.sentBytes = this.#write(write, call.requestId)
-    this.#pending[place] = call
+    this.#pending[slot] = call
     this.#pendingBytes += call.sentBytes
-    if (call.isPoll) this.#watches++
+    if (call.isPoll) this.#polls++
     if (call.provesService) this.#majorityCalls++
     if ((this.#frame?.length ?? 0) >= FRAME_BYTES_MAX) this.flush()
   }
@@ -263,7 +263,7 @@ export class Connection {
   flush(): void {
     if (!this.#sendFrame()) return
     if (this.#isPatient && !this.idle) this.#stopTimer()
-    if (this.#timer === null) this.#watch()
+    if (this.#timer === null) this.#monitor()
     this.#stall.start()
   }
 
@@ -327,15 +327,15 @@ export class Connection {
       if (!this.#introduced) this.#introduce(answer)
       return
     }
-    const place = requestId % PLACES
-    const call = this.#pending[place]
+    const slot = requestId % SLOTS
+    const call = this.#pending[slot]
     // A duplicate answer is ignored.
     if (call?.requestId !== requestId) return
     if (answer.type === 'changes') return call.push(answer.body)
-    this.#pending[place] = null
-    this.#freePlaces.push(place)
+    this.#pending[slot] = null
+    this.#freeSlots.push(slot)
     this.#pendingBytes -= call.sentBytes
-    if (call.isPoll) this.#watches--
+    if (call.isPoll) this.#polls--
     if (call.provesService) {
       this.#majorityCalls--
       if (answer.type === 'result') this.#stall.progressed(this.heardMs)
@@ -373,9 +373,9 @@ export class Connection {
   }
 
   /** Schedules the next liveness check. Checks run only while requests are in flight, so that an idle client keeps no timer. */
-  #watch(afterMs = this.#silenceMs): void {
+  #monitor(afterMs = this.#silenceMs): void {
     this.#heard = false
-    this.#isPatient = this.#onlyWatches && this.#silence === 'none'
+    this.#isPatient = this.#onlyPolls && this.#silence === 'none'
     this.#bufferedBytes = this.#backlogBytes
     this.#arrivedBefore = this.#arrivedBytes
     this.#timer = setTimeout(() => {
@@ -385,15 +385,15 @@ export class Connection {
       const arriving = this.#arrivedBytes !== this.#arrivedBefore
       if (this.inFlight === 0 || this.#heard || leaving || arriving) {
         this.#silence = 'none'
-        if (this.inFlight > 0) this.#watch()
+        if (this.inFlight > 0) this.#monitor()
       } else if (this.#silence === 'none') {
         this.#silence = 'asked'
-        this.ask(this.#onlyWatches ? askBriefly : askStatus)
+        this.ask(this.#onlyPolls ? askBriefly : askStatus)
         this.#sendFrame()
-        this.#watch((this.#onlyWatches ? WATCHING_SUSPECT_MS : SUSPECT_MS) + this.#travelMs)
+        this.#monitor((this.#onlyPolls ? WATCHING_SUSPECT_MS : SUSPECT_MS) + this.#travelMs)
       } else if (this.#silence === 'asked') {
         this.#silence = 'suspected'
-        this.#watch(GONE_MS)
+        this.#monitor(GONE_MS)
         this.#owner.silent(this)
       } else {
         this.#end(notReached(`${this.url} is silent`))
@@ -421,12 +421,12 @@ export class Connection {
     return this.#rttMs * (2 + bytes / BYTES_PER_ROUND_TRIP)
   }
 
-  get #onlyWatches(): boolean {
+  get #onlyPolls(): boolean {
     return this.idle && this.inFlight > 0
   }
 
   get #silenceMs(): number {
-    if (!this.#onlyWatches) return SILENCE_MS
+    if (!this.#onlyPolls) return SILENCE_MS
     const crowdMs = this.clients * WATCHING_MS_PER_CLIENT
     return Math.min(Math.max(WATCHING_MS_MIN, crowdMs), WATCHING_MS_MAX)
   }
@@ -460,9 +460,9 @@ export class Connection {
     }
     const unanswered = this.#pending.filter((call) => call !== null)
     this.#pending = []
-    this.#freePlaces = []
+    this.#freeSlots = []
     this.#pendingBytes = 0
-    this.#watches = 0
+    this.#polls = 0
     this.#majorityCalls = 0
     this.#frame = null
     return unanswered
@@ -489,8 +489,8 @@ export function askStatus(frame: ByteWriter, requestId: number): void {
 
 /** Writes the cheapest request that every node answers at once: a non-blocking watch from a revision that is never reached. */
 function askBriefly(frame: ByteWriter, requestId: number): void {
-  const place = { from: Number.MAX_SAFE_INTEGER, skip: 0, target: new Uint8Array(0) }
-  const cursor = { ...place, isKey: false, hasPrevious: false, isBrief: true }
+  const position = { from: Number.MAX_SAFE_INTEGER, skip: 0, target: new Uint8Array(0) }
+  const cursor = { ...position, isKey: false, hasPrevious: false, isBrief: true }
   writeRequest(frame, { type: 'watch', requestId, cursor })
 }
 

@@ -184,7 +184,7 @@ export class Connector implements ConnectionOwner {
 
   leader(connection: Connection, leader: LeaderInfo): void {
     if (this.#scouts.has(connection)) return this.#lookAround()
-    if (this.#noteLeader(leader)) this.#inTurn(() => this.#follow())
+    if (this.#noteLeader(leader)) this.#afterJitter(() => this.#follow())
   }
 
   /** Records the leader. Returns false for a report from an older term, which a lagging node may send. */
@@ -200,7 +200,7 @@ export class Connector implements ConnectionOwner {
   }
 
   /** Calls `run` at once if the client has calls. An idle client instead starts a random delay (RETURN_MS), which ends in `stopWaiting`. */
-  #inTurn(run: () => void): void {
+  #afterJitter(run: () => void): void {
     this.#stopReturnTimer()
     const clients = this.#current?.clients ?? this.#clients
     const waitMs = Math.min(clients * RETURN_MS, RETURN_MS_MAX) * Math.random()
@@ -237,7 +237,7 @@ export class Connector implements ConnectionOwner {
       this.#problem = failure
       this.#events.lost(unanswered, failure)
       if (this.#next !== null) this.#switchToNext()
-      else this.#inTurn(() => this.#startRound())
+      else this.#afterJitter(() => this.#startRound())
     }
   }
 

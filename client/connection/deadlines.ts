@@ -44,18 +44,18 @@ export class CallDeadlines {
       if (number * SLOT_MS < this.#wakeMs) this.#wakeAt(number * SLOT_MS)
     }
     call.slot = slot
-    call.place = slot.calls.length
+    call.slotIndex = slot.calls.length
     slot.calls.push(call)
   }
 
-  remove({ slot, place }: Call): void {
+  remove({ slot, slotIndex }: Call): void {
     const last = slot?.calls.pop()
     if (slot === null || last === undefined) return
     if (slot.calls.length === 0) this.#slots.splice(this.#slots.indexOf(slot), 1)
     // The last call of the slot fills the gap.
-    else if (place < slot.calls.length) {
-      slot.calls[place] = last
-      last.place = place
+    else if (slotIndex < slot.calls.length) {
+      slot.calls[slotIndex] = last
+      last.slotIndex = slotIndex
     }
   }
 

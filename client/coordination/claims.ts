@@ -71,8 +71,8 @@ async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Pr
   const poll = async (request: ClaimRequest, signal: AbortSignal) => {
     for (;;) {
       const pollMs = clock.measure()
-      const turn = await wait.retried(() => db.turn(request, signal), signal)
-      if (turn !== 'waiting') return turn
+      const status = await wait.retried(() => db.turn(request, signal), signal)
+      if (status !== 'waiting') return status
       if (pollMs() < POLL_MS_MIN) await clock.wait(POLL_MS_MIN - pollMs(), signal)
     }
   }
@@ -135,15 +135,15 @@ async function listUntilSettled(
   const look = async () => {
     const claims = await listedClaims(db, prefix, { keysOnly: true, signal })
     const at = claims.findIndex(({ createRevision }) => createRevision === token)
-    const turn = at < 0 ? ('gone' as const) : at < places ? ('held' as const) : null
-    return { turn, before: claims[at - 1] }
+    const status = at < 0 ? ('gone' as const) : at < places ? ('held' as const) : null
+    return { status, before: claims[at - 1] }
   }
   for (;;) {
-    const { turn, before } = await look()
-    if (turn !== null) return turn
+    const { status, before } = await look()
+    if (status !== null) return status
     wait.blocked()
     if (places > 1 || before === undefined) {
-      return lookUntil(db, { ...looking, target: prefix }, async () => (await look()).turn)
+      return lookUntil(db, { ...looking, target: prefix }, async () => (await look()).status)
     }
     // Each waiter for a lock watches only its predecessor's key, so a release wakes only the next waiter.
     await untilGone(before.key, before.createRevision)

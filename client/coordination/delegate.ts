@@ -6,7 +6,7 @@ import { SYSTEM_CLOCK } from './clock.ts'
 import { revoke } from './kept-lease.ts'
 import type { LeaseClient } from './lease-client.ts'
 import { electionQueue, type LockOptions, lockQueue, waitForLock } from './locks.ts'
-import { beginBatch, finishBatch, type OnceOptions } from './once.ts'
+import { beginRun, finishRun, type OnceOptions } from './once.ts'
 import type { Result } from './result-values.ts'
 
 /** The lease that is handed to the caller, who must keep it alive. It has just been renewed. */
@@ -33,7 +33,7 @@ export class Delegate {
   }
 
   async begin(key: string, options: OnceOptions): Promise<Handed | Result> {
-    const begun = await beginBatch(this.#db, key, { ...options, isDelegated: true }, SYSTEM_CLOCK)
+    const begun = await beginRun(this.#db, key, { ...options, isDelegated: true }, SYSTEM_CLOCK)
     if (!('kept' in begun)) return begun
     begun.kept.lose('is handed over')
     return { lease: begun.kept.id, token: begun.token, key: begun.runner }
@@ -45,7 +45,7 @@ export class Delegate {
     options: Pick<OnceOptions, 'keepMs' | 'signal'>,
   ): Promise<void> {
     const run = { key: name, token, result }
-    await finishBatch(this.#db, run, { ...options, isDelegated: true }, SYSTEM_CLOCK)
+    await finishRun(this.#db, run, { ...options, isDelegated: true }, SYSTEM_CLOCK)
     await revoke(this.#db, lease, { clock: SYSTEM_CLOCK })
   }
 

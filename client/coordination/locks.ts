@@ -59,7 +59,7 @@ export interface Elected {
 type Work<T> = (held: Held) => T | Promise<T>
 
 /** What `waitForLock` returns. */
-export interface HeldPlace {
+export interface HeldPermit {
   readonly held: Held
   readonly kept: KeptLease
 }
@@ -67,7 +67,7 @@ export interface HeldPlace {
 type Queue = Omit<WantedClaim, 'ttlMs'>
 
 /** A holder starts to poll for the loss of its claim only after this time. Most locks are released sooner, which saves the long poll. */
-const UNWATCHED_MS = 100
+const UNMONITORED_MS = 100
 
 /** Describes the queue of a lock or semaphore. Throws TypeError for an invalid number of permits. */
 export function lockQueue(name: string, places: number, caller: string | undefined): Queue {
@@ -81,7 +81,7 @@ export function electionQueue(name: string, value: string): Queue {
   return { prefix: queueNamed('election', name), places: 1, value }
 }
 
-export async function withPlace<T>(
+export async function withPermit<T>(
   db: LeaseClient,
   { name, places }: { readonly name: string; readonly places: number },
   work: Work<T>,
@@ -163,7 +163,7 @@ export async function waitForLock(
   queue: Queue,
   options: LockOptions & Delegation,
   clock: Clock,
-): Promise<HeldPlace> {
+): Promise<HeldPermit> {
   const { ttlMs = LEASE_MS_DEFAULT, outlivesProcess = options.isDelegated, signal } = options
   checkLeaseTime(ttlMs)
   const { prefix, places } = queue
@@ -174,10 +174,10 @@ export async function waitForLock(
       const { lease, token } = claim
       try {
         const told = outlivesProcess ? null : db.endLeaseWith(lease.id, [])
-        const isHeld = claim.isHeld || (await isTurn(claim, places, wait))
+        const isHeld = claim.isHeld || (await waitUntilHeld(claim, places, wait))
         if (told !== null) await wait.race(told)
         if (isHeld && (await lease.rely(wait, options))) {
-          void watchClaim(claim, clock)
+          void monitorClaim(claim, clock)
           const proof = [prefix + lease.id, 'createRevision', '=', token] as const
           const held = { token, proof, lease: lease.id, signal: lease.signalWith(signal) }
           return { held, kept: lease }
@@ -193,7 +193,7 @@ export async function waitForLock(
 }
 
 /** Waits until the claim holds a permit. Returns false when the claim is gone. */
-async function isTurn(claim: Claim, places: number, wait: Wait): Promise<boolean> {
+async function waitUntilHeld(claim: Claim, places: number, wait: Wait): Promise<boolean> {
   const stop = linkedSignal(wait.signal, claim.lease.signal)
   try {
     return (await claim.settled(places, stop.signal)) === 'held'
@@ -206,10 +206,10 @@ async function isTurn(claim: Claim, places: number, wait: Wait): Promise<boolean
 }
 
 /** Tells the holder at once when its lock is broken. If this fails, the next keep-alive tells it. */
-async function watchClaim(claim: Claim, clock: Clock): Promise<void> {
+async function monitorClaim(claim: Claim, clock: Clock): Promise<void> {
   const { lease } = claim
-  await clock.wait(UNWATCHED_MS, lease.signal)
+  await clock.wait(UNMONITORED_MS, lease.signal)
   if (lease.signal.aborted) return
-  const turn = await claim.settled(0, lease.signal).catch(() => null)
-  if (turn === 'gone') lease.lose('has ended: it has expired, or the lock was broken')
+  const status = await claim.settled(0, lease.signal).catch(() => null)
+  if (status === 'gone') lease.lose('has ended: it has expired, or the lock was broken')
 }

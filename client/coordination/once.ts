@@ -78,14 +78,14 @@ export async function once<T>(
   options: OnceOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<T> {
-  const begun = await beginBatch(db, key, options, clock)
+  const begun = await beginRun(db, key, options, clock)
   if (!('kept' in begun)) return decodeResult(begun) as T
   const { token, kept, runner } = begun
   try {
     const proof = [runner, 'createRevision', '=', token] as const
     const signal = kept.signalWith(options.signal)
     const result = encodeResult(await work({ token, proof, lease: kept.id, signal }))
-    await finishBatch(db, { key, token, result }, options, clock)
+    await finishRun(db, { key, token, result }, options, clock)
     return decodeResult(result) as T
   } finally {
     await kept.release()
@@ -93,7 +93,7 @@ export async function once<T>(
 }
 
 /** Waits until there is a result, or until this caller is the one to run the function. */
-export async function beginBatch(
+export async function beginRun(
   db: LeaseClient,
   key: string,
   options: OnceOptions & Delegation,
@@ -230,7 +230,7 @@ class Start {
 }
 
 /** Stores the result of the run with this token. Every error says that the function has run. */
-export async function finishBatch(
+export async function finishRun(
   db: LeaseClient,
   { key, token, result }: { readonly key: string; readonly token: number; readonly result: Result },
   options: OnceOptions & Delegation,

@@ -107,14 +107,14 @@ export function readClaimRequest(reader: ByteReader): ClaimRequest {
   return { queue: reader.rest().slice(), lease, token, places }
 }
 
-export function encodeClaimStatus(turn: ClaimStatus): Uint8Array {
-  return Uint8Array.of(CLAIM_STATUSES.indexOf(turn))
+export function encodeClaimStatus(status: ClaimStatus): Uint8Array {
+  return Uint8Array.of(CLAIM_STATUSES.indexOf(status))
 }
 
 export function decodeClaimStatus(bytes: Uint8Array): ClaimStatus {
-  const turn = bytes.length === 1 ? CLAIM_STATUSES[bytes[0] as number] : undefined
-  if (turn === undefined) throw new MalformedError('unknown turn')
-  return turn
+  const status = bytes.length === 1 ? CLAIM_STATUSES[bytes[0] as number] : undefined
+  if (status === undefined) throw new MalformedError('unknown turn')
+  return status
 }
 
 export type ClaimResult = Readonly<ReturnType<typeof decodeClaimResult>>

@@ -59,7 +59,7 @@ export class NoiseChannel implements Channel {
   constructor(raw: ByteStream, how: { readonly isInitiator: boolean; readonly keyPair?: KeyPair }) {
     this.#raw = raw
     // This listener must run before Noise's own, because Noise allocates whatever a length prefix announces.
-    raw.on('data', this.#watch)
+    raw.on('data', this.#limitUntrusted)
     raw.on('data', (chunk: Uint8Array) => {
       this.receivedBytes += chunk.length
     })
@@ -119,7 +119,7 @@ export class NoiseChannel implements Channel {
   }
 
   trust(): void {
-    this.#raw.off('data', this.#watch)
+    this.#raw.off('data', this.#limitUntrusted)
   }
 
   close(): void {
@@ -138,7 +138,7 @@ export class NoiseChannel implements Channel {
     this.#events?.closed(wasReset)
   }
 
-  readonly #watch = (chunk: Uint8Array): void => {
+  readonly #limitUntrusted = (chunk: Uint8Array): void => {
     this.#rawBytes += chunk.length
     if (this.#rawBytes > UNTRUSTED_BYTES_MAX) {
       return this.#events?.broken('too much was sent before the proof')

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { type Client, connect, leaveCluster, removeMember } from '../../../client/node.ts'
 import { failure, plain, StandInCluster, until, within } from '../../support/stand-in-cluster.ts'
 
-const admin = suite('admin verbs')
+const admin = suite('admin operations')
 
 async function using(
   nodes: number,
@@ -49,7 +49,7 @@ admin('a change of the members may be asked for through any node', () =>
   }),
 )
 
-admin('a verb that may have been done is not asked for again', () =>
+admin('an operation that may have been done is not asked for again', () =>
   using(2, async ({ cluster, db }) => {
     cluster.node(1).judge = (request) => (request.type === 'admin' ? 'timeout' : 'serve')
     assert.equal(plain(await failure(removeMember(db, 3))), {

@@ -615,7 +615,7 @@ refusals('close fails what is unanswered, closes the session, and is final', () 
   }),
 )
 
-refusals('nothing is sent twice to an admin verb', () =>
+refusals('nothing is sent twice to an admin operation', () =>
   using({}, async ({ cluster, db }) => {
     cluster.node(1).judge = (request) => (request.type === 'admin' ? 'dropAfter' : 'serve')
     assert.equal(plain(await failure(db.admin('stop'))), {

@@ -175,64 +175,61 @@ once('reads survive all of it too', () =>
   }),
 )
 
-once(
-  'a random history of faults: every write succeeds, in its turn, and exactly once',
-  async () => {
-    const verdicts = fc.constantFrom<Verdict>(
-      'dropBefore',
-      'dropAfter',
-      'no-leader',
-      'overloaded',
-      'closing',
-      'timeout',
-    )
-    await fc.assert(
-      fc.asyncProperty(
-        // One entry for each request that meets a fault: how many are served before it, and what it meets.
-        fc.array(fc.tuple(fc.nat(12), verdicts), { minLength: 5, maxLength: 25 }),
-        fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 4 }),
-        async (faults, leaders) => {
-          await using(
-            3,
-            async ({ cluster, db }) => {
-              const script = faults.flatMap(([served, verdict]) => [
-                ...new Array<Verdict>(served).fill('serve'),
-                verdict,
-              ])
-              const moves = [...leaders]
-              const judge = (): Verdict => {
-                const verdict = script.shift() ?? 'serve'
-                if (verdict === 'no-leader') {
-                  const leader = moves.shift()
-                  if (leader !== undefined) cluster.lead(leader)
-                }
-                return verdict
+once('a random history of faults: every write succeeds, in order, and exactly once', async () => {
+  const verdicts = fc.constantFrom<Verdict>(
+    'dropBefore',
+    'dropAfter',
+    'no-leader',
+    'overloaded',
+    'closing',
+    'timeout',
+  )
+  await fc.assert(
+    fc.asyncProperty(
+      // One entry for each request that meets a fault: how many are served before it, and what it meets.
+      fc.array(fc.tuple(fc.nat(12), verdicts), { minLength: 5, maxLength: 25 }),
+      fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 4 }),
+      async (faults, leaders) => {
+        await using(
+          3,
+          async ({ cluster, db }) => {
+            const script = faults.flatMap(([served, verdict]) => [
+              ...new Array<Verdict>(served).fill('serve'),
+              verdict,
+            ])
+            const moves = [...leaders]
+            const judge = (): Verdict => {
+              const verdict = script.shift() ?? 'serve'
+              if (verdict === 'no-leader') {
+                const leader = moves.shift()
+                if (leader !== undefined) cluster.lead(leader)
               }
-              for (const node of cluster.nodes) node.judge = judge
-              const steps = 8
-              await Promise.all(
-                Array.from({ length: 8 }, async (_, worker) => {
-                  let before: string | null = null
-                  for (let step = 0; step < steps; step++) {
-                    const next = `${worker}.${step}`
-                    // The comparison fails if a write runs twice or out of order.
-                    const { succeeded } = await db.cas(`k${worker}`, before, next)
-                    assert.ok(succeeded, `${next} did not find ${before}`)
-                    before = next
-                  }
-                  assert.is(await db.get(`k${worker}`), before)
-                }),
-              )
-              assert.is(cluster.runs, 8 * steps)
-            },
-            { timeoutMs: 20_000 },
-          )
-        },
-      ),
-      { numRuns: 12 },
-    )
-  },
-)
+              return verdict
+            }
+            for (const node of cluster.nodes) node.judge = judge
+            const steps = 8
+            await Promise.all(
+              Array.from({ length: 8 }, async (_, worker) => {
+                let before: string | null = null
+                for (let step = 0; step < steps; step++) {
+                  const next = `${worker}.${step}`
+                  // The comparison fails if a write runs twice or out of order.
+                  const { succeeded } = await db.cas(`k${worker}`, before, next)
+                  assert.ok(succeeded, `${next} did not find ${before}`)
+                  before = next
+                }
+                assert.is(await db.get(`k${worker}`), before)
+              }),
+            )
+            assert.is(cluster.runs, 8 * steps)
+          },
+          { timeoutMs: 20_000 },
+        )
+      },
+    ),
+    { numRuns: 12 },
+  )
+})
 
 once.run()
 

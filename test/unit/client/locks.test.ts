@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import type { LockOptions } from '../../../client/client.ts'
 import type { Clock } from '../../../client/coordination/clock.ts'
 import type { LeaseClient } from '../../../client/coordination/lease-client.ts'
-import { elect, elected, type Held, withPlace } from '../../../client/coordination/locks.ts'
+import { elect, elected, type Held, withPermit } from '../../../client/coordination/locks.ts'
 import { type SimulatedProcess, SimulatedWorld } from '../../support/simulated-callers.ts'
 
 const TTL_MS = 10_000
@@ -15,7 +15,7 @@ function lock<T>(
   options: LockOptions & { name?: string; places?: number } = {},
 ): Promise<T> {
   const { name = 'job', places = 1 } = options
-  return withPlace(process.db, { name, places }, work, options, process)
+  return withPermit(process.db, { name, places }, work, options, process)
 }
 
 function codeOf(call: Promise<unknown>): Promise<unknown> {
@@ -160,7 +160,7 @@ test('a holder of a long lease hears soon that its machine has slept', async (le
   const work = ({ signal }: Held) => {
     return new Promise((resolve) => signal.addEventListener('abort', resolve))
   }
-  const call = codeOf(withPlace(process.db, queue, work, { ttlMs: 3_600_000 }, clock))
+  const call = codeOf(withPermit(process.db, queue, work, { ttlMs: 3_600_000 }, clock))
   await world.run(60_000)
   sleptMs = 7_200_000
   assert.is(await Promise.race([call, world.run(1_000)]), 'lock-lost')
@@ -250,7 +250,7 @@ test('a wait ends after its time, although each lease is too old when its claim 
   }
   const queue = { name: 'job', places: 1 }
   const options = { ttlMs: 1_000, waitMs: 5_000 }
-  const call = codeOf(withPlace(slow, queue, () => {}, options, process))
+  const call = codeOf(withPermit(slow, queue, () => {}, options, process))
   assert.is(await Promise.race([call, world.run(10_000)]), 'timeout')
 })
 
@@ -279,7 +279,7 @@ test("the caller's signal aborts that of the work, and the result still counts",
   assert.is(await call, true)
 })
 
-test('a caller that lost its place while it waited queues again', async (level) => {
+test('a caller that lost its position while it waited queues again', async (level) => {
   const world = new SimulatedWorld(level)
   const [holder, frozen, other] = [world.process(), world.process(), world.process()]
   const order: string[] = []
@@ -350,7 +350,7 @@ test('observers see who is elected, and when no one is', async (level) => {
   }
   const watched = codeOf(watch())
   await world.run(100)
-  const office = await elect(a.db, 'boss', 'a', {}, a)
+  const leadership = await elect(a.db, 'boss', 'a', {}, a)
   const next = elect(b.db, 'boss', 'b', {}, b)
   await world.run(30_000)
   observer.isCutOff = true
@@ -358,10 +358,10 @@ test('observers see who is elected, and when no one is', async (level) => {
   assert.equal(seen, [null, 'a'])
   observer.isCutOff = false
   await world.run(1_000)
-  await office.resign()
-  assert.is(office.signal.aborted, true)
+  await leadership.resign()
+  assert.is(leadership.signal.aborted, true)
   await world.run(0)
-  assert.ok((await next).token > office.token)
+  assert.ok((await next).token > leadership.token)
   b.isFrozen = true
   await world.run(20_000)
   assert.equal(seen, [null, 'a', 'b', null])
@@ -380,21 +380,21 @@ test('observers see who is elected, and when no one is', async (level) => {
   assert.is(await watched, 'aborted')
 })
 
-test("an office ends with the caller's signal", async (level) => {
+test("leadership ends with the caller's signal", async (level) => {
   const world = new SimulatedWorld(level)
   const [a, b] = [world.process(), world.process()]
   const stop = new AbortController()
-  const office = await elect(a.db, 'boss', 'a', { signal: stop.signal }, a)
+  const leadership = await elect(a.db, 'boss', 'a', { signal: stop.signal }, a)
   let next = 0
   void elect(b.db, 'boss', 'b', {}, b).then(({ token }) => {
     next = token
   })
   await world.run(30_000)
-  assert.is(office.signal.aborted, false)
+  assert.is(leadership.signal.aborted, false)
   stop.abort()
-  assert.is(office.signal.aborted, true)
+  assert.is(leadership.signal.aborted, true)
   await world.run(0)
-  assert.ok(next > office.token)
+  assert.ok(next > leadership.token)
 })
 
 for (const places of [1, 2]) {
@@ -467,7 +467,7 @@ test('a wait may be longer than a timer', async (level) => {
     wait: (ms, signal) => process.wait(waits[waits.push(ms) - 1] ?? 0, signal),
   }
   const options = { waitMs: Number.POSITIVE_INFINITY }
-  await withPlace(process.db, { name: 'job', places: 1 }, () => {}, options, clock)
+  await withPermit(process.db, { name: 'job', places: 1 }, () => {}, options, clock)
   assert.ok(Math.max(...waits) < 2 ** 31)
 })
 

@@ -196,7 +196,7 @@ test('so do connect, the admin functions and the adapters, and the call goes on'
 
 test('what the library hands out passes as options without a warning', async () => {
   const lease = await db.grantLease(60_000)
-  const office = await db.elect('chief', 'me')
+  const leadership = await db.elect('chief', 'me')
   const tick = await new Promise<object>((resolve) => {
     const nextRun = (after: Date) => new Date(+after + 1)
     const stop = new AbortController()
@@ -207,7 +207,7 @@ test('what the library hands out passes as options without a warning', async () 
     void db.schedule('soon', { nextRun }, work, stop)
   })
   const known = [
-    ...[lease, office, tick, await db.lock('known', (held) => held)],
+    ...[lease, leadership, tick, await db.lock('known', (held) => held)],
     ...[
       await db.put('k', '1'),
       await db.increment('n'),
@@ -221,11 +221,11 @@ test('what the library hands out passes as options without a warning', async () 
     ],
   ]
   for (const object of known) await callEach(object ?? {})
-  await db.txn({ if: [office.proof], do: [['put', 'mine', '1', office]] })
-  assert.equal([(await db.getItem('mine'))?.lease, warnings], [office.lease, []])
+  await db.txn({ if: [leadership.proof], do: [['put', 'mine', '1', leadership]] })
+  assert.equal([(await db.getItem('mine'))?.lease, warnings], [leadership.lease, []])
   await db.get('k', loose({ token: 'x' }))
   assert.is(warnings.length, 1)
-  await office.resign()
+  await leadership.resign()
 })
 
 test('a value that cannot work is an error that names the option', async () => {

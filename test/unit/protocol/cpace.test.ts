@@ -106,9 +106,9 @@ function proofs(
 function outcomes([dialler, responder]: readonly [TopicProof, TopicProof]): string[] {
   const ends = ['', '']
   let message: Uint8Array | null = dialler.start()
-  for (let turn = 1; message !== null; turn = 1 - turn) {
-    const step: ProofStep = (turn === 1 ? responder : dialler).receive(message)
-    ends[turn] = step.outcome
+  for (let side = 1; message !== null; side = 1 - side) {
+    const step: ProofStep = (side === 1 ? responder : dialler).receive(message)
+    ends[side] = step.outcome
     message = step.say
   }
   return ends
@@ -146,7 +146,7 @@ cpace('whoever takes part tests the one word that he had chosen, and no other af
   }
 })
 
-cpace('messages out of turn, of other versions and of other lengths', () => {
+cpace('messages out of order, of other versions and of other lengths', () => {
   const share = (): Uint8Array => proofs([word('a'), word('a')])[0].start()
   const proof = encodeProofMessage({ type: 'proof', body: new Uint8Array(64) })
   const refused = encodeProofMessage({ type: 'refused', body: new Uint8Array() })

@@ -62,9 +62,9 @@ const HINT_OF_CODE: Readonly<Record<string, string>> = {
   timeout: 'See the state of the cluster with: raft-p2p status',
   unreachable: 'Check the address and that a node runs there: raft-p2p status --connect URL',
   untrusted:
-    "Name the authority, or the node's own certificate, with --tls-ca FILE; on the node's machine the command needs none",
+    "Pass the certificate authority, or the node's own certificate, with --tls-ca FILE; on the node's machine the command needs none",
   unauthorised:
-    'Print one on a machine that runs a node: raft-p2p token, or raft-p2p token --role admin',
+    'Print a token on a machine that runs a node: raft-p2p token, or raft-p2p token --role admin',
   'forbidden-origin': 'Call the node as 127.0.0.1, or with a token: raft-p2p token',
   closing: 'The node is stopping: try again when another node leads',
   overloaded: 'Try again in a moment',

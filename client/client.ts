@@ -676,7 +676,8 @@ export class Client implements OperationMethods {
   /** Applies one operation, encoded for the cluster's state machine, exactly once. */
   async command(operation: Uint8Array, options: CallOptions = {}): Promise<CallResult> {
     checkMethod('command', options)
-    if (operation.length === 0) throw new TypeError('an operation needs bytes')
+    if (operation.length === 0)
+      throw new TypeError('an operation must have at least one byte, but is empty')
     const copy = operation.slice()
     return this.#dispatcher.call({ type: 'write', operation: copy }, options, asItIs)
   }
@@ -928,7 +929,9 @@ function conditionOf(expected: Expected): Condition {
   if ('exists' in expected) return { type: expected.exists ? 'exists' : 'absent' }
   const { revision } = expected
   if (!Number.isSafeInteger(revision) || revision < 0) {
-    throw new TypeError(`${revision} is not a revision`)
+    throw new TypeError(
+      `the expected "revision" must be an integer of at least 0, but is ${revision}`,
+    )
   }
   return { type: 'revision', revision }
 }
@@ -950,5 +953,5 @@ function asItIs(answer: CallResult): CallResult {
 function readJson({ body }: CallResult): unknown {
   const value = decodeJson(body)
   if (value !== undefined) return value
-  throw new RaftError(errorBody('internal', 'the node answered with what is not JSON'))
+  throw new RaftError(errorBody('internal', "the node's answer is not valid JSON"))
 }

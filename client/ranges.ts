@@ -23,7 +23,7 @@ export function boundsOf({ from, to, atRevision }: ListOptions): ListBounds | nu
 
 export function checkedRevision(revision: number): number {
   if (Number.isSafeInteger(revision) && revision >= 1) return revision
-  throw new TypeError(`atRevision is a whole number of at least 1, not ${revision}`)
+  throw new TypeError(`"atRevision" must be an integer of at least 1, but is ${revision}`)
 }
 
 /** Decodes the answer to a range query at `revision`, where 0 means the current one. Throws a RaftError for a compacted or future revision. */

@@ -98,7 +98,7 @@ export function watchKeys(
     const { from = 0, initial = false, previous = false, signal } = options
     const start = positionOf(from)
     if (initial && start.from > 0)
-      throw new TypeError('a watch begins with `initial` or `from`, not both')
+      throw new TypeError('a watch may have `initial` or `from`, but not both')
     const isKey = typeof target === 'object' && 'key' in target
     const bytes = toBytes(isKey ? target.key : target).slice()
     const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
@@ -147,7 +147,7 @@ function positionOf(from: number | string): WatchPosition {
   if (position !== null && Number.isSafeInteger(position.from) && position.from >= 0)
     return position
   const shown = typeof from === 'string' ? `"${from}"` : from
-  throw new TypeError(`${shown} is not a revision, nor the cursor of an event`)
+  throw new TypeError(`"from" must be a revision or the cursor of an event, but is ${shown}`)
 }
 
 function eventOf(

@@ -193,7 +193,9 @@ export function encodeBriefly<T>(
 }
 
 function outOfRange(value: number, bits: number): RangeError {
-  return new RangeError(`${value} is no unsigned integer of at most ${2 ** bits - 1}`)
+  return new RangeError(
+    `the value must be an unsigned integer of at most ${2 ** bits - 1}, but is ${value}`,
+  )
 }
 
 /** Returns views of its input: copy (`slice`) what outlives the buffer. Throws MalformedError past the end. */
@@ -224,7 +226,7 @@ export class ByteReader {
   /** Reads a byte that must be 0 or 1. Anything else is malformed, so that each value has only one encoding. */
   flag(): boolean {
     const byte = this.u8()
-    if (byte > 1) throw new MalformedError(`a flag is ${byte}, neither 0 nor 1`)
+    if (byte > 1) throw new MalformedError(`a flag must be 0 or 1, but is ${byte}`)
     return byte === 1
   }
 
@@ -271,7 +273,10 @@ export class ByteReader {
 
   /** Throws MalformedError if there are trailing bytes. They are never taken for fields of a newer version. */
   end(): void {
-    if (this.remaining !== 0) throw new MalformedError(`${this.remaining} bytes left over`)
+    if (this.remaining !== 0)
+      throw new MalformedError(
+        `the input has ${this.remaining} trailing bytes after its last field`,
+      )
   }
 
   /** Reads a big-endian u32. The caller has checked the bounds. */
@@ -293,7 +298,9 @@ export class ByteReader {
 }
 
 function tooShort(count: number, { remaining }: ByteReader): MalformedError {
-  return new MalformedError(`${count} bytes wanted, ${remaining} left`)
+  return new MalformedError(
+    `the input is truncated: a field needs ${count} bytes, but ${remaining} are left`,
+  )
 }
 
 /** Compares bytewise, with a prefix before any longer array. Keys are in this order everywhere. */

@@ -21,7 +21,7 @@ export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
   )
   const call = new TextEncoder().encode(ascii)
   if (excessOfJson(call, CALL_LIMITS) === null) return call
-  const message = `the arguments of "${name}" are nested at most ${JSON_DEPTH_MAX} levels deep`
+  const message = `the arguments of "${name}" may be nested at most ${JSON_DEPTH_MAX} levels deep, but are deeper`
   throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: false })
 }
 
@@ -34,7 +34,7 @@ export function readResult(bytes: Uint8Array): unknown {
     code: isError ? 'command-failed' : 'internal',
     message: isError
       ? `${result.error}`
-      : 'the state machine of this cluster has no such functions',
+      : 'the state machine of this cluster has no such functions: call and ask need one made with defineMachine',
     retriable: false,
     maybeApplied: false,
   })

@@ -149,10 +149,13 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
 const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, message: string]>> = {
   'too-long': [
     'too-large',
-    `the value would have more than ${APPENDED_BYTES_MAX} bytes, or the queries of a transaction answer ${TRANSACTION_ANSWER_BYTES_MAX}`,
+    `the value would have more than ${APPENDED_BYTES_MAX} bytes, or the queries of the transaction would return more than ${TRANSACTION_ANSWER_BYTES_MAX} bytes`,
   ],
-  'not-a-number': ['bad-request', 'the key holds no whole number, or the sum is too large'],
-  'no-lease': ['not-found', 'there is no such lease: it has ended, or never began'],
+  'not-a-number': [
+    'bad-request',
+    'increment needs a key that holds a decimal integer, and a sum that is a safe integer',
+  ],
+  'no-lease': ['not-found', 'there is no such lease: it has ended, or was never granted'],
   'too-many': [
     'too-large',
     'the limit is 10,000 keys for a lease or a range delete, and 131,072 leases',
@@ -175,7 +178,7 @@ export function compacted(from: number, firstRevision: number): ErrorBody {
   const way = 'watch with `initial` to go on from the present values'
   return errorBody(
     'compacted',
-    `the changes from revision ${from} on are forgotten, the first one left is ${firstRevision}: ${way}`,
+    `the changes from revision ${from} on are no longer in the history, the first one left is ${firstRevision}: ${way}`,
   )
 }
 
@@ -328,7 +331,8 @@ function readAnswer(reader: ByteReader) {
     case 'json':
       return { type, requestId, json: reader.rest() }
     case 'leader':
-      if (requestId !== 0) throw new MalformedError('a pushed message answers no request')
+      if (requestId !== 0)
+        throw new MalformedError(`a leader message must have request id 0, but has ${requestId}`)
       return { type, requestId, json: reader.rest() }
     case undefined:
       throw new MalformedError(`unknown answer type ${code}`)
@@ -383,7 +387,9 @@ export function encodeCommand(command: Command): Uint8Array {
 
 function writeCommand(writer: ByteWriter, command: Command): void {
   if (command.sessionKey.length !== SESSION_KEY_BYTES) {
-    throw new MalformedError(`a session key has ${SESSION_KEY_BYTES} bytes`)
+    throw new MalformedError(
+      `a session key must have ${SESSION_KEY_BYTES} bytes, but has ${command.sessionKey.length}`,
+    )
   }
   checkSequence(command.sequence)
   writer.u8(PROTOCOL_VERSION).u8(COMMANDS[command.kind].code)

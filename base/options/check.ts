@@ -47,7 +47,7 @@ export const SIGNAL: Kind = {
  */
 export function lenient({ wanted }: Kind): Kind {
   return {
-    wanted: `${wanted}, from 0`,
+    wanted: `${wanted} (0 or more)`,
     fits: (value) => typeof value === 'number' && value >= 0,
     tolerates: (value) => typeof value !== 'object' && value !== '' && isNumber(Number(value)),
   }
@@ -87,7 +87,7 @@ const warned = new Set<string>()
 export function checkOptions(where: string, options: unknown, rules: AnyRules): void {
   if (typeof options === 'object') inspect(where, options ?? {}, rules, null)
   else if (options !== undefined) {
-    warnOnce(where, `ignores ${shown(options)} in the place of its options, which are an object`)
+    warnOnce(where, `ignores ${shown(options)} as its options, which must be an object`)
   }
 }
 

@@ -207,7 +207,7 @@ export class Call {
 
   /** Returns the error for an answer that cannot be decoded, because the cluster runs another state machine or version. */
   #unreadable({ message: detail }: MalformedError): RaftError {
-    const message = `the answer is not one of this state machine: ${detail}`
+    const message = `the answer cannot be decoded, so the cluster may run another state machine or version: ${detail}`
     const maybeApplied = this.request.type === 'write'
     return new RaftError({ code: 'internal', message, retriable: false, maybeApplied })
   }

@@ -389,7 +389,11 @@ export class Connector implements ConnectionOwner {
     this.#current = null
     if (old !== null) {
       const unanswered = old.close()
-      if (unanswered.length > 0) this.#events.lost(unanswered, notReached(`${old.url} was left`))
+      if (unanswered.length > 0)
+        this.#events.lost(
+          unanswered,
+          notReached(`the client has moved from ${old.url} to another node`),
+        )
     }
     this.#adopt(next)
     this.#noteLeader(next.leader)

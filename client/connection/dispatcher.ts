@@ -258,7 +258,8 @@ export class Dispatcher implements ConnectorEvents {
     try {
       outcome = decodeOutcome(result.body)
     } catch {
-      const message = 'the node answered a write with bytes that are no outcome'
+      const message =
+        "the node's answer to a write cannot be decoded: the write may have been applied"
       call.fail('internal', message, { retriable: false, maybeApplied: true })
       return
     }
@@ -276,10 +277,14 @@ export class Dispatcher implements ConnectorEvents {
    */
   #sessionLost(call: Call): void {
     if (call.session === this.#session) this.#session = null
-    call.fail('session-expired', 'the cluster has forgotten this session: read to see what holds', {
-      retriable: true,
-      maybeApplied: true,
-    })
+    call.fail(
+      'session-expired',
+      'the session has expired, so the write may have been applied: read the data to find out',
+      {
+        retriable: true,
+        maybeApplied: true,
+      },
+    )
   }
 
   #refused(connection: Connection, call: Call, error: ErrorBody & WatchRefusal): void {
@@ -341,7 +346,7 @@ export class Dispatcher implements ConnectorEvents {
     } else if (waitedFor !== null) {
       call.fail(waitedFor.code, waitedFor.message, { retriable: !waitedFor.refused })
     } else if (call.sentMs === 0 && this.#sendWindow.size < WINDOW_MAX) {
-      const message = 'the node has too much to do, and this call was not sent'
+      const message = 'the node is overloaded, and this call timed out before it was sent'
       call.fail('overloaded', message, { retriable: true })
     } else {
       call.fail('timeout', 'no answer in time', { retriable: true })
@@ -491,7 +496,8 @@ export class Dispatcher implements ConnectorEvents {
 
   /** Fails a call that is bound to the node it was first sent to, after the client has moved to another node. */
   #failMoved(call: Call): void {
-    const { code, message } = call.refusal ?? notReached(`${call.askedAt} was left`)
+    const { code, message } =
+      call.refusal ?? notReached(`the client has moved from ${call.askedAt} to another node`)
     call.fail(code, message, { retriable: true })
   }
 

@@ -32,7 +32,7 @@ export function requireSendable(request: CallRequest): void {
   const bytes = sizeOfRequest(request)
   if (bytes <= MESSAGE_BYTES_MAX) return
   const message =
-    `a request has at most ${MESSAGE_BYTES_MAX} bytes (8 MiB), not ${bytes}; ` +
-    'by default a value has at most 1 MiB, and a key 1 KiB'
+    `a request may have at most ${MESSAGE_BYTES_MAX} bytes (8 MiB), but has ${bytes}; ` +
+    'by default a value may have at most 1 MiB, and a key 1 KiB'
   throw new RaftError(errorBody('too-large', message))
 }

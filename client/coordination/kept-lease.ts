@@ -97,7 +97,7 @@ export class KeptLease {
   /** Whether the lease is still safe to use. It checks the clock too, because the signal may abort late in a process that was frozen. */
   isAlive(): boolean {
     if (this.#leftMs() <= 0) {
-      this.lose('may have ended: the cluster was out of reach, or this process stood still')
+      this.lose('may have ended: the cluster was out of reach, or this process was paused')
     }
     return !this.signal.aborted
   }
@@ -114,7 +114,7 @@ export class KeptLease {
 
   /** Ends the lease and deletes its keys. Waits as long as the lease could live, and never fails. */
   release(): Promise<void> {
-    this.lose('was given back')
+    this.lose('was released')
     const timeoutMs = Math.max(this.#ttlMs - this.#elapsedMs(), this.#ttlMs * LOOK_SHARE)
     return revoke(this.#db, this.id, { clock: this.#clock, timeoutMs })
   }
@@ -189,7 +189,9 @@ export async function briefly(cleanUp: Promise<unknown>, clock: Clock): Promise<
 /** Throws TypeError unless `ttlMs` is a valid TTL for a lease. */
 export function checkLeaseTime(ttlMs: number): void {
   if (Number.isInteger(ttlMs) && ttlMs >= LEASE_TTL_MS_MIN && ttlMs <= LEASE_TTL_MS_MAX) return
-  throw new TypeError(`a lease lives for 1 second to 24 hours, not ${ttlMs} ms`)
+  throw new TypeError(
+    `the TTL of a lease must be whole milliseconds from 1 second to 24 hours, but is ${ttlMs} ms`,
+  )
 }
 
 export function lost(why: string): RaftError {

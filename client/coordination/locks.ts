@@ -72,7 +72,9 @@ const UNMONITORED_MS = 100
 /** Describes the queue of a lock or semaphore. Throws TypeError for an invalid number of permits. */
 export function lockQueue(name: string, places: number, caller: string | undefined): Queue {
   if (!Number.isSafeInteger(places) || places < 1) {
-    throw new TypeError(`a semaphore has at least 1 place, not ${places}`)
+    throw new TypeError(
+      `"places" of a semaphore must be an integer of at least 1, but is ${places}`,
+    )
   }
   return { prefix: queueNamed('lock', name), places, value: lockNoteOf(places, caller) }
 }

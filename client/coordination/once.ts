@@ -300,7 +300,7 @@ async function expiring<Outcome extends { readonly succeeded: boolean }>(
 
 function keepMsOf({ keepMs = KEEP_MS_DEFAULT }: OnceOptions): number {
   if (keepMs >= LEASE_TTL_MS_MIN && (keepMs <= KEY_TTL_MS_MAX || keepMs === FOREVER)) return keepMs
-  throw new TypeError(`a result is kept for 1 second to 100 years, or Infinity, not ${keepMs} ms`)
+  throw new TypeError(`"keepMs" must be 1 second to 100 years, or Infinity, but is ${keepMs} ms`)
 }
 
 function keysOf(key: string): Keys {

@@ -16,7 +16,7 @@ export function encodeResult(value: unknown): Result {
   if (bytes.length <= RESULT_BYTES_MAX) {
     return { value: bytes, mediaType: isBytes ? ONCE_TYPES.bytes : ONCE_TYPES.json }
   }
-  const message = `a result has at most ${RESULT_BYTES_MAX} bytes, not ${bytes.length}: put it under a key of its own`
+  const message = `the result of once may have at most ${RESULT_BYTES_MAX} bytes, but has ${bytes.length}: put it under a key of its own`
   throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: true })
 }
 

@@ -60,7 +60,7 @@ export async function schedule(
   { lateMs = LATE_MS_DEFAULT, onError, signal: given }: ScheduleOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<void> {
-  if (!(lateMs > 0)) throw new TypeError(`lateMs is more than 0, not ${lateMs}`)
+  if (!(lateMs > 0)) throw new TypeError(`"lateMs" must be more than 0, but is ${lateMs}`)
   const end = linkedSignal(given, db.closed)
   const { signal } = end
   const registrant = new Registrant({ db, name, ticks, lateMs, onError, clock, signal })

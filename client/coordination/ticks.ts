@@ -26,10 +26,12 @@ export async function ticksOf(
 ): Promise<Ticks> {
   if (typeof given === 'string') {
     if (parse !== undefined) return inZone(given, await parse(given), timezone ?? 'UTC')
-    throw new TypeError('this client reads no cron expressions: connect(urls, { cron })')
+    throw new TypeError('this client has no cron parser: pass one with connect(urls, { cron })')
   }
   if (timezone !== undefined)
-    warn('schedule: "timezone" is ignored, for it needs a cron expression')
+    warn(
+      'schedule: "timezone" is ignored, because it applies only to a cron expression given as a string',
+    )
   const pattern = given.getPattern?.()
   if (pattern !== undefined) requireMatch(pattern, given)
   return given
@@ -111,9 +113,12 @@ function offsetsOf(timeZone: string): OffsetAt {
   try {
     format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
   } catch (cause) {
-    throw new TypeError(`"${timeZone}" is no time zone: give a name such as Europe/Berlin`, {
-      cause,
-    })
+    throw new TypeError(
+      `"${timeZone}" is not a known time zone: give a name such as Europe/Berlin`,
+      {
+        cause,
+      },
+    )
   }
   return (atMs) => {
     const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(format.format(atMs)) ?? []

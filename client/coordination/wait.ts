@@ -96,7 +96,7 @@ export class Wait {
     const cause = this.#failure ?? undefined
     const why = cause?.message ?? 'the cluster did not answer in time'
     const isTaken = this.#isBlocked && cause === undefined
-    const message = isTaken ? `${what} is taken` : `${what} could not be had: ${why}`
+    const message = isTaken ? `${what} is taken` : `${what} could not be acquired: ${why}`
     return new RaftError({ code: 'timeout', message, retriable: true, maybeApplied: false, cause })
   }
 }

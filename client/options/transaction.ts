@@ -68,7 +68,9 @@ export function checkedTransaction(
   if (empty !== undefined)
     throw new TypeError(`"${empty}" of a transaction must be an array, but is null`)
   if ((given.if && given.compare) || (given.do && given.then)) {
-    throw new TypeError('a transaction has "if" or "compare", and "do" or "then", but not both')
+    throw new TypeError(
+      'a transaction may have "if" or "compare", and "do" or "then", but not both',
+    )
   }
   const steps = given.do ?? given.then
   if (!steps && !given.else) throw new TypeError('a transaction needs steps in "do"')
@@ -107,14 +109,14 @@ function checkComparison(compare: Compare): void {
     : COMPARE_TARGETS.includes(target as never) && RELATIONS.includes(rest[0] as never)
   if (isRight && isHarmless('a comparison', rest.slice(isUnary ? 0 : 2))) return
   throw new TypeError(
-    `a comparison is [key, "exists"], [key, "absent"] or [key, target, relation, operand], with a target of ${COMPARE_TARGETS.join(', ')} and a relation of ${RELATIONS.join(' ')}`,
+    `a comparison must be [key, "exists"], [key, "absent"] or [key, target, relation, operand], with a target of ${COMPARE_TARGETS.join(', ')} and a relation of ${RELATIONS.join(' ')}`,
   )
 }
 
 function checkStep(step: Step): void {
   if (!Array.isArray(step) || !Object.hasOwn(ARGUMENTS, step[0])) {
     throw new TypeError(
-      `a step is an array that begins with one of ${Object.keys(ARGUMENTS).join(', ')}`,
+      `a step must be an array that begins with one of ${Object.keys(ARGUMENTS).join(', ')}`,
     )
   }
   const where = `the step ${step[0]}`

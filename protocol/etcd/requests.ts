@@ -70,7 +70,8 @@ export function encodeEtcdRequest(request: EtcdRequest): Uint8Array {
 /** Keys and values are views of the input. Throws MalformedError. */
 export function decodeEtcdRequest(bytes: Uint8Array): EtcdRequest {
   const reader = new ByteReader(bytes)
-  if (reader.u8() !== ETCD_CODE) throw new MalformedError('no request of etcd')
+  if (reader.u8() !== ETCD_CODE)
+    throw new MalformedError(`an etcd request must begin with the byte ${ETCD_CODE}`)
   const request = readRequest(reader)
   reader.end()
   return request
@@ -111,7 +112,9 @@ function readRequest(reader: ByteReader): EtcdRequest {
     case 'grant': {
       const [id, ttl] = [readInt64(reader), reader.u64()]
       if (ttl >= LEASE_SECONDS.min && ttl <= LEASE_SECONDS.max) return { type, id, ttl }
-      throw new MalformedError(`a lease cannot live for ${ttl} seconds`)
+      throw new MalformedError(
+        `the TTL of a lease must be ${LEASE_SECONDS.min} to ${LEASE_SECONDS.max} seconds, but is ${ttl}`,
+      )
     }
     case 'revoke':
     case 'keepAlive':
@@ -210,13 +213,14 @@ function readCompare(reader: ByteReader): Compare {
 
 function readKey(reader: ByteReader): Uint8Array {
   const key = reader.bytes()
-  if (key.length === 0) throw new MalformedError('a key has at least one byte')
+  if (key.length === 0) throw new MalformedError('a key must have at least one byte, but is empty')
   return key
 }
 
 function readBelow(reader: ByteReader, count: number): number {
   const code = reader.u8()
-  if (code >= count) throw new MalformedError(`${code} is none of ${count} choices`)
+  if (code >= count)
+    throw new MalformedError(`an enum value must be below ${count}, but is ${code}`)
   return code
 }
 
@@ -240,7 +244,7 @@ function readInteger(reader: ByteReader): number {
   const sign = readBelow(reader, 3)
   if (sign !== 1) return sign === 0 ? 0 : -1
   const value = reader.u64()
-  if (value === 0) throw new MalformedError('zero is not positive')
+  if (value === 0) throw new MalformedError('an integer that is tagged as positive must not be 0')
   return value
 }
 

@@ -92,7 +92,7 @@ function asciiOf(text: string): Uint8Array {
 /** Throws MalformedError. */
 export function checkedQueue(queue: Uint8Array): Uint8Array {
   if (queue.length > 0 && queueLengthOf(queue) === queue.length) return queue
-  throw new MalformedError('a queue is lock/NAME/ or election/NAME/')
+  throw new MalformedError('the queue of a claim must have the form lock/NAME/ or election/NAME/')
 }
 
 // --- encodings ------------------------------------------------------------------------------------------------------
@@ -113,7 +113,7 @@ export function encodeClaimStatus(status: ClaimStatus): Uint8Array {
 
 export function decodeClaimStatus(bytes: Uint8Array): ClaimStatus {
   const status = bytes.length === 1 ? CLAIM_STATUSES[bytes[0] as number] : undefined
-  if (status === undefined) throw new MalformedError('unknown turn')
+  if (status === undefined) throw new MalformedError('unknown claim status')
   return status
 }
 

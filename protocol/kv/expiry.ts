@@ -17,9 +17,9 @@ export const DEADLINE_MS_MAX = 7e12
 /** Returns the error message for an invalid `ttlMs`, or for one that is combined with a lease. Returns null when it is valid. */
 export function ttlMistake(ttlMs: number, lease: number | undefined): string | null {
   if (!Number.isInteger(ttlMs) || ttlMs < 1 || ttlMs > KEY_TTL_MS_MAX) {
-    return `ttlMs is a whole number of milliseconds, from 1 to 100 years, not ${ttlMs}`
+    return `"ttlMs" must be an integer from 1 to ${KEY_TTL_MS_MAX} (100 years), but is ${ttlMs}`
   }
-  return lease ? 'a key has a lease or a time to live of its own, not both' : null
+  return lease ? 'a put may have "lease" or "ttlMs", but has both' : null
 }
 
 /** Whether the id is that of a shared lease. The state machine owns those: no client can keep one alive or revoke it. */

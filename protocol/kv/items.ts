@@ -79,6 +79,7 @@ export function writeAscii(writer: ByteWriter, text: string): void {
 export function readAscii(reader: ByteReader, length: number): string {
   if (length === 0) return ''
   const text = String.fromCharCode(...reader.raw(length))
-  if (!isMediaType(text)) throw new MalformedError('a media type has other characters')
+  if (!isMediaType(text))
+    throw new MalformedError('a media type must be printable ASCII, but has other characters')
   return text
 }

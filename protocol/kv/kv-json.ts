@@ -83,7 +83,8 @@ function comparisonFrom(fields: Fields): Compare {
   const relation = fields.word('op', RELATIONS, '=')
   if (target === 'value') return [key, target, relation, fields.bytes('value')]
   if (target !== 'exists') return [key, target, relation, fields.number('value')]
-  if (relation !== '=') throw new MalformedError('exists is compared with = and true or false')
+  if (relation !== '=')
+    throw new MalformedError(`"op" must be = for the target exists, but is ${relation}`)
   return [key, fields.flag('value', true) ? 'exists' : 'absent']
 }
 
@@ -108,24 +109,41 @@ const ANY: Bounds = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER]
 
 /** Reads a JSON object through `from`. `what` names the object in errors. Throws MalformedError, also for a field that `from` has not read. */
 export function readFields<T>(json: unknown, what: string, from: (fields: Fields) => T): T {
+  return readObject(json, { what, prefix: '' }, from)
+}
+
+/** `prefix` starts each error about a field. It locates a nested object, as in `then[0]: `. */
+function readObject<T>(
+  json: unknown,
+  { what, prefix }: { readonly what: string; readonly prefix: string },
+  from: (fields: Fields) => T,
+): T {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) {
-    throw new MalformedError(`${what} is a JSON object`)
+    throw new MalformedError(`${what} must be a JSON object, but is ${typeOf(json)}`)
   }
-  const fields = new Fields(json as Json, what)
+  const fields = new Fields(json as Json, prefix)
   const value = from(fields)
   fields.end()
   return value
 }
 
+/** Describes a value for an error by its type alone, because the value may be a secret. */
+function typeOf(value: unknown): string {
+  if (value === undefined) return 'missing'
+  if (value === null) return 'null'
+  if (Array.isArray(value)) return 'an array'
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`
+}
+
 /** Reads the fields of an object by name and type. `missing` is the default for an absent field. Without it the field is required. */
 class Fields {
   readonly #json: Json
-  readonly #what: string
+  readonly #prefix: string
   readonly #taken = new Set<string>()
 
-  constructor(json: Json, what: string) {
+  constructor(json: Json, prefix: string) {
     this.#json = json
-    this.#what = what
+    this.#prefix = prefix
   }
 
   has(name: string): boolean {
@@ -135,12 +153,17 @@ class Fields {
   end(): void {
     const unknown = Object.keys(this.#json).find((name) => !this.#taken.has(name))
     if (unknown === undefined) return
-    throw new MalformedError(`${this.#what}: ${JSON.stringify(unknown)} is unknown here`)
+    throw new MalformedError(
+      `${this.#prefix}the field ${JSON.stringify(unknown.slice(0, 64))} is unknown here`,
+    )
   }
 
   list<T>(name: string, from: (fields: Fields) => T): T[] {
-    const all = this.#take(name, [], Array.isArray, 'a list') as readonly unknown[]
-    return all.map((one, at) => readFields(one, `${name}[${at}]`, from))
+    const all = this.#take(name, [], Array.isArray, 'an array') as readonly unknown[]
+    return all.map((one, at) => {
+      const what = `${name}[${at}]`
+      return readObject(one, { what, prefix: `${what}: ` }, from)
+    })
   }
 
   bytes(name: string, missing?: string): BytesLike {
@@ -149,18 +172,26 @@ class Fields {
     const text = this.text(encoded)
     const bytes = new Uint8Array(Buffer.from(text, 'base64'))
     if (Buffer.from(bytes).toString('base64') === text) return bytes
-    throw new MalformedError(`${encoded} of ${this.#what} is not base64`)
+    throw this.#mistake(encoded, 'base64 with padding', 'another string')
   }
 
   text(name: string, missing?: string): string {
+    const text = this.#take(
+      name,
+      missing,
+      (value) => typeof value === 'string',
+      'a string',
+    ) as string
     // A lone surrogate has no UTF-8 encoding. It would become U+FFFD, and a different key would be written.
-    const isText = (value: unknown) => typeof value === 'string' && !/\p{Cs}/u.test(value)
-    return this.#take(name, missing, isText, 'a text') as string
+    if (!/\p{Cs}/u.test(text)) return text
+    throw this.#mistake(name, 'valid Unicode', 'a string with a lone surrogate')
   }
 
   word<Word extends string>(name: string, words: readonly Word[], missing?: Word): Word {
     const isKnown = (value: unknown) => words.some((word) => word === value)
-    return this.#take(name, missing, isKnown, `one of ${words.join(', ')}`) as Word
+    const describe = (value: unknown) =>
+      typeof value === 'string' ? 'another string' : typeOf(value)
+    return this.#take(name, missing, isKnown, `one of ${words.join(', ')}`, describe) as Word
   }
 
   flag(name: string, missing?: boolean): boolean {
@@ -171,7 +202,14 @@ class Fields {
   number(name: string, missing?: number, [min, max] = FROM_ZERO): number {
     const isNumber = (value: unknown) =>
       Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
-    return this.#take(name, missing, isNumber, `a whole number from ${min}`) as number
+    const describe = (value: unknown) => (typeof value === 'number' ? `${value}` : typeOf(value))
+    return this.#take(
+      name,
+      missing,
+      isNumber,
+      `an integer from ${min} to ${max}`,
+      describe,
+    ) as number
   }
 
   #take(
@@ -179,10 +217,15 @@ class Fields {
     missing: unknown,
     isRight: (value: unknown) => boolean,
     wanted: string,
+    describe = typeOf,
   ): unknown {
     this.#taken.add(name)
     const value = Object.hasOwn(this.#json, name) ? this.#json[name] : missing
     if (value !== undefined && isRight(value)) return value
-    throw new MalformedError(`${name} of ${this.#what} is ${wanted}`)
+    throw this.#mistake(name, wanted, describe(value))
+  }
+
+  #mistake(name: string, wanted: string, found: string): MalformedError {
+    return new MalformedError(`${this.#prefix}"${name}" must be ${wanted}, but is ${found}`)
   }
 }

@@ -100,7 +100,9 @@ export function writeKvOperation(writer: ByteWriter, operation: KvOperation): vo
   if (lease > 0) writer.u64(lease)
   if (mediaType !== '') {
     if (!isMediaType(mediaType)) {
-      throw new MalformedError(`a media type has at most ${MEDIA_TYPE_BYTES_MAX} ASCII characters`)
+      throw new MalformedError(
+        `a media type must be printable ASCII of at most ${MEDIA_TYPE_BYTES_MAX} characters`,
+      )
     }
     writeAscii(writer.u8(mediaType.length), mediaType)
   }
@@ -125,7 +127,7 @@ export function decodeKvOperation(bytes: Uint8Array): KvOperation {
   }
   const value = reader.rest()
   if (type === 'increment' && wholeNumberOf(value) === null) {
-    throw new MalformedError('the step of an increment is not a whole number')
+    throw new MalformedError('the amount of an increment must be a safe integer in decimal digits')
   }
   if (attributes === undefined) return { type, key, value, condition } as KvOperation
   return { type, key, value, condition, ...attributes } as KvOperation
@@ -150,11 +152,16 @@ function readCondition(reader: ByteReader, code: number) {
 
 function readAttributes(reader: ByteReader, type: string, flags: number): Attributes {
   if (type !== 'put' || (flags & ~KNOWN_BITS) !== 0) {
-    throw new MalformedError('the operation has attributes that it cannot have')
+    throw new MalformedError(
+      'only a put may have attributes, and only a lease, a TTL and a media type',
+    )
   }
   const lease = (flags & HAS_LEASE) === 0 ? null : reader.u64()
   const mediaType = (flags & HAS_MEDIA_TYPE) === 0 ? null : readAscii(reader, reader.u8())
-  if (lease === 0 || mediaType === '') throw new MalformedError('an attribute is empty')
+  if (lease === 0 || mediaType === '')
+    throw new MalformedError(
+      'a lease attribute must not be 0, and a media type attribute must not be empty',
+    )
   const attributes = { ...(lease !== null && { lease }), ...(mediaType !== null && { mediaType }) }
   if ((flags & HAS_TTL) === 0) return attributes
   const ttlMs = reader.u64()
@@ -187,7 +194,8 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   const result = { succeeded, revision: reader.u64(), existed: reader.flag() }
   if (reader.remaining === 0) return succeeded ? result : { ...result, ...reason }
   const count = wholeNumberOf(reader.rest())
-  if (count === null || !succeeded) throw new MalformedError('the answer holds no count')
+  if (count === null || !succeeded)
+    throw new MalformedError('the result has trailing bytes that are not the value of a counter')
   return { ...result, count }
 }
 

@@ -189,7 +189,7 @@ function readMultiKeyOperation(
 function readLeaseTime(reader: ByteReader): number {
   const ttlMs = reader.u32()
   if (ttlMs >= LEASE_TTL_MS_MIN && ttlMs <= LEASE_TTL_MS_MAX) return ttlMs
-  throw new MalformedError('a lease lives for 1 second to 24 hours')
+  throw new MalformedError(`the TTL of a lease must be 1 second to 24 hours, but is ${ttlMs} ms`)
 }
 
 /** Returns the feature level that the operation needs. A malformed one needs only level 1, because it changes nothing on any version. */
@@ -270,7 +270,7 @@ function readStep(reader: ByteReader): TransactionStep {
   if (kind === MULTI_KEY_STEP) return decodeMultiKeyOperation(bytes) as TransactionStep
   const operation = decodeKvOperation(bytes)
   if (operation.condition.type !== 'none') {
-    throw new MalformedError('a step of a transaction has a condition of its own')
+    throw new MalformedError('a step of a transaction must not have a condition of its own')
   }
   return operation
 }

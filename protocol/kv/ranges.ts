@@ -45,7 +45,7 @@ export function revisionMistake(
   if (revision === 0 || revision >= oldestRevision) return null
   return [
     'compacted',
-    `revision ${revision} is forgotten; the oldest one left is ${oldestRevision}`,
+    `revision ${revision} is no longer in the history; the oldest one left is ${oldestRevision}`,
   ]
 }
 

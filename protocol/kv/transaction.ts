@@ -128,7 +128,10 @@ const SHORT_CHARS = 64
 
 export function toBytes(value: BytesLike): Uint8Array {
   if (value instanceof Uint8Array) return value
-  if (typeof value !== 'string') throw new TypeError('keys and values are strings or Uint8Arrays')
+  if (typeof value !== 'string')
+    throw new TypeError(
+      `keys and values must be strings or Uint8Arrays, but one is ${value === null ? 'null' : `of type ${typeof value}`}`,
+    )
   if (value.length > SHORT_CHARS) return ENCODER.encode(value)
   const bytes = new Uint8Array(value.length)
   for (let i = 0; i < value.length; i++) {
@@ -165,8 +168,8 @@ export function toTransaction(
 function requireFew(count: number): void {
   if (count <= STEPS_MAX.ceiling) return
   const message =
-    `a transaction has at most ${STEPS_MAX.default} comparisons and steps, ` +
-    `or up to ${STEPS_MAX.ceiling} with --max-steps, not ${count}`
+    `a transaction may have at most ${STEPS_MAX.default} comparisons and steps in each list, ` +
+    `or up to ${STEPS_MAX.ceiling} with --max-steps, but has ${count}`
   throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: false })
 }
 
@@ -219,7 +222,7 @@ export function toPut(
 ): KvOperation {
   // An invalid lease must fail here. If it were dropped silently, the key would never be deleted.
   if (lease !== undefined && !(Number.isSafeInteger(lease) && lease >= 0)) {
-    throw new TypeError(`${lease} is not a lease`)
+    throw new TypeError(`"lease" must be the id that grantLease returned, but is ${lease}`)
   }
   const put = { type: 'put', key: toBytes(key), value: toBytes(value), condition } as const
   // With a lease, `ttlMs` is ignored: programs pass an entry of `leases()` as options, and its `ttlMs` belongs to the lease.
@@ -233,7 +236,8 @@ export function toPut(
 }
 
 function toIncrement(key: BytesLike, by = 1): KvOperation {
-  if (!Number.isSafeInteger(by)) throw new TypeError(`a counter has whole numbers, not ${by}`)
+  if (!Number.isSafeInteger(by))
+    throw new TypeError(`"by" of increment must be a safe integer, but is ${by}`)
   return { type: 'increment', key: toBytes(key), value: bytesOfNumber(by), condition }
 }
 
@@ -242,7 +246,7 @@ export function toList(
   { limit = LIST_LIMIT_DEFAULT, after, keysOnly = false }: ListRange = {},
 ): Extract<ItemQuery, { readonly type: 'list' }> {
   if (!Number.isInteger(limit) || limit < 1 || limit > U32_MAX) {
-    throw new TypeError(`a list needs a limit of at least 1, not ${limit}`)
+    throw new TypeError(`"limit" must be an integer from 1 to ${U32_MAX}, but is ${limit}`)
   }
   const last = after === undefined ? null : toBytes(after)
   return { type: 'list', prefix: toBytes(prefix), after: last, limit, keysOnly }
@@ -254,7 +258,10 @@ export function resultsFrom(
   { succeeded, revision, results }: TransactionResult,
 ): TransactionOutcome<readonly Step[], readonly Step[]> {
   const steps = succeeded ? parts.do : (parts.else ?? [])
-  if (steps.length !== results.length) throw new MalformedError('results are missing')
+  if (steps.length !== results.length)
+    throw new MalformedError(
+      `${steps.length} steps need as many results, but there are ${results.length}`,
+    )
   const read = steps.map((step, at) => resultFrom(step, results[at] as Uint8Array))
   return { succeeded, revision, results: read }
 }

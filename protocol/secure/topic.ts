@@ -80,7 +80,7 @@ export function parseTopic(text: string): ParsedTopic {
   const bytes = b4a.byteLength(phrase)
   if (bytes < 1 || bytes > PHRASE_BYTES_MAX) {
     throw new TopicError(
-      `a topic is 1 to ${PHRASE_BYTES_MAX} bytes, not ${bytes}. Make one with: raft-p2p topic`,
+      `a topic must have 1 to ${PHRASE_BYTES_MAX} bytes, not ${bytes}. Make one with: raft-p2p topic`,
     )
   }
   return { text: phrase, isPhrase: true, clusterId, invitation }
@@ -92,7 +92,10 @@ export async function rootKeyOf(
   cache: StretchCache | null,
 ): Promise<Uint8Array> {
   const root = isPhrase ? await stretched(text, cache) : decodeGenerated(text)
-  if (root === null) throw new TopicError('not a topic')
+  if (root === null)
+    throw new TopicError(
+      'the topic is not valid. Copy it again, or make a new one with: raft-p2p topic',
+    )
   return root
 }
 

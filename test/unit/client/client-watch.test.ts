@@ -268,7 +268,7 @@ watching('of the initial values only the last has a cursor; other texts are refu
       .watch('k/', { from: from as string })
       .next()
       .catch((thrown) => thrown)
-    assert.match(String(error), /TypeError.*nor the cursor of an event/)
+    assert.match(String(error), /TypeError.*a revision or the cursor of an event/)
   }
 })
 

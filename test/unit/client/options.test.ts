@@ -105,11 +105,11 @@ test('what could be a guard or a list of steps is refused, and nothing is writte
     [{ compares: [], do: [put] }, /no field "compares"; did you mean "compare"/],
     [{ when: [], do: [put] }, /no field "when"/],
     [{ if: [], compare: [], do: [put] }, /not both/],
-    [{ if: ['never', 'absent'], do: [put] }, /a comparison is/],
-    [{ if: [['never', 'exists', false]], do: [put] }, /a comparison is/],
-    [{ if: [['never', 'version', '>=', 0]], do: [put] }, /a comparison is/],
+    [{ if: ['never', 'absent'], do: [put] }, /a comparison must be/],
+    [{ if: [['never', 'exists', false]], do: [put] }, /a comparison must be/],
+    [{ if: [['never', 'version', '>=', 0]], do: [put] }, /a comparison must be/],
     [{ if: {}, do: [put] }, /"if" of a transaction takes an array/],
-    [{ do: [{ op: 'put', key: 'never', value: '1' }] }, /a step is an array/],
+    [{ do: [{ op: 'put', key: 'never', value: '1' }] }, /a step must be an array/],
     [{ iff: [['never', 'exists']], do: [put] }, /no field "iff"/],
     [{ provided: ['never', 'version', '>', 0], do: [put] }, /no field "provided"/],
     [{ given: [{ key: 'a', target: 'value' }], do: [put] }, /no field "given"/],
@@ -117,7 +117,7 @@ test('what could be a guard or a list of steps is refused, and nothing is writte
     [{ only_if: false, do: [put] }, /no field "only_if"/],
     [{ do: [put], otherwise: [put] }, /no field "otherwise"/],
     [{ do: [put], failure: [{ requestPut: {} }] }, /no field "failure"/],
-    [{ if: [['a', 'absent', 'b', 'exists']], do: [put] }, /a comparison is/],
+    [{ if: [['a', 'absent', 'b', 'exists']], do: [put] }, /a comparison must be/],
     [{ do: [[...put, { ifAbsent: true }]] }, /the step put has no field "ifAbsent"/],
     [{ do: [[...put, ['never', 'exists']]] }, /takes options, but got a comparison/],
     [{ do: [put, ['delete', 'a', { ifRevision: 5 }]] }, /delete takes only key/],
@@ -188,7 +188,7 @@ test('so do connect, the admin functions and the adapters, and the call goes on'
   assert.equal(meant, [
     ...['timeoutMs', 'topic', 'ca', 'ttlMs'],
     'put has no option "colour"; it has lease, ttlMs, mediaType, signal, timeoutMs',
-    'put ignores 5000 in the place of its options, which are an object',
+    'put ignores 5000 as its options, which must be an object',
     ...['dryRun', 'prefix', 'ttl', 'queries'],
   ])
   assert.is(await db.get('kept'), '2')
@@ -232,7 +232,7 @@ test('a value that cannot work is an error that names the option', async () => {
   const wrong: readonly (readonly [() => Promise<unknown>, string])[] = [
     [
       () => db.get('k', loose({ timeoutMs: '5s' })),
-      '"timeoutMs" of get takes a number of milliseconds, from 0, not "5s"',
+      '"timeoutMs" of get takes a number of milliseconds (0 or more), not "5s"',
     ],
     [
       () => db.put('k', '', loose({ ttlMs: '5000' })),
@@ -240,7 +240,7 @@ test('a value that cannot work is an error that names the option', async () => {
     ],
     [
       () => db.lock('l', () => {}, { waitMs: Number.NaN }),
-      '"waitMs" of lock takes a number of milliseconds, from 0, not NaN',
+      '"waitMs" of lock takes a number of milliseconds (0 or more), not NaN',
     ],
     [
       () => db.list('', loose({ signal: new AbortController() })),
@@ -248,7 +248,7 @@ test('a value that cannot work is an error that names the option', async () => {
     ],
     [
       () => connect(url, { timeoutMs: Number.NaN }),
-      '"timeoutMs" of connect takes a number of milliseconds, from 0, not NaN',
+      '"timeoutMs" of connect takes a number of milliseconds (0 or more), not NaN',
     ],
   ]
   for (const [call, message] of wrong) assert.is(await refusal(call()), message)
@@ -259,7 +259,7 @@ test('one that has always worked gets a warning, and null is absent', async () =
   await db.put('k', '1', loose({ timeoutMs: '50000', mediaType: null }))
   assert.is(await db.get('k', loose({ consistency: 'serializable', timeoutMs: null })), '1')
   assert.equal(warnings, [
-    '"timeoutMs" of put takes a number of milliseconds, from 0, not "50000"',
+    '"timeoutMs" of put takes a number of milliseconds (0 or more), not "50000"',
     '"consistency" of get takes "linearizable" or "stale", not "serializable"',
   ])
 })

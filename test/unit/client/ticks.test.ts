@@ -133,7 +133,10 @@ test('refuses what never matches, but not what has ended', async () => {
   for (const other of ['5/15 * * * *', '0 22-2 * * *', '@reboot']) {
     assert.match(String(await refusal(other)), /^TypeError/)
   }
-  assert.match(String(await refusal('@daily', 'Europe/Bonn')), /"Europe\/Bonn" is no time zone/)
+  assert.match(
+    String(await refusal('@daily', 'Europe/Bonn')),
+    /"Europe\/Bonn" is not a known time zone/,
+  )
   assert.is((await read('0 0 0 1 1 * 2020')).nextRun(new Date()), null)
 })
 

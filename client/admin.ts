@@ -148,11 +148,13 @@ async function change(
   return (await client.admin(operation, args, callOf(options))) as ChangeResult
 }
 
-/** Rotates the cluster's secret, and with it every token. Old credentials stay valid for `graceMs`, 10 minutes by default. */
+/**
+ * Rotates the cluster's secret, and with it every token. Old credentials stay valid for `graceMs`, 10 minutes by default. `revoke` shuts out
+ * clients that know the old secret: no client is told the new one, and `graceMs` defaults to 0.
+ */
 export async function rotateTokens(
   client: AdminClient,
   options: CallOptions & {
-    /** Shuts out clients that know the old secret: no client is told the new one, and `graceMs` defaults to 0. */
     readonly revoke?: boolean | undefined
     readonly graceMs?: number | undefined
   } = {},

@@ -104,13 +104,13 @@ files('no flipped bit goes unnoticed', async () => {
 files('a bad line is named with its cause', async () => {
   const [header, first, , trailer] = EXPORT.split('\n')
   const cases: Readonly<Record<string, string>> = {
-    '{"key":"a"}': 'line 1: value of the line is a text',
-    '\n{"key":"a","value":1}': 'line 2: value of the line is a text',
+    '{"key":"a"}': 'line 1: "value" must be a string, but is missing',
+    '\n{"key":"a","value":1}': 'line 2: "value" must be a string, but is a number',
     '{"key":"","value":""}': 'at least one byte',
-    '{"key":"a","valueBase64":"a b"}': 'is not base64',
-    '{"key":"\\ud800","value":""}': 'key of the line is a text',
+    '{"key":"a","valueBase64":"a b"}': 'must be base64',
+    '{"key":"\\ud800","value":""}': '"key" must be valid Unicode',
     '{"key":"a","value":"","lease":7}': '"lease" is unknown',
-    '{"key":"a","value":"","ttlMs":0}': 'ttlMs is a whole number',
+    '{"key":"a","value":"","ttlMs":0}': '"ttlMs" must be an integer',
     '{"key":"a","value":"","mediaType":"é"}': 'mediaType',
     '[\n"a"\n]': 'line 2: ',
     '[{"key":"a","value":""},\n{"key":"b","value":""}': 'line 2: the array of line 1 must end',

@@ -89,17 +89,17 @@ wide('what is no transaction changes nothing and says why', async () => {
   for (const [body, why] of [
     [[], /not one JSON object/],
     [{ comapre: [], [THEN]: [step] }, /: "comapre" is unknown here/],
-    [{ [THEN]: [{ ...step, vlaue: '2' }] }, /^then\[0\]: "vlaue" is unknown here/],
-    [{ [THEN]: [{ op: 'put', key: 'a' }] }, /^value of then\[0\]/],
-    [{ [THEN]: [{ ...step, op: 'set' }] }, /^op of then\[0\] is one of put, /],
-    [{ [THEN]: [{ ...step, key: '\ud800' }] }, /^key of then\[0\]/],
+    [{ [THEN]: [{ ...step, vlaue: '2' }] }, /^then\[0\]: the field "vlaue" is unknown here/],
+    [{ [THEN]: [{ op: 'put', key: 'a' }] }, /^then\[0\]: "value" must be a string, but is missing/],
+    [{ [THEN]: [{ ...step, op: 'set' }] }, /^then\[0\]: "op" must be one of put, /],
+    [{ [THEN]: [{ ...step, key: '\ud800' }] }, /^then\[0\]: "key" must be/],
     [{ [THEN]: [{ ...step, key: '' }] }, /at least one byte/],
-    [{ [THEN]: [{ op: 'get', keyBase64: 'a b' }] }, /not base64/],
-    [{ [THEN]: [{ op: 'increment', key: 'a', by: 0.5 }] }, /^by of then\[0\]/],
-    [{ [THEN]: [{ op: 'list', limit: 0 }] }, /^limit of then\[0\]/],
+    [{ [THEN]: [{ op: 'get', keyBase64: 'a b' }] }, /must be base64/],
+    [{ [THEN]: [{ op: 'increment', key: 'a', by: 0.5 }] }, /^then\[0\]: "by" must be/],
+    [{ [THEN]: [{ op: 'list', limit: 0 }] }, /^then\[0\]: "limit" must be/],
     [{ [THEN]: [{ ...step, mediaType: '\n' }] }, /media type/],
     [{ [THEN]: [step, step] }, /writes a key twice/],
-    [{ compare: [{ key: 'a', target: 'revision', value: '1' }] }, /^value of compare\[0\]/],
+    [{ compare: [{ key: 'a', target: 'revision', value: '1' }] }, /^compare\[0\]: "value" must be/],
   ] as const) {
     const { status, json } = await post(lab, '/v1/txn', body)
     assert.equal([status, json.code, json.maybeApplied], [400, 'bad-request', false], `${why}`)

@@ -70,15 +70,15 @@ numbers('the gateway, the replica and the state machine refuse the same sequence
 numbers('a writer refuses every integer that its reader would not give back', () => {
   const view = new DataView(new ArrayBuffer(8))
   for (const wrong of [-1, 0.5, Number.NaN, Number.POSITIVE_INFINITY, HIGHEST + 1]) {
-    assert.throws(() => new ByteWriter().u8(wrong), /no unsigned integer/)
-    assert.throws(() => new ByteWriter().u16(wrong), /no unsigned integer/)
-    assert.throws(() => new ByteWriter().u32(wrong), /no unsigned integer/)
-    assert.throws(() => new ByteWriter().u64(wrong), /no unsigned integer/)
+    assert.throws(() => new ByteWriter().u8(wrong), /an unsigned integer/)
+    assert.throws(() => new ByteWriter().u16(wrong), /an unsigned integer/)
+    assert.throws(() => new ByteWriter().u32(wrong), /an unsigned integer/)
+    assert.throws(() => new ByteWriter().u64(wrong), /an unsigned integer/)
     assert.throws(() => writeU64(view, 0, wrong), /readU64 would refuse/)
   }
-  assert.throws(() => new ByteWriter().u8(2 ** 8), /no unsigned integer/)
-  assert.throws(() => new ByteWriter().u16(2 ** 16), /no unsigned integer/)
-  assert.throws(() => new ByteWriter().u32(2 ** 32), /no unsigned integer/)
+  assert.throws(() => new ByteWriter().u8(2 ** 8), /an unsigned integer/)
+  assert.throws(() => new ByteWriter().u16(2 ** 16), /an unsigned integer/)
+  assert.throws(() => new ByteWriter().u32(2 ** 32), /an unsigned integer/)
 })
 
 numbers.run()

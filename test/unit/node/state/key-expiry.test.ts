@@ -113,7 +113,7 @@ test('what remains of a key is never more than it was given, and at most half a 
 
 test('a time that is none, or one beside a lease, is refused by the caller and by the decoder', () => {
   for (const ttlMs of [0, -1, 1.5, Number.NaN, KEY_TTL_MS_MAX + 1, '5' as never, null as never]) {
-    assert.throws(() => toPut('a', '', { ttlMs }), /ttlMs is a whole number/)
+    assert.throws(() => toPut('a', '', { ttlMs }), /"ttlMs" must be an integer/)
   }
   assert.equal(toPut('a', '', { ttlMs: 5, lease: 1 }), toPut('a', '', { lease: 1 }))
   for (const wrong of [{ ttlMs: 0 }, { ttlMs: KEY_TTL_MS_MAX + 1 }, { ttlMs: 5, lease: 1 }]) {

@@ -10,7 +10,7 @@ import { INPUT_BYTES_MAX, readFileBytes } from '../../base/text/read.ts'
 import type { Log } from '../../options/log.ts'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
 
-const LOOK_MS = 5000
+const POLL_MS = 5000
 /** Renewals are made weeks ahead, so that one that is so late has failed. */
 const NOTICE_MS = 7 * 24 * 3_600_000
 
@@ -91,7 +91,7 @@ export class Certificate {
 
   /** Reads the files again and again, and calls `renewed` when they hold a new pair that works. Returns the timer, to be cleared. */
   watch(log: Log, renewed: () => void): NodeJS.Timeout {
-    return setInterval(() => this.#refresh(log, renewed), LOOK_MS)
+    return setInterval(() => this.#refresh(log, renewed), POLL_MS)
   }
 
   /** `renewed` may fail, and then the node still shows the old one. */

@@ -258,7 +258,7 @@ class Waiting {
     this.#originsBySize[connections.size]?.delete(origin)
     connections.delete(connection)
     if (connections.size === 0) this.#byOrigin.delete(origin)
-    else this.#place(origin, connections.size)
+    else this.#index(origin, connections.size)
     while (this.#originsBySize.at(-1)?.size === 0) this.#originsBySize.pop()
   }
 
@@ -274,10 +274,10 @@ class Waiting {
     this.#byOrigin.set(origin, connections)
     this.#originsBySize[connections.size]?.delete(origin)
     connections.add(connection)
-    this.#place(origin, connections.size)
+    this.#index(origin, connections.size)
   }
 
-  #place(origin: string, size: number): void {
+  #index(origin: string, size: number): void {
     while (this.#originsBySize.length <= size) this.#originsBySize.push(new Set())
     this.#originsBySize[size]?.add(origin)
   }

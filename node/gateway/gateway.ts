@@ -412,17 +412,17 @@ export class Gateway {
   readonly #finished = (exchange: Exchange): void => {
     const { socket } = exchange.request
     const pipeline = this.#pipelines.get(socket)
-    const place = pipeline?.indexOf(exchange) ?? -1
-    if (pipeline === undefined || place === -1) return
-    if (place === 0) pipeline.shift()
-    else pipeline.splice(place, 1)
+    const index = pipeline?.indexOf(exchange) ?? -1
+    if (pipeline === undefined || index === -1) return
+    if (index === 0) pipeline.shift()
+    else pipeline.splice(index, 1)
     const next = pipeline[0]
     if (next === undefined) {
       if (socket.destroyed) this.#pipelines.delete(socket)
       this.#connections.rest(socket)
       // A stream could not announce this in its headers.
       if (this.#closing !== null) socket.end(() => socket.destroy())
-    } else if (place === 0 && !next.answered) void this.#dispatch(next)
+    } else if (index === 0 && !next.answered) void this.#dispatch(next)
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {

@@ -43,9 +43,9 @@ const OTHERS_MAX = 16
  * A process closes its connections shortly before it is gone. It may also live on, frozen or connected to another node now. So the node
  * looks again after a time that doubles. In the end it leaves the lease to its time to live.
  */
-const LOOK_MS_MIN = 5
-const LOOK_MS_MAX = 5_000
-const WATCH_MS_MAX = 10 * 60 * 1000
+const POLL_MS_MIN = 5
+const POLL_MS_MAX = 5_000
+const MONITOR_MS_MAX = 10 * 60 * 1000
 
 export class LeaseHolders {
   readonly #parts: LeaseHoldersParts
@@ -57,17 +57,21 @@ export class LeaseHolders {
 
   /** For a new connection of a client. */
   open(socket: Socket): LeaseHolder {
-    return new LeaseHolder(socket, this.#parts, (held) => this.#watch(held))
+    return new LeaseHolder(socket, this.#parts, (held) => this.#monitor(held))
   }
 
   close(): void {
     this.#isClosed = true
   }
 
-  async #watch(held: readonly Bound[]): Promise<void> {
+  async #monitor(held: readonly Bound[]): Promise<void> {
     let left = held
-    let lookMs = LOOK_MS_MIN
-    for (let watchedMs = 0; watchedMs < WATCH_MS_MAX && left.length > 0; watchedMs += lookMs) {
+    let pollMs = POLL_MS_MIN
+    for (
+      let monitoredMs = 0;
+      monitoredMs < MONITOR_MS_MAX && left.length > 0;
+      monitoredMs += pollMs
+    ) {
       const gone = new Set<ProcessIdentity>()
       for (const identity of new Set(left.flatMap(({ processes }) => processes))) {
         if (await this.#parts.processes.isGone(identity)) gone.add(identity)
@@ -78,8 +82,8 @@ export class LeaseHolders {
       const isOver = ({ processes }: Bound) => processes.every((one) => gone.has(one))
       for (const { lease } of left.filter(isOver)) this.#parts.revoke(lease)
       left = left.filter((one) => !isOver(one))
-      await new Promise((resolve) => setTimeout(resolve, lookMs).unref())
-      lookMs = Math.min(2 * lookMs, LOOK_MS_MAX)
+      await new Promise((resolve) => setTimeout(resolve, pollMs).unref())
+      pollMs = Math.min(2 * pollMs, POLL_MS_MAX)
     }
   }
 }
@@ -93,7 +97,7 @@ interface Bound {
 export class LeaseHolder {
   readonly #socket: Socket
   readonly #parts: LeaseHoldersParts
-  readonly #watch: (held: readonly Bound[]) => Promise<void>
+  readonly #monitor: (held: readonly Bound[]) => Promise<void>
   /** The process at the other end: asked once, for the first pid that the client names. */
   #owner: Promise<ProcessIdentity | null> | null = null
   #others = new Map<number, ProcessIdentity>()
@@ -104,11 +108,11 @@ export class LeaseHolder {
   constructor(
     socket: Socket,
     parts: LeaseHoldersParts,
-    watch: (held: readonly Bound[]) => Promise<void>,
+    monitor: (held: readonly Bound[]) => Promise<void>,
   ) {
     this.#socket = socket
     this.#parts = parts
-    this.#watch = watch
+    this.#monitor = monitor
   }
 
   /** False: this node cannot see the process, and only the time to live counts. */
@@ -138,7 +142,7 @@ export class LeaseHolder {
 
   /** The connection has ended, and every request that came through it was given to the service. */
   closed(): void {
-    void this.#telling.then(() => this.#watch([...this.#held.values()]))
+    void this.#telling.then(() => this.#monitor([...this.#held.values()]))
   }
 
   async #findOwner(pid: number): Promise<ProcessIdentity | null> {

@@ -189,8 +189,8 @@ function transact(
   return backend.store.etcd.kv(call, request, (result) => result)
 }
 
-function kvsOf({ responses }: TxnResult, place: number): readonly KeyValue[] {
-  return (responses.at(place) as RangeResult).kvs
+function kvsOf({ responses }: TxnResult, index: number): readonly KeyValue[] {
+  return (responses.at(index) as RangeResult).kvs
 }
 
 function headerOf(rpc: Rpc, { revision }: TxnResult): Uint8Array {

@@ -16,7 +16,7 @@ import {
   type AdminOperation,
   type AdminParts,
   pathOfAdminOperation,
-  runVerb,
+  runAdminOperation,
   showConfig,
 } from './routes/admin.ts'
 import { sendBackup } from './routes/backup.ts'
@@ -123,16 +123,16 @@ export function createDispatch(parts: RouteParts): Dispatch {
     const run: Route['run'] = (exchange) => sendTicket(parts, exchange)
     add(['POST'], TICKET_PATH, { role: 'read', isData: true, run })
   }
-  const verb = (name: AdminOperation): Route => ({
+  const adminRoute = (name: AdminOperation): Route => ({
     role: 'admin',
-    run: (exchange) => runVerb(parts, exchange, name),
+    run: (exchange) => runAdminOperation(parts, exchange, name),
   })
   for (const name of ADMIN_OPERATIONS) {
-    if (name !== 'config.set') add(['POST'], pathOfAdminOperation(name), verb(name))
+    if (name !== 'config.set') add(['POST'], pathOfAdminOperation(name), adminRoute(name))
   }
   // The settings hold no secret, so the role that reads the status may read them.
   show('/v1/config', 'read', (exchange) => showConfig(parts, exchange))
-  add(['PUT'], '/v1/config', verb('config.set'))
+  add(['PUT'], '/v1/config', adminRoute('config.set'))
 
   const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null

@@ -213,7 +213,7 @@ export class ReadScheduler {
 
 /** The account of one client: what it asks for, and what it has not taken. */
 export class Reader {
-  readonly #turns: ReadScheduler
+  readonly #scheduler: ReadScheduler
   readonly cutOff: () => void
   /** Of ReadScheduler. */
   readonly waiting: Waiting[] = []
@@ -225,8 +225,8 @@ export class Reader {
   #ended = false
   readonly #now: () => number
 
-  constructor(turns: ReadScheduler, cutOff: () => void, now: () => number) {
-    this.#turns = turns
+  constructor(scheduler: ReadScheduler, cutOff: () => void, now: () => number) {
+    this.#scheduler = scheduler
     this.cutOff = cutOff
     this.#now = now
   }
@@ -236,18 +236,18 @@ export class Reader {
    * never called.
    */
   ask(queryBytes: number, run: () => number): boolean {
-    return this.#ended || this.#turns.ask(this, { bytes: READ_BYTES + queryBytes, run })
+    return this.#ended || this.#scheduler.ask(this, { bytes: READ_BYTES + queryBytes, run })
   }
 
   /** Whether a read may run now, without waiting. */
   get isFree(): boolean {
-    return !this.#ended && this.#turns.isFreeFor(this)
+    return !this.#ended && this.#scheduler.isFreeFor(this)
   }
 
   /** Runs a read right after `isFree` was true, and returns its answer. It must not look again: the turn's time may have run out since. */
   runNow<T>(read: () => T, sizeOf: (answer: T) => number): T {
     let answer: T | undefined
-    this.#turns.run(() => {
+    this.#scheduler.run(() => {
       answer = read()
       return sizeOf(answer)
     })
@@ -256,12 +256,12 @@ export class Reader {
 
   /** Runs the slices, now or later, until they end or the connection does. One such job at a time. */
   askInSlices(slices: Slices): void {
-    if (!this.#ended) this.#turns.askInSlices(this, slices)
+    if (!this.#ended) this.#scheduler.askInSlices(this, slices)
   }
 
   /** These bytes of a large request count towards the turn too. False: the connection should not be read again in this turn. */
   received(bytes: number): boolean {
-    return this.#turns.received(bytes)
+    return this.#scheduler.received(bytes)
   }
 
   /** An answer of any kind was handed to the connection. */
@@ -269,7 +269,7 @@ export class Reader {
     if (this.#ended) return
     if (this.unreadBytes === 0) this.tookMs = this.#now()
     this.unreadBytes += bytes
-    this.#turns.count(bytes)
+    this.#scheduler.count(bytes)
   }
 
   /** These bytes have left the process. */
@@ -277,15 +277,15 @@ export class Reader {
     if (this.#ended) return
     this.tookMs = this.#now()
     this.unreadBytes -= bytes
-    this.#turns.count(-bytes)
+    this.#scheduler.count(-bytes)
   }
 
   /** The connection is gone. Idempotent. */
   end(): void {
     if (this.#ended) return
     this.#ended = true
-    this.#turns.forget(this)
-    this.#turns.count(-this.unreadBytes)
+    this.#scheduler.forget(this)
+    this.#scheduler.count(-this.unreadBytes)
     this.unreadBytes = 0
   }
 }

@@ -36,7 +36,7 @@ import { type Asked, CROWDED, RequestBatches } from './request-batches.ts'
 
 /** The last is HTTP's 401 in the range that is free for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
-const VERB_BYTES_MAX = 256
+const OPERATION_NAME_BYTES_MAX = 256
 /** Room for the longest list of held leases. */
 const ARGUMENT_BYTES_MAX = 1024 * 1024
 const UNWATCHED = 'the client has ended this watch'
@@ -80,14 +80,14 @@ export class ClientConnection {
   readonly #leaseHolder: LeaseHolder | undefined
   readonly #parts: ClientParts
   readonly #reader: Reader
-  readonly #outbox: ClientWriter
-  readonly #runs: RequestBatches
+  readonly #writer: ClientWriter
+  readonly #batches: RequestBatches
   readonly #openings: SessionOpenings
   readonly #pending = new Set<Pending>()
   /** Those of `#pending` that watch or wait for a turn, by their ids. */
-  readonly #watches = new Map<number, Pending>()
+  readonly #polls = new Map<number, Pending>()
   /** The ids of those that wait for a turn. They have a limit of their own. */
-  readonly #turns = new Set<number>()
+  readonly #claimPolls = new Set<number>()
   readonly #backup: ClientBackup
   #ended = false
 
@@ -101,8 +101,8 @@ export class ClientConnection {
     this.#parts = parts
     this.#backup = new ClientBackup(parts.service)
     this.#reader = parts.reads.open(() => this.terminate())
-    this.#outbox = new ClientWriter(socket, this.#reader, parts.limits.queueBytesMax)
-    this.#runs = new RequestBatches({
+    this.#writer = new ClientWriter(socket, this.#reader, parts.limits.queueBytesMax)
+    this.#batches = new RequestBatches({
       service: parts.service,
       shares: parts.shares,
       reader: this.#reader,
@@ -118,11 +118,11 @@ export class ClientConnection {
   }
 
   send(answer: Answer): void {
-    this.#outbox.send(answer)
+    this.#writer.send(answer)
   }
 
   ping(): void {
-    this.#outbox.ping()
+    this.#writer.ping()
   }
 
   renew({ epoch, earlier, clientKey = null }: TokenEpochs): void {
@@ -136,8 +136,8 @@ export class ClientConnection {
     this.#role = withoutAdmin(this.#role)
     if (this.#epoch === earlier?.epoch) return
     this.#isExpired = true
-    for (const { requestId } of [...this.#watches.values()]) {
-      this.#endWatch(requestId, errorBody('unauthorised', TOKEN_EXPIRED))
+    for (const { requestId } of [...this.#polls.values()]) {
+      this.#endPoll(requestId, errorBody('unauthorised', TOKEN_EXPIRED))
     }
     this.#closeIfExpired()
   }
@@ -154,9 +154,9 @@ export class ClientConnection {
       pending.cancel()
       refuseAsked(pending)
     }
-    this.#runs.cancel(refuseAsked)
+    this.#batches.cancel(refuseAsked)
     this.#forgetRequests()
-    this.#outbox.flush()
+    this.#writer.flush()
     this.#socket.close(code, reason)
   }
 
@@ -182,15 +182,15 @@ export class ClientConnection {
     }
     for (const request of requests) {
       if (this.#ended) return
-      if (!isGathered(request)) this.#runs.submit()
+      if (!isGathered(request)) this.#batches.submit()
       this.#take(request)
     }
-    this.#runs.submit()
+    this.#batches.submit()
   }
 
   #closeMalformed(reason: string): void {
     this.send(errorAnswer(0, errorBody('bad-request', reason)))
-    this.#outbox.flush()
+    this.#writer.flush()
     this.#end()
     this.#socket.close(CLOSE.malformed, 'malformed frame')
   }
@@ -198,7 +198,7 @@ export class ClientConnection {
   #take(request: Request): void {
     const { requestId } = request
     if (request.type === 'unwatch') {
-      return this.#endWatch(requestId, errorBody('closing', UNWATCHED))
+      return this.#endPoll(requestId, errorBody('closing', UNWATCHED))
     }
     if (this.#isExpired)
       return this.send(errorAnswer(requestId, errorBody('unauthorised', TOKEN_EXPIRED)))
@@ -207,7 +207,7 @@ export class ClientConnection {
       this.send(errorAnswer(requestId, error))
       return
     }
-    if (isGathered(request) && !this.#runs.hasShare()) {
+    if (isGathered(request) && !this.#batches.hasShare()) {
       return this.send({ type: 'error', requestId, json: OVER_SHARE })
     }
     switch (request.type) {
@@ -226,7 +226,7 @@ export class ClientConnection {
         return this.#watch(request, pushWithin(request.creditBytes, send))
       }
       case 'turn':
-        return this.#turn(request)
+        return this.#pollClaim(request)
       default:
         request satisfies never
     }
@@ -239,11 +239,11 @@ export class ClientConnection {
     if ('code' in checked) return this.send(errorAnswer(requestId, checked))
     const timeoutMs = this.#timeout(request.timeoutMs)
     if (isOpening(command)) {
-      this.#runs.submit()
+      this.#batches.submit()
       const opening = { command: command.slice(), timeoutMs }
       return this.#open(requestId, opening)
     }
-    this.#runs.addCommand({ requestId, timeoutMs, bytes: command }, checked)
+    this.#batches.addCommand({ requestId, timeoutMs, bytes: command }, checked)
   }
 
   #open(requestId: number, opening: Parameters<SessionOpenings['request']>[0]): void {
@@ -257,14 +257,14 @@ export class ClientConnection {
   }
 
   #openRequests(): number {
-    return this.#pending.size + this.#runs.open
+    return this.#pending.size + this.#batches.open
   }
 
   #forgetRequests(): void {
     this.#pending.clear()
-    this.#watches.clear()
-    this.#turns.clear()
-    this.#runs.forget()
+    this.#polls.clear()
+    this.#claimPolls.clear()
+    this.#batches.forget()
   }
 
   #query(request: Request & { type: 'query' }): void {
@@ -273,7 +273,7 @@ export class ClientConnection {
     const error = checks.query(query, limits)
     if (error !== null) return this.send(errorAnswer(requestId, error))
     const timeoutMs = this.#timeout(request.timeoutMs)
-    this.#runs.addQuery({ requestId, timeoutMs, bytes: query }, consistency)
+    this.#batches.addQuery({ requestId, timeoutMs, bytes: query }, consistency)
   }
 
   #watch({ requestId, cursor }: Request & { type: 'watch' | 'stream' }, push?: Push): void {
@@ -281,7 +281,7 @@ export class ClientConnection {
     const { watchesMax } = limits
     const error = refusalOf(() => {
       requireBound(cursor.target, limits)
-      if (this.#watches.size - this.#turns.size >= watchesMax) {
+      if (this.#polls.size - this.#claimPolls.size >= watchesMax) {
         throw refuse('too-large', `a client has at most ${watchesMax} watches`)
       }
     })
@@ -290,14 +290,14 @@ export class ClientConnection {
     this.#poll(requestId, (answer) => answerWatch(parts, cursor, answer, push))
   }
 
-  #turn({ requestId, claim }: Request & { type: 'turn' }): void {
+  #pollClaim({ requestId, claim }: Request & { type: 'turn' }): void {
     const { service, limits } = this.#parts
     const error = refusalOf(() => requireBound(claim.queue, limits))
     if (error !== null) return this.send(errorAnswer(requestId, error))
     // Holders, who ask with 0 places, leave room for the waiters.
-    const mayWait = this.#turns.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
+    const mayWait = this.#claimPolls.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
     this.#poll(requestId, (answer) => {
-      this.#turns.add(requestId)
+      this.#claimPolls.add(requestId)
       return answerClaimPoll(service, { request: claim, mayWait }, (given) =>
         answer(typeof given === 'string' ? { body: encodeClaimStatus(given) } : given),
       )
@@ -309,32 +309,32 @@ export class ClientConnection {
     requestId: number,
     start: (answer: (given: { readonly body: Uint8Array } | ErrorBody) => void) => () => void,
   ): void {
-    if (this.#watches.has(requestId)) {
+    if (this.#polls.has(requestId)) {
       return this.send(errorAnswer(requestId, errorBody('bad-request', 'this id is in use')))
     }
     let cancel = (): void => {}
     const pending: Pending = { requestId, isWrite: false, cancel: () => cancel() }
     this.#pending.add(pending)
-    this.#watches.set(requestId, pending)
+    this.#polls.set(requestId, pending)
     cancel = start((given) => {
-      if ('code' in given) return this.#endWatch(requestId, given)
-      this.#forgetWatch(pending)
+      if ('code' in given) return this.#endPoll(requestId, given)
+      this.#forgetPoll(pending)
       this.send({ type: 'result', requestId, index: 0, body: given.body })
     })
   }
 
   /** The answer is an error. Does nothing when there is no such watch. */
-  #endWatch(requestId: number, error: ErrorBody): void {
-    const pending = this.#watches.get(requestId)
+  #endPoll(requestId: number, error: ErrorBody): void {
+    const pending = this.#polls.get(requestId)
     if (pending === undefined) return
     pending.cancel()
-    this.#forgetWatch(pending)
+    this.#forgetPoll(pending)
     this.send(errorAnswer(requestId, error))
   }
 
-  #forgetWatch(pending: Pending): void {
-    this.#watches.delete(pending.requestId)
-    this.#turns.delete(pending.requestId)
+  #forgetPoll(pending: Pending): void {
+    this.#polls.delete(pending.requestId)
+    this.#claimPolls.delete(pending.requestId)
     this.#pending.delete(pending)
   }
 
@@ -365,7 +365,7 @@ export class ClientConnection {
     // Reads have waited for room, so this answer is very large, or a state machine answered a write with much data. The client may ask again.
     if (
       body.length > 256 &&
-      this.#outbox.unreadBytes() + body.length > this.#parts.limits.queueBytesMax
+      this.#writer.unreadBytes() + body.length > this.#parts.limits.queueBytesMax
     ) {
       const message = 'read the earlier answers first, then ask again'
       const error = errorBody('overloaded', message, isWrite)
@@ -378,7 +378,7 @@ export class ClientConnection {
   #admin(request: Request & { type: 'admin' }): void {
     const { requestId } = request
     const tooLarge = refusalOf(() => {
-      requireSize('the name of a verb', request.name, VERB_BYTES_MAX)
+      requireSize('the name of a verb', request.name, OPERATION_NAME_BYTES_MAX)
       requireSize('the JSON of a verb', request.json, ARGUMENT_BYTES_MAX)
       requireBoundedJson(request.json, this.#parts.limits)
     })
@@ -450,10 +450,10 @@ export class ClientConnection {
   #end(): void {
     if (this.#ended) return
     this.#ended = true
-    this.#outbox.end()
+    this.#writer.end()
     this.#reader.end()
     for (const { cancel } of [...this.#pending]) cancel()
-    this.#runs.cancel()
+    this.#batches.cancel()
     this.#forgetRequests()
     this.#backup.close()
     if (!this.#isExpired) this.#leaseHolder?.closed()

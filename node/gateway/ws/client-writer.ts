@@ -7,7 +7,7 @@ import { type Answer, writeAnswer } from '../../../protocol/protocol.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
 
 /** Room for the answers to some 30 writes. */
-const TURN_BYTES = 1024
+const INITIAL_FRAME_BYTES = 1024
 /** An answer's header, for counting what waits in a turn. */
 const ANSWER_OVERHEAD_BYTES = 32
 
@@ -32,7 +32,7 @@ export class ClientWriter {
   readonly #reader: Reader
   readonly #queueBytesMax: number
   /** Answers of this turn, sent together at its end. */
-  #turn: ByteWriter | null = null
+  #frameWriter: ByteWriter | null = null
   #ended = false
   #paused = false
   #answeredPing = true
@@ -52,18 +52,18 @@ export class ClientWriter {
   /** Nothing more is sent. */
   end(): void {
     this.#ended = true
-    this.#turn = null
+    this.#frameWriter = null
   }
 
   send(answer: Answer): void {
     if (this.#ended) return
-    if (this.#turn === null) {
-      this.#turn = new ByteWriter(TURN_BYTES)
+    if (this.#frameWriter === null) {
+      this.#frameWriter = new ByteWriter(INITIAL_FRAME_BYTES)
       queueMicrotask(() => this.flush())
     }
-    const before = this.#turn.length
-    writeAnswer(this.#turn, answer)
-    this.#reader.sent(this.#turn.length - before)
+    const before = this.#frameWriter.length
+    writeAnswer(this.#frameWriter, answer)
+    this.#reader.sent(this.#frameWriter.length - before)
     // Large answers have waited, or were refused, before this point. So this client leaves a flood of small answers unread.
     if (this.unreadBytes() > 2 * this.#queueBytesMax) this.#reader.cutOff()
   }
@@ -83,14 +83,14 @@ export class ClientWriter {
   }
 
   unreadBytes(): number {
-    return this.#socket.bufferedAmount + (this.#turn?.length ?? 0) + ANSWER_OVERHEAD_BYTES
+    return this.#socket.bufferedAmount + (this.#frameWriter?.length ?? 0) + ANSWER_OVERHEAD_BYTES
   }
 
   flush(): void {
-    const turn = this.#turn
-    this.#turn = null
-    if (turn === null || this.#ended) return
-    const frame = turn.finishBriefly()
+    const frameWriter = this.#frameWriter
+    this.#frameWriter = null
+    if (frameWriter === null || this.#ended) return
+    const frame = frameWriter.finishBriefly()
     this.#socket.send(frame, { binary: true }, () => this.#taken(frame.length))
     if (!this.#paused && this.#socket.bufferedAmount > this.#queueBytesMax / 2) {
       this.#paused = true

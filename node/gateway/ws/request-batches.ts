@@ -24,7 +24,7 @@ interface Gathered {
   readonly bytes: Uint8Array
 }
 
-interface RunParts {
+interface BatchParts {
   readonly service: Service
   readonly shares: RequestShares
   readonly reader: Reader
@@ -32,7 +32,7 @@ interface RunParts {
 }
 
 /** Commands, or reads of one consistency, that came one after the other in one frame, and go to the service together. */
-interface Run {
+interface Batch {
   readonly type: 'command' | Consistency
   /** By position; ANSWERED in place of those that have their answer. */
   readonly requestIds: number[]
@@ -53,7 +53,7 @@ const BATCH_BYTES_MAX = 8 * 1024
 /** The data of more reads would push each other out of the CPU's cache. */
 const PREFETCHED = 32
 
-function newBatch(type: Run['type'], timeoutMs: number): Run {
+function newBatch(type: Batch['type'], timeoutMs: number): Batch {
   return {
     type,
     requestIds: [],
@@ -75,17 +75,17 @@ function copiesIn(bytes: Uint8Array, views: readonly Uint8Array[]): Uint8Array[]
 function nothing(): void {}
 
 export class RequestBatches {
-  readonly #parts: RunParts
+  readonly #parts: BatchParts
   /** The oldest first. No Set, for the reason in base/churn-map.ts. */
-  #runs: Run[] = []
+  #batches: Batch[] = []
   /** Requests of all runs that have no answer. */
   #openInBatches = 0
   /** Those of them that wait for the service. Only they take a share: a read may wait for its own client without a time limit. */
   #inService = 0
   /** The run that is being read. */
-  #run: Run | null = null
+  #batch: Batch | null = null
 
-  constructor(parts: RunParts) {
+  constructor(parts: BatchParts) {
     this.#parts = parts
   }
 
@@ -109,7 +109,7 @@ export class RequestBatches {
 
   /** Gives up all runs at the service, and tells `unanswered` of each of their open requests. */
   cancel(unanswered: (asked: Asked) => void = nothing): void {
-    for (const { type, requestIds, cancel } of this.#runs) {
+    for (const { type, requestIds, cancel } of this.#batches) {
       cancel()
       for (const requestId of requestIds) {
         if (requestId !== ANSWERED) unanswered({ requestId, isWrite: type === 'command' })
@@ -119,87 +119,87 @@ export class RequestBatches {
 
   /** No request is answered any more. */
   forget(): void {
-    for (const run of this.#runs) run.left = 0
-    this.#runs = []
-    this.#run = null
+    for (const batch of this.#batches) batch.left = 0
+    this.#batches = []
+    this.#batch = null
     this.#openInBatches = 0
     this.#countInService(-this.#inService)
   }
 
   /** Adds a request to the run that is being read, or to a new one. */
-  #gather(type: Run['type'], request: Gathered): Run {
+  #gather(type: Batch['type'], request: Gathered): Batch {
     const { length } = request.bytes
-    const isFull = (this.#run?.sizeBytes ?? 0) + length > BATCH_BYTES_MAX
+    const isFull = (this.#batch?.sizeBytes ?? 0) + length > BATCH_BYTES_MAX
     // A read comes to the service behind the writes that stand before it.
-    const isOther = this.#run?.type !== type || this.#run.timeoutMs !== request.timeoutMs
+    const isOther = this.#batch?.type !== type || this.#batch.timeoutMs !== request.timeoutMs
     if (isFull || isOther) this.submit()
-    this.#run ??= newBatch(type, request.timeoutMs)
-    this.#run.requestIds.push(request.requestId)
-    this.#run.views.push(request.bytes)
-    this.#run.sizeBytes += length
-    this.#run.left++
+    this.#batch ??= newBatch(type, request.timeoutMs)
+    this.#batch.requestIds.push(request.requestId)
+    this.#batch.views.push(request.bytes)
+    this.#batch.sizeBytes += length
+    this.#batch.left++
     this.#openInBatches++
     this.#countInService(1)
-    return this.#run
+    return this.#batch
   }
 
   /** Hands what was gathered to the service. */
   submit(): void {
-    const run = this.#run
-    if (run === null) return
-    this.#run = null
-    this.#runs.push(run)
-    const { type, views, decoded, sizeBytes, timeoutMs } = run
+    const batch = this.#batch
+    if (batch === null) return
+    this.#batch = null
+    this.#batches.push(batch)
+    const { type, views, decoded, sizeBytes, timeoutMs } = batch
     const { service } = this.#parts
-    run.views = []
-    run.decoded = []
+    batch.views = []
+    batch.decoded = []
     // A view keeps all bytes in memory that came with it.
     const { buffer } = views[0] as Uint8Array
     const fillsFrame = buffer.byteLength <= 2 * sizeBytes
     if (type === 'command') {
       const commands = fillsFrame ? views : copiesIn(new Uint8Array(sizeBytes), views)
       const all = { commands, decoded: fillsFrame ? decoded : undefined, timeoutMs }
-      run.cancel = service.requestAll(all, (at, answer) => this.#settle(run, at, answer))
+      batch.cancel = service.requestAll(all, (at, answer) => this.#settle(batch, at, answer))
       return
     }
     const query = fillsFrame ? new Uint8Array(buffer) : new Uint8Array(sizeBytes)
     const queries = fillsFrame ? views : copiesIn(query, views)
-    run.cancel = service.request(
-      { type: 'query', query, consistency: type, timeoutMs, isDeferred: true, reads: run.left },
-      (answer) => this.#read(run, queries, answer),
+    batch.cancel = service.request(
+      { type: 'query', query, consistency: type, timeoutMs, isDeferred: true, reads: batch.left },
+      (answer) => this.#read(batch, queries, answer),
     )
   }
 
   /** Answers the reads of a run, each when there is room for its answer. */
-  #read(run: Run, queries: readonly Uint8Array[], given: ServiceAnswer): void {
-    this.#countInService(-run.left)
+  #read(batch: Batch, queries: readonly Uint8Array[], given: ServiceAnswer): void {
+    this.#countInService(-batch.left)
     const read = given.ok ? given.read : undefined
     for (const [at, query] of queries.entries()) {
       if (given.ok && at % PREFETCHED === 0) given.prefetch?.(queries.slice(at, at + PREFETCHED))
       if (read === undefined) {
-        this.#settle(run, at, given)
+        this.#settle(batch, at, given)
         continue
       }
       const isTaken = this.#parts.reader.ask(query.length, () => {
-        if (run.left === 0) return 0
+        if (batch.left === 0) return 0
         const answer = read(query)
-        this.#settle(run, at, answer)
+        this.#settle(batch, at, answer)
         return answer.ok ? answer.body.length : 0
       })
-      if (!isTaken) this.#settle(run, at, { ok: false, error: CROWDED })
+      if (!isTaken) this.#settle(batch, at, { ok: false, error: CROWDED })
     }
   }
 
   /** Answers one request of a run. */
-  #settle(run: Run, position: number, answer: ServiceAnswer): void {
+  #settle(batch: Batch, position: number, answer: ServiceAnswer): void {
     // An earlier answer of the run may have ended the connection.
-    if (run.left === 0) return
-    const requestId = run.requestIds[position] as number
-    run.requestIds[position] = ANSWERED
+    if (batch.left === 0) return
+    const requestId = batch.requestIds[position] as number
+    batch.requestIds[position] = ANSWERED
     this.#openInBatches--
-    if (run.type === 'command') this.#countInService(-1)
-    if (--run.left === 0) this.#runs.splice(this.#runs.indexOf(run), 1)
-    this.#parts.answer({ requestId, isWrite: run.type === 'command' }, answer)
+    if (batch.type === 'command') this.#countInService(-1)
+    if (--batch.left === 0) this.#batches.splice(this.#batches.indexOf(batch), 1)
+    this.#parts.answer({ requestId, isWrite: batch.type === 'command' }, answer)
   }
 
   #countInService(change: number): void {

@@ -90,7 +90,7 @@ export class Http2Writer {
   }
 
   readonly #flush = (): void => {
-    this.#takeTurns()
+    this.#serveRoundRobin()
     const frames = this.#frames
     this.#frames = []
     this.#isScheduled = false
@@ -99,7 +99,7 @@ export class Http2Writer {
     if (this.#isEnding) this.#socket.end()
   }
 
-  #takeTurns(): void {
+  #serveRoundRobin(): void {
     let next = this.senders.values()
     while (next.length > 0) next = next.filter((sender) => this.#serve(sender))
   }

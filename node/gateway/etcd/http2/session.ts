@@ -51,7 +51,7 @@ interface OpenBlock {
 export class Http2Session {
   readonly #events: SessionEvents
   readonly #streamsMax: number
-  readonly #outbox: Http2Writer
+  readonly #writer: Http2Writer
   readonly #reader: FrameReader
   readonly #decoder = new HeaderDecoder()
   readonly #streams = new ChurnMap<number, Http2Stream>()
@@ -69,16 +69,16 @@ export class Http2Session {
   constructor(socket: Socket, streamsMax: number, events: SessionEvents) {
     this.#events = events
     this.#streamsMax = streamsMax
-    this.#outbox = new Http2Writer(socket, () => this.#reader.resume())
+    this.#writer = new Http2Writer(socket, () => this.#reader.resume())
     const settings = [
       ...[Buffer.of(0, SETTING.maxConcurrentStreams), uint32Bytes(streamsMax)],
       ...[Buffer.of(0, SETTING.maxHeaderListSize), uint32Bytes(HEADER_LIST_BYTES_MAX)],
     ]
-    this.#outbox.control(TYPE.settings, 0, 0, Buffer.concat(settings))
+    this.#writer.control(TYPE.settings, 0, 0, Buffer.concat(settings))
     this.#renewWindow(CONNECTION_WINDOW_BYTES - WINDOW_DEFAULT)
     this.#reader = new FrameReader(socket, {
       frame: (frame) => this.#take(frame),
-      isClogged: () => this.#outbox.isClogged,
+      isClogged: () => this.#writer.isClogged,
       failed: (error) => this.#fail(error),
     })
     socket.on('close', () => this.#stop())
@@ -88,7 +88,7 @@ export class Http2Session {
   ping(): boolean {
     if (this.#isPingDue) return false
     this.#isPingDue = true
-    this.#outbox.control(TYPE.ping, 0, 0, Buffer.alloc(PING_BYTES))
+    this.#writer.control(TYPE.ping, 0, 0, Buffer.alloc(PING_BYTES))
     return true
   }
 
@@ -144,7 +144,7 @@ export class Http2Session {
   }
 
   #renewWindow(bytes: number): void {
-    this.#outbox.control(TYPE.windowUpdate, 0, 0, uint32Bytes(bytes))
+    this.#writer.control(TYPE.windowUpdate, 0, 0, uint32Bytes(bytes))
     this.#receivedBytes = 0
   }
 
@@ -181,14 +181,14 @@ export class Http2Session {
       return this.#refuse(streamId, 'refusedStream')
     const headers = requestHeadersOf(fields)
     if (headers === null) return this.#refuse(streamId, 'protocol')
-    const stream = new Http2Stream(streamId, headers, this.#outbox, this.#forget)
+    const stream = new Http2Stream(streamId, headers, this.#writer, this.#forget)
     this.#streams.set(streamId, stream)
     this.#events.opened(stream)
     if (isLast) stream.receive(EMPTY, 0, true)
   }
 
   #refuse(streamId: number, error: ErrorName): void {
-    this.#outbox.control(TYPE.reset, 0, streamId, uint32Bytes(ERROR[error]))
+    this.#writer.control(TYPE.reset, 0, streamId, uint32Bytes(ERROR[error]))
   }
 
   readonly #forget = ({ id }: Http2Stream): void => {
@@ -203,20 +203,20 @@ export class Http2Session {
     requireSize(payload.length % SETTING_BYTES === 0)
     for (let at = 0; at < payload.length; at += SETTING_BYTES) {
       const [id, value] = [payload.readUInt16BE(at), payload.readUInt32BE(at + 2)]
-      if (id === SETTING.initialWindowSize) this.#outbox.streamWindow = requireWindow(value)
+      if (id === SETTING.initialWindowSize) this.#writer.streamWindow = requireWindow(value)
       const isWrongSize = value < PAYLOAD_BYTES_MAX || value > FRAME_SIZE_SETTING_MAX
       if (id === SETTING.maxFrameSize ? isWrongSize : id === SETTING.enablePush && value > 1)
         throw violation(`setting ${id} cannot be ${value}`)
     }
     this.#hasSettings = true
-    this.#outbox.control(TYPE.settings, FLAG.ack, 0, EMPTY)
+    this.#writer.control(TYPE.settings, FLAG.ack, 0, EMPTY)
   }
 
   #takePing(frame: Frame): void {
     requireNoStream(frame)
     requireSize(frame.payload.length === PING_BYTES)
     if (has(frame, FLAG.ack)) this.#isPingDue = false
-    else this.#outbox.control(TYPE.ping, FLAG.ack, 0, Buffer.from(frame.payload))
+    else this.#writer.control(TYPE.ping, FLAG.ack, 0, Buffer.from(frame.payload))
   }
 
   #takeWindowUpdate(frame: Frame): void {
@@ -224,8 +224,8 @@ export class Http2Session {
     const bytes = frame.payload.readInt32BE(0) & WINDOW_MAX
     if (frame.streamId !== 0) return this.#streamOf(frame)?.widen(bytes)
     if (bytes === 0) throw violation('a window update of 0')
-    this.#outbox.window = requireWindow(this.#outbox.window + bytes)
-    if (this.#outbox.senders.size > 0) this.#outbox.schedule()
+    this.#writer.window = requireWindow(this.#writer.window + bytes)
+    if (this.#writer.senders.size > 0) this.#writer.schedule()
   }
 
   #fail(error: unknown): void {
@@ -240,13 +240,13 @@ export class Http2Session {
   #goAway(error: ErrorName, message: string): void {
     this.#finalStreamId ??= this.#lastStreamId
     const parts = [uint32Bytes(this.#finalStreamId), uint32Bytes(ERROR[error])]
-    this.#outbox.control(TYPE.goAway, 0, 0, Buffer.concat([...parts, Buffer.from(message)]))
+    this.#writer.control(TYPE.goAway, 0, 0, Buffer.concat([...parts, Buffer.from(message)]))
   }
 
   #end(): void {
     if (this.#isOver) return
     this.#stop()
-    this.#outbox.end()
+    this.#writer.end()
     this.#events.ended()
   }
 

@@ -17,7 +17,7 @@ export class Http2Stream implements Sender {
   readonly id: number
   readonly headers: RequestHeaders
   listener: StreamListener | null = null
-  readonly #outbox: Http2Writer
+  readonly #writer: Http2Writer
   readonly #forget: (stream: Http2Stream) => void
   readonly #unsent: { bytes: Uint8Array; readonly taken: Taken }[] = []
   #trailers: Buffer | null = null
@@ -31,12 +31,12 @@ export class Http2Stream implements Sender {
   constructor(
     id: number,
     headers: RequestHeaders,
-    outbox: Http2Writer,
+    writer: Http2Writer,
     forget: (stream: Http2Stream) => void,
   ) {
     this.id = id
     this.headers = headers
-    this.#outbox = outbox
+    this.#writer = writer
     this.#forget = forget
   }
 
@@ -48,20 +48,20 @@ export class Http2Stream implements Sender {
   /** Lets the client send this many bytes from now on. Without such calls it can send 64 KiB in all. */
   allow(bytes: number): void {
     if (this.#isEnded || this.#isClosed || bytes <= this.#receiveWindow) return
-    this.#outbox.control(TYPE.windowUpdate, 0, this.id, uint32Bytes(bytes - this.#receiveWindow))
+    this.#writer.control(TYPE.windowUpdate, 0, this.id, uint32Bytes(bytes - this.#receiveWindow))
     this.#receiveWindow = bytes
   }
 
   /** Before the first `write`. */
   respond(block: Buffer): void {
-    if (!this.#isClosed) this.#outbox.headers(this.id, block, false)
+    if (!this.#isClosed) this.#writer.headers(this.id, block, false)
   }
 
   write(bytes: Uint8Array, taken: Taken): void {
     if (this.#isClosed) return taken(bytes.length)
     this.#unsent.push({ bytes, taken })
-    this.#outbox.senders.set(this.id, this)
-    this.#outbox.schedule()
+    this.#writer.senders.set(this.id, this)
+    this.#writer.schedule()
   }
 
   /** The last header block: the trailers, or the whole of a response without a body. */
@@ -69,7 +69,7 @@ export class Http2Stream implements Sender {
     if (this.#isClosed) return
     this.#trailers = block
     if (this.#unsent.length > 0) return
-    this.#outbox.headers(this.id, block, true)
+    this.#writer.headers(this.id, block, true)
     // The rest of the request is not wanted (RFC 9113, section 8.1).
     if (this.#isEnded) this.close()
     else this.reset('none')
@@ -77,7 +77,7 @@ export class Http2Stream implements Sender {
 
   reset(error: ErrorName): void {
     if (this.#isClosed) return
-    this.#outbox.control(TYPE.reset, 0, this.id, uint32Bytes(ERROR[error]))
+    this.#writer.control(TYPE.reset, 0, this.id, uint32Bytes(ERROR[error]))
     this.close()
   }
 
@@ -86,7 +86,7 @@ export class Http2Stream implements Sender {
     if (this.#isClosed) return
     this.#isClosed = true
     if (this.#unsent.length > 0) {
-      this.#outbox.senders.delete(this.id)
+      this.#writer.senders.delete(this.id)
       for (const { bytes, taken } of this.#unsent.splice(0)) taken(bytes.length)
     }
     this.listener?.closed()
@@ -112,13 +112,13 @@ export class Http2Stream implements Sender {
   widen(bytes: number): void {
     if (bytes === 0) return this.reset('protocol')
     this.#credit += bytes
-    if (this.#outbox.streamWindow + this.#credit > WINDOW_MAX) return this.reset('flowControl')
-    if (this.#unsent.length > 0) this.#outbox.schedule()
+    if (this.#writer.streamWindow + this.#credit > WINDOW_MAX) return this.reset('flowControl')
+    if (this.#unsent.length > 0) this.#writer.schedule()
   }
 
   sendFrame(bytesMax: number): boolean {
     const next = this.#unsent[0]
-    const room = Math.min(bytesMax, this.#outbox.streamWindow + this.#credit)
+    const room = Math.min(bytesMax, this.#writer.streamWindow + this.#credit)
     if (next === undefined || room <= 0) return false
     let part = next.bytes
     if (part.length <= room) this.#unsent.shift()
@@ -127,9 +127,9 @@ export class Http2Stream implements Sender {
       part = part.subarray(0, room)
     }
     this.#credit -= part.length
-    this.#outbox.data(this.id, part, next.taken)
+    this.#writer.data(this.id, part, next.taken)
     if (this.#unsent.length > 0) return true
-    this.#outbox.senders.delete(this.id)
+    this.#writer.senders.delete(this.id)
     if (this.#trailers !== null) this.end(this.#trailers)
     return true
   }

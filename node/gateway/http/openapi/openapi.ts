@@ -11,12 +11,12 @@ import type { LostQuorum, NetworkStatus } from '../../../../protocol/status.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import {
+  ADMIN_FIELDS,
   ADMIN_OPERATIONS,
   type AdminOperation,
   type Field,
   pathOfAdminOperation,
   REQUIRED,
-  VERBS,
 } from '../routes/admin.ts'
 import { STORE_ROUTES } from '../routes/store-routes.ts'
 import { TICKET_OPERATION, TICKET_PATH } from '../routes/watch-tickets.ts'
@@ -251,7 +251,7 @@ const FIELDS: Readonly<Record<Field, Json>> = {
 }
 
 const CHANGE = ref('Change')
-const VERB_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, answer: Json]>> = {
+const ADMIN_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, answer: Json]>> = {
   'members.add': ['admit a node that waits, as a stand-by', CHANGE],
   'members.remove': ['a member leaves for good', CHANGE],
   'members.promote': ['a stand-by becomes a voter', CHANGE],
@@ -264,10 +264,10 @@ const VERB_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, a
   'config.set': ['change the settings that all nodes share', CHANGE],
 }
 
-const VERB_OPERATIONS = Object.fromEntries(
-  ADMIN_OPERATIONS.map((verb): [string, Operation] => {
-    const [summary, answer] = VERB_ANSWERS[verb]
-    const fields: readonly Field[] = VERBS[verb]
+const ADMIN_DESCRIPTIONS = Object.fromEntries(
+  ADMIN_OPERATIONS.map((name): [string, Operation] => {
+    const [summary, answer] = ADMIN_ANSWERS[name]
+    const fields: readonly Field[] = ADMIN_FIELDS[name]
     const [needed = {}, optional = {}] = [true, false].map((isNeeded) =>
       Object.fromEntries(
         fields
@@ -283,7 +283,7 @@ const VERB_OPERATIONS = Object.fromEntries(
       errors: ['not-found', 'unsafe', 'too-large', 'disk-full'],
     }
     return [
-      verb === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfAdminOperation(verb)}`,
+      name === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfAdminOperation(name)}`,
       operation,
     ]
   }),
@@ -298,7 +298,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
   return {
     ...Object.fromEntries(ofStore),
     [`POST ${TICKET_PATH}`]: TICKET_OPERATION,
-    ...VERB_OPERATIONS,
+    ...ADMIN_DESCRIPTIONS,
     'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
     'GET /healthz': { summary: 'the process lives', answer: PLAIN },
     'GET /readyz': {

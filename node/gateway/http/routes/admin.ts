@@ -42,7 +42,7 @@ export type Field = keyof typeof FIELDS
 export const REQUIRED: readonly Field[] = ['id', 'settings']
 
 /** The fields of each verb, by the name that the service knows; the path is the same with slashes. */
-export const VERBS = {
+export const ADMIN_FIELDS = {
   'members.add': ['id', 'dryRun', 'ifConfig'],
   'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs'],
   'members.promote': ['id', 'dryRun', 'ifConfig'],
@@ -55,14 +55,14 @@ export const VERBS = {
   'config.set': ['settings', 'dryRun', 'ifConfig'],
 } as const satisfies Record<string, readonly Field[]>
 
-export type AdminOperation = keyof typeof VERBS
-export const ADMIN_OPERATIONS = Object.keys(VERBS) as AdminOperation[]
+export type AdminOperation = keyof typeof ADMIN_FIELDS
+export const ADMIN_OPERATIONS = Object.keys(ADMIN_FIELDS) as AdminOperation[]
 
-export function pathOfAdminOperation(verb: AdminOperation): string {
-  return `/v1/${verb.replace('.', '/')}`
+export function pathOfAdminOperation(name: AdminOperation): string {
+  return `/v1/${name.replace('.', '/')}`
 }
 
-export async function runVerb(
+export async function runAdminOperation(
   parts: AdminParts,
   exchange: Exchange,
   name: AdminOperation,
@@ -78,7 +78,7 @@ export async function showConfig(parts: AdminParts, exchange: Exchange): Promise
 
 /** No body is no arguments. Throws a Refusal. */
 export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<string, unknown> {
-  const fields: readonly Field[] = VERBS[name]
+  const fields: readonly Field[] = ADMIN_FIELDS[name]
   const body = bytes.length === 0 ? {} : decodeJsonObject(bytes)
   if (body === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
   const args: Record<string, unknown> = {}

@@ -46,7 +46,7 @@ type StoreRoutes = typeof LOCK_ROUTES & {
 const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
 const PAST = inQuery('revision', COUNT, 'read as of this past revision')
 /** A revision, or the cursor of a watch. */
-const PLACE = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
+const POSITION = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
 const MATCH = inHeader('If-Match', TEXT, 'only at one of these ETags; *: only if the key exists')
 const NONE_MATCH = inHeader(
   'If-None-Match',
@@ -179,7 +179,7 @@ export const STORE_ROUTES: StoreRoutes = {
         inQuery('key', TEXT, 'one key only'),
         inQuery(
           'from',
-          { anyOf: [WHOLE, PLACE] },
+          { anyOf: [WHOLE, POSITION] },
           'the first revision of interest, or the cursor of an event',
         ),
         inQuery('cursors', oneOfWords('true', 'false'), 'the id of each event is its cursor'),

@@ -50,8 +50,8 @@ function startOf({ target, request }: Exchange): WatchPosition {
   const last = request.headers['last-event-id'] || undefined
   const [word = ''] = String(last ?? wordOf(target, 'from') ?? '0').split(RENEWAL_MARK)
   if (/^\d{1,15}$/.test(word)) return { from: Number(word) + (last === undefined ? 0 : 1), skip: 0 }
-  const place = parsePosition(word)
-  if (place !== null) return place
+  const position = parsePosition(word)
+  if (position !== null) return position
   throw refuse('bad-request', 'from and Last-Event-ID are revisions, or cursors such as 17:2')
 }
 
@@ -112,7 +112,7 @@ function printerFrom(
   start: WatchPosition,
   hasCursors: boolean,
 ): (changes: Changes, idSuffix: string) => string {
-  let place = start
+  let position = start
   const idLine = (at: WatchPosition, suffix: string): string => {
     if (hasCursors) return `id: ${formatPosition(at)}${suffix}\n`
     return at.skip === 0 ? `id: ${at.from - 1}${suffix}\n` : ''
@@ -123,10 +123,10 @@ function printerFrom(
     const texts = events.map(({ type, item, previous }, at) => {
       const { revision } = item
       const isLast = revision < from && events[at + 1]?.item.revision !== revision
-      place = positionAfter(place, revision, isLast)
+      position = positionAfter(position, revision, isLast)
       const before = previous === null ? {} : { previous: itemJson(previous) }
       const data = JSON.stringify({ type, ...itemJson(item), ...before })
-      return `${idLine(place, idSuffix)}data: ${data}\n\n`
+      return `${idLine(position, idSuffix)}data: ${data}\n\n`
     })
     return texts.join('')
   }

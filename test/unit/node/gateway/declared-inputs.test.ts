@@ -31,8 +31,8 @@ inputs.after.each(closeLabs)
 
 inputs('every write refuses by name what it does not declare, and changes nothing', async () => {
   const lab = await openLab()
-  let verbs = 0
-  lab.service.onAdmin = () => verbs++
+  let adminCalls = 0
+  lab.service.onAdmin = () => adminCalls++
   const paths: Record<string, Record<string, Declared>> = (await http(lab, '/v1/openapi.json')).json
     .paths
   const writes = Object.entries(paths)
@@ -58,7 +58,7 @@ inputs('every write refuses by name what it does not declare, and changes nothin
     if (requestBody === undefined) await refuses('no body', '', { body })
     else if ('properties' in schema) await refuses('"onlyIf"', '', { body })
   }
-  assert.equal([lab.service.index, verbs], [0, 0])
+  assert.equal([lab.service.index, adminCalls], [0, 0])
 })
 
 inputs('harmless extras pass', async () => {

@@ -48,7 +48,7 @@ async function openAdminLab(): Promise<Lab> {
   return lab
 }
 
-admin('each verb reaches the service under its name, with its arguments', async () => {
+admin('each admin operation reaches the service under its name, with its arguments', async () => {
   const lab = await openAdminLab()
   const change = { id: '4', dryRun: true, ifConfig: 12 }
   for (const [path, body, name, args] of [

@@ -103,7 +103,7 @@ connections('a TLS handshake that never begins counts from the start', async () 
   await eventually('an answer', () => /^HTTP\/1.1 200 /.test(text))
 })
 
-connections('a client that is slow to ask loses its place only to its own address', async () => {
+connections('a client that is slow to ask loses its slot only to its own address', async () => {
   const lab = await openLab({ limits: LIMITS })
   const slow = connect({ host: '127.0.0.1', port: lab.port })
   open.push(slow)
@@ -117,7 +117,7 @@ connections('a client that is slow to ask loses its place only to its own addres
   await eventually('an answer', () => /^HTTP\/1.1 200 /.test(text))
 })
 
-connections('a client and a proven peer that are silent keep their places', async () => {
+connections('a client and a proven peer that are silent keep their slots', async () => {
   const proofs: (() => void)[] = []
   let peerClosed = false
   const lab = await openLab({
@@ -178,7 +178,7 @@ connections('the address with the most silent connections loses its oldest', () 
   assert.is(table.count, 6)
 })
 
-connections('when every place is in use, a newcomer is turned away', () => {
+connections('when every slot is in use, a newcomer is turned away', () => {
   const table = new Connections({ connectionsMax: 3, clientsMax: 3, reservedMax: 0, askedMax: 2 })
   const busy = [1, 2, 3].map((port) => accept(table, '10.0.0.1', port))
   for (const socket of busy) assert.is(table.admit(socket as unknown as Socket, 'ordinary'), true)

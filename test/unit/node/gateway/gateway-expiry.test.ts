@@ -51,8 +51,8 @@ test('a shared lease takes another key, and can be neither kept alive nor revoke
   const refusals = [await db.revokeLease(lease).catch((error) => error)]
   db.close()
   assert.is((await http(lab, `/v1/kv/b?lease=${lease}`, PUT)).status, 200)
-  for (const verb of ['keepalive', 'revoke']) {
-    refusals.push((await http(lab, `/v1/leases/${verb}`, post({ lease }))).json)
+  for (const operation of ['keepalive', 'revoke']) {
+    refusals.push((await http(lab, `/v1/leases/${operation}`, post({ lease }))).json)
   }
   for (const { code, message, detail = message } of refusals) {
     assert.equal([code, /share the lease/.test(detail)], ['bad-request', true])

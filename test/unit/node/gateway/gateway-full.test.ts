@@ -83,7 +83,7 @@ full('the library says overloaded, also when another address is dead', async () 
   }
 })
 
-full('a refused client takes another node, or the place that becomes free', async () => {
+full('a refused client takes another node, or the slot that becomes free', async () => {
   const [lab, other] = [await openLab({ limits: { clientsMax: 1 } }), await openLab()]
   const options = { token: TOKENS.write, followLeader: false }
   const first = await open(urlOf(lab), options)
@@ -122,14 +122,14 @@ full('the admin token gets in, and its programs leave room for operators', async
   await open(urlOf(lab), { operator: true })
   assert.is(await upgrade(lab, 'admin', OPERATOR_SUBPROTOCOL), 429, 'the reserve is bounded')
   program.close()
-  await eventually('a free place', () => lab.gateway.clientCount === 4)
+  await eventually('a free slot', () => lab.gateway.clientCount === 4)
   assert.is(await upgrade(lab, 'admin', OPERATOR_SUBPROTOCOL), 101)
 })
 
 full('callers that have not proved the admin role hold none of the reserve', async () => {
   const lab = await openFull({ requireToken: true })
   const silent = Array.from({ length: 30 }, () => new Wire(lab.port))
-  await eventually('no spare place', () => silent.some(({ closed }) => closed))
+  await eventually('no spare slot', () => silent.some(({ closed }) => closed))
   assert.is(await upgrade(lab, 'write', OPERATOR_SUBPROTOCOL), 429)
   assert.is(await upgrade(lab, null, OPERATOR_SUBPROTOCOL), 401)
   assert.is((await http(lab, '/v1/status', { headers: bearer('write') })).status, 429)

@@ -18,12 +18,12 @@ const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(reso
 /** Clients whose every answer has 3,000 bytes, and that take them only when they are told to. */
 class Lab {
   nowMs = 0
-  readonly turns = new ReadScheduler(LIMITS, () => this.nowMs)
+  readonly scheduler = new ReadScheduler(LIMITS, () => this.nowMs)
   readonly served: string[] = []
   readonly cutOff: string[] = []
 
   open(name: string): { readonly reader: Reader; readonly ask: (count: number) => boolean[] } {
-    const reader: Reader = this.turns.open(() => {
+    const reader: Reader = this.scheduler.open(() => {
       this.cutOff.push(name)
       reader.end()
     })
@@ -37,20 +37,24 @@ class Lab {
   }
 }
 
-const turns = suite('read turns')
+const budget = suite('the read budget')
 
-turns('one turn makes only so many bytes of answers, and clients take turns', async () => {
-  const lab = new Lab()
-  const [a, b, c] = [lab.open('a'), lab.open('b'), lab.open('c')]
-  a.ask(1)
-  for (const one of [a, b, c]) one.ask(2)
-  assert.is(lab.served.length, 3)
-  await nextTurn()
-  assert.is(lab.served.length, 6)
-  for (const name of ['a', 'b', 'c']) assert.ok(lab.served.filter((one) => one === name).length > 0)
-})
+budget(
+  'one turn makes only so many bytes of answers, and clients are served round-robin',
+  async () => {
+    const lab = new Lab()
+    const [a, b, c] = [lab.open('a'), lab.open('b'), lab.open('c')]
+    a.ask(1)
+    for (const one of [a, b, c]) one.ask(2)
+    assert.is(lab.served.length, 3)
+    await nextTurn()
+    assert.is(lab.served.length, 6)
+    for (const name of ['a', 'b', 'c'])
+      assert.ok(lab.served.filter((one) => one === name).length > 0)
+  },
+)
 
-turns('a client that takes nothing gets no more, until it does', async () => {
+budget('a client that takes nothing gets no more, until it does', async () => {
   const lab = new Lab()
   const { reader, ask } = lab.open('a')
   ask(10)
@@ -62,14 +66,14 @@ turns('a client that takes nothing gets no more, until it does', async () => {
   reader.end()
   for (let i = 0; i < 5; i++) await nextTurn()
   assert.is(lab.served.length, 4, 'who is gone is not answered')
-  assert.is(lab.turns.unreadBytes, 0)
+  assert.is(lab.scheduler.unreadBytes, 0)
 })
 
-turns('when all room is taken, those who take nothing are cut off, and others go on', async () => {
+budget('when all room is taken, those who take nothing are cut off, and others go on', async () => {
   const lab = new Lab()
   for (let i = 0; i < 10; i++) lab.open(`stuck ${i}`).ask(5)
   for (let i = 0; i < 20; i++) await nextTurn()
-  assert.ok(lab.turns.unreadBytes < LIMITS.unreadBytesMax + 3000)
+  assert.ok(lab.scheduler.unreadBytes < LIMITS.unreadBytesMax + 3000)
   const good = lab.open('good')
   good.ask(1)
   await nextTurn()
@@ -85,7 +89,7 @@ turns('when all room is taken, those who take nothing are cut off, and others go
   assert.ok(lab.cutOff.length > 0)
 })
 
-turns('reads that wait have a limit, and a client that asks for little is not refused', () => {
+budget('reads that wait have a limit, and a client that asks for little is not refused', () => {
   const lab = new Lab()
   const [greedy, modest] = [lab.open('greedy'), lab.open('modest')]
   const taken = greedy.ask(300).filter(Boolean).length
@@ -93,7 +97,7 @@ turns('reads that wait have a limit, and a client that asks for little is not re
   assert.equal(modest.ask(5), [true, true, true, true, true])
 })
 
-turns('a call gets its answer wherever the time of the turn runs out', async () => {
+budget('a call gets its answer wherever the time of the turn runs out', async () => {
   // Each look at the clock takes 1 ms, so the limits put the turn's end between any two looks.
   for (let turnMsMax = 1; turnMsMax <= 6; turnMsMax++) {
     let nowMs = 0
@@ -109,9 +113,9 @@ turns('a call gets its answer wherever the time of the turn runs out', async () 
   }
 })
 
-turns('a read that throws does not keep its turn from ending', async () => {
+budget('a read that throws does not keep its turn from ending', async () => {
   const lab = new Lab()
-  const call = new Call(lab.turns, { cutOff() {} })
+  const call = new Call(lab.scheduler, { cutOff() {} })
   const read = () => JSON.parse('{')
   assert.throws(() => call.whenRoom('read', read, () => 1), /JSON/)
   await nextTurn()
@@ -119,4 +123,4 @@ turns('a read that throws does not keep its turn from ending', async () => {
   assert.is(call.reader.isFree, true)
 })
 
-turns.run()
+budget.run()

@@ -9,8 +9,8 @@ import {
   openLab,
 } from '../../../support/gateway-lab.ts'
 
-const wide = suite('operations on several keys over HTTP')
-wide.after.each(closeLabs)
+const multiKey = suite('operations on several keys over HTTP')
+multiKey.after.each(closeLabs)
 
 /** Linters take an object that has it for a promise. */
 const THEN = 'then'
@@ -22,7 +22,7 @@ function post(lab: Lab, path: string, body: unknown, headers = {}): Promise<Http
 const put = (lab: Lab, path: string, body: string, headers = {}): Promise<HttpAnswer> =>
   http(lab, `/v1/kv/${path}`, { method: 'PUT', headers, body })
 
-wide('a transaction runs one of its lists, at one revision', async () => {
+multiKey('a transaction runs one of its lists, at one revision', async () => {
   const lab = await openLab()
   await put(lab, 'stock', '1')
   const order = {
@@ -59,7 +59,7 @@ wide('a transaction runs one of its lists, at one revision', async () => {
   })
 })
 
-wide('comparisons of every kind, and bytes as base64', async () => {
+multiKey('comparisons of every kind, and bytes as base64', async () => {
   const lab = await openLab()
   await put(lab, '%FF', '\u00ff')
   const holds = async (comparison: object): Promise<boolean> =>
@@ -74,7 +74,7 @@ wide('comparisons of every kind, and bytes as base64', async () => {
   assert.equal(got.json.results, [{ keyBase64: '/w==', value: '\u00ff', revision: 1 }])
 })
 
-wide('a transaction under an Idempotency-Key runs once', async () => {
+multiKey('a transaction under an Idempotency-Key runs once', async () => {
   const lab = await openLab()
   const add = { [THEN]: [{ op: 'increment', key: 'n', by: 5 }] }
   const once = { 'idempotency-key': 'k' }
@@ -83,7 +83,7 @@ wide('a transaction under an Idempotency-Key runs once', async () => {
   assert.is((await http(lab, '/v1/kv/n')).text, '5')
 })
 
-wide('what is no transaction changes nothing and says why', async () => {
+multiKey('what is no transaction changes nothing and says why', async () => {
   const lab = await openLab({ limits: { stepsMax: 2, valueBytesMax: 1000 } })
   const step = { op: 'put', key: 'a', value: '1' }
   for (const [body, why] of [
@@ -124,7 +124,7 @@ wide('what is no transaction changes nothing and says why', async () => {
   assert.equal([word.status, word.json.code], [400, 'bad-request'])
 })
 
-wide('all keys with a prefix are deleted, and never all keys by mistake', async () => {
+multiKey('all keys with a prefix are deleted, and never all keys by mistake', async () => {
   const lab = await openLab()
   for (const key of ['a', 'b1', 'b2', 'c']) await put(lab, key, '1')
   const remove = (query: string) => http(lab, `/v1/kv${query}`, { method: 'DELETE' })
@@ -134,7 +134,7 @@ wide('all keys with a prefix are deleted, and never all keys by mistake', async 
   assert.is((await http(lab, '/v1/kv')).json.items.length, 2)
 })
 
-wide('a lease is granted, kept, listed and revoked, and takes its keys along', async () => {
+multiKey('a lease is granted, kept, listed and revoked, and takes its keys along', async () => {
   const lab = await openLab()
   const { lease, ttlMs } = (await post(lab, '/v1/leases/grant', { ttlMs: 5000 })).json
   assert.is(ttlMs, 5000)
@@ -153,7 +153,7 @@ wide('a lease is granted, kept, listed and revoked, and takes its keys along', a
   }
 })
 
-wide('the type of a value is kept, and a browser runs nothing in it', async () => {
+multiKey('the type of a value is kept, and a browser runs nothing in it', async () => {
   const lab = await openLab()
   const typeOf = async (type: string | undefined): Promise<string | undefined> => {
     await put(lab, 'a', '<script>1</script>', type === undefined ? {} : { 'content-type': type })
@@ -172,11 +172,11 @@ wide('the type of a value is kept, and a browser runs nothing in it', async () =
   assert.equal([long.status, long.json.code], [400, 'bad-request'])
 })
 
-wide('members and leader', async () => {
+multiKey('members and leader', async () => {
   const lab = await openLab()
   assert.equal((await http(lab, '/v1/members')).json, [])
   const leader = { leaderId: 1, leaderUrl: 'ws://127.0.0.1:7700', term: 3 }
   assert.equal((await http(lab, '/v1/leader')).json, leader)
 })
 
-wide.run()
+multiKey.run()

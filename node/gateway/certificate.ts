@@ -1,6 +1,6 @@
 /**
- * The certificate that a node shows: read when it starts, and again whenever its files have changed, so that a renewed one needs no
- * restart. It must never replace a pair that works by one that does not: a renewal writes one file after the other.
+ * The node's TLS certificate. It is read at the start, and again whenever its files have changed, so that a renewed one needs no restart. It must
+ * never replace a pair that works by one that does not: a renewal writes one file after the other.
  */
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
@@ -11,13 +11,13 @@ import type { Log } from '../../options/log.ts'
 import { fingerprintsIn } from '../../protocol/secure/node-tls.ts'
 
 const POLL_MS = 5000
-/** Renewals are made weeks ahead, so that one that is so late has failed. */
+/** Certificates are renewed weeks ahead, so one that expires within this time has probably missed its renewal. */
 const NOTICE_MS = 7 * 24 * 3_600_000
 
 export interface CertificatePair {
   readonly cert: Buffer
   readonly key: Buffer
-  /** The authorities whose client certificates open the etcd API. */
+  /** The certificate authorities whose client certificates give access to the etcd API. */
   readonly clientCa?: Buffer
 }
 
@@ -36,7 +36,7 @@ class CertificateError extends Error {
 export class Certificate {
   readonly #files: CertificateFiles
   #pair: CertificatePair
-  /** When clients accept it, for the pair it was read from. */
+  /** The validity period, cached with the pair that it was read from. */
   #validity: {
     readonly of: CertificatePair
     readonly fromMs: number
@@ -51,7 +51,7 @@ export class Certificate {
     this.#pair = readPair(files)
   }
 
-  /** Null for a node without TLS. */
+  /** Returns null for a node without TLS. */
   static of(options: {
     readonly tlsCert: string | null
     readonly tlsKey: string | null
@@ -70,7 +70,7 @@ export class Certificate {
     return fingerprintsIn(this.#pair.cert.toString())[0] ?? ''
   }
 
-  /** What an operator must know of its dates, or null. Clients that check the certificate refuse the node outside of them. */
+  /** Returns a warning if the certificate is not valid yet, has expired or expires soon, and otherwise null. */
   problemAt(nowMs: number): string | null {
     if (this.#validity?.of !== this.#pair) {
       const { validFrom, validTo } = new X509Certificate(this.#pair.cert)
@@ -79,7 +79,7 @@ export class Certificate {
     }
     const { fromMs, toMs } = this.#validity
     const { cert } = this.#files
-    const renew = 'Put a new one in its place; the node takes it without a restart.'
+    const renew = 'Replace the file; the node reloads it without a restart.'
     const date = new Date(nowMs < fromMs ? fromMs : toMs).toISOString().slice(0, 10)
     if (nowMs < fromMs) {
       return `The certificate ${cert} is valid only from ${date} on: look at the clock of this machine.`
@@ -89,12 +89,12 @@ export class Certificate {
     return toMs - nowMs < NOTICE_MS ? `The certificate ${cert} expires on ${date}. ${renew}` : null
   }
 
-  /** Reads the files again and again, and calls `renewed` when they hold a new pair that works. Returns the timer, to be cleared. */
+  /** Polls the files, and calls `renewed` when they hold a new pair that works. Returns the timer, to be cleared. */
   watch(log: Log, renewed: () => void): NodeJS.Timeout {
     return setInterval(() => this.#refresh(log, renewed), POLL_MS)
   }
 
-  /** `renewed` may fail, and then the node still shows the old one. */
+  /** Switches to `pair`. If `renewed` throws, the node keeps the old pair. */
   #replace(pair: CertificatePair, renewed: () => void): void {
     const before = this.#pair
     this.#pair = pair
@@ -117,12 +117,12 @@ export class Certificate {
       const reason = (error as Error).message
       if (reason === this.#problem) return
       this.#problem = reason
-      log('warn', 'certificate.kept', { reason, detail: 'the node goes on with the one it had' })
+      log('warn', 'certificate.kept', { reason, detail: 'the node keeps its previous certificate' })
     }
   }
 }
 
-/** OpenSSL reads PEM only as ASCII. What stands around the blocks may be in any code page. */
+/** OpenSSL reads PEM only as ASCII, so a file with a detected Unicode encoding is converted. Text around the blocks may be in any code page. */
 function pemIn(path: string): Buffer {
   const bytes = readFileBytes(path, INPUT_BYTES_MAX.certificate)
   return encodingOf(bytes) === null ? bytes : Buffer.from(decodeSource(bytes, path))
@@ -133,11 +133,13 @@ function readAuthorities(path: string): Buffer {
   try {
     const pem = pemIn(path)
     if (!pem.includes('-----BEGIN CERTIFICATE-----'))
-      throw new Error('it holds no certificate in PEM')
+      throw new Error('it contains no PEM certificate')
     new X509Certificate(pem)
     return pem
   } catch (error) {
-    throw new CertificateError(`the authority ${path} cannot be used: ${(error as Error).message}`)
+    throw new CertificateError(
+      `the certificate authority ${path} cannot be used: ${(error as Error).message}`,
+    )
   }
 }
 

@@ -1,10 +1,10 @@
 /**
- * Every TCP connection to the node's one port, counted from the moment TCP accepts it, and which of them is closed when a newcomer
- * needs its place. A connection that has proved nothing never keeps another one out: a newcomer is always let in, and has the time to
- * prove itself that the others leave it. It knows sockets and addresses, and nothing of HTTP, tokens or links.
+ * Tracks every TCP connection to the node's one port from the moment it is accepted, and chooses which to close when a new one needs a slot. An
+ * unauthenticated connection never keeps another one out: the new connection is accepted, and has until it is evicted itself to authenticate. This
+ * file knows sockets and addresses, and nothing of HTTP, tokens or links.
  *
- * Example: an address holds 3,000 silent connections and the node is full. A client comes from another address: the oldest silent
- * connection is closed. A client that shares its address with the flood has until 3,000 newer connections have come.
+ * Example: an address holds 3,000 silent connections and the node is full. A client comes from another address: the oldest silent connection is
+ * closed. A client that shares its address with the flood has until 3,000 newer connections have come.
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -15,7 +15,7 @@ export interface ConnectionLimits {
   readonly connectionsMax: number
   /** Clients that have a request under way or a WebSocket. */
   readonly clientsMax: number
-  /** Clients beyond `clientsMax`, by their Priority. */
+  /** Extra slots beyond `clientsMax`, given out by Priority. */
   readonly reservedMax: number
   /**
    * Connections that have sent a request and were not admitted, such as the links of members before their proof, are closed after the
@@ -25,17 +25,19 @@ export interface ConnectionLimits {
 }
 
 /**
- * Which places a client may take. `admin`: also the first half of the reserve. `operator`: all of it. Programs with the admin role may
- * stay for days, so the second half is kept for short commands such as `status` and `stop`.
+ * Which slots a client may take once `clientsMax` is reached: `ordinary` none, `admin` the first half of the reserve, `operator` all of it.
+ * Programs with the admin role may stay for days, so the second half is kept for short commands such as `status` and `stop`.
  */
 export type Priority = 'ordinary' | 'admin' | 'operator'
 
 const RESERVE_SHARES: Readonly<Record<Priority, number>> = { ordinary: 0, admin: 0.5, operator: 1 }
 
 /**
- * `silent`: no complete request yet, an unfinished TLS handshake included. `asked`: has sent one, and proved nothing. `rested`: was
- * admitted, and waits for the next request. `client`: is admitted and in use. `peer`: has proved the topic, or
- * the key of a member.
+ * - `silent`: has sent no complete request yet. This includes an unfinished TLS handshake.
+ * - `asked`: has sent a request, but is not admitted.
+ * - `rested`: was admitted, and is idle until its next request.
+ * - `client`: is admitted and in use.
+ * - `peer`: has proved that it knows the topic, or holds the key of a member.
  */
 type Stage = 'silent' | 'asked' | 'rested' | 'client' | 'peer'
 
@@ -43,14 +45,14 @@ interface Connection {
   readonly raw: Socket
   /** What HTTP sees: the TLS socket once there is one. */
   socket: Duplex
-  /** Connections of one origin count together. */
+  /** The remote IPv4 address or IPv6 network (`originOf`). Eviction counts connections per origin. */
   readonly origin: string
-  /** The remote end, which finds the connection again when its TLS handshake is done. */
+  /** The remote address and port, by which the connection is found again after its TLS handshake. */
   readonly endpoint: string
   stage: Stage
-  /** It belongs to the transport, which closes it. */
+  /** Whether the connection was handed to the transport, which then closes it. */
   isPeer: boolean
-  /** Of Waiting, while that has not sorted it. */
+  /** The connection's link in the unsorted list of a `Waiting`. It is null once the connection is grouped by origin, or removed. */
   unsorted: Link<Connection> | null
 }
 
@@ -59,9 +61,9 @@ export class Connections {
   readonly #all = new Set<Connection>()
   readonly #bySocket = new WeakMap<Duplex, Connection>()
   readonly #byEndpoint = new Map<string, Connection>()
-  /** What may be closed to make room, the least useful first. */
+  /** The connections that may be evicted, by stage, the least useful stage first. */
   readonly #droppable = { silent: new Waiting(), rested: new Waiting(), asked: new Waiting() }
-  /** Clients that came over a link count too. */
+  /** The number of admitted clients, including those that came over a link. */
   #clients = 0
   #peers = 0
   #emptied: (() => void) | null = null
@@ -80,10 +82,10 @@ export class Connections {
     return [...this.#all].filter(({ isPeer }) => !isPeer).map(({ socket }) => socket)
   }
 
-  /** TCP has accepted a connection. */
+  /** Registers a connection that TCP has accepted, and evicts another one if the node is full. */
   accept(raw: Socket): void {
     const { remoteAddress, remotePort } = raw
-    // It is closed again already.
+    // The socket has already closed.
     if (remoteAddress === undefined) return void raw.destroy()
     while (this.#all.size >= this.#limits.connectionsMax) {
       if (!this.#makeRoom()) return void raw.destroy()
@@ -103,7 +105,7 @@ export class Connections {
     raw.on('close', () => this.#forget(connection))
   }
 
-  /** The TLS handshake of a connection is done. */
+  /** Records the TLS socket of a connection after its handshake. */
   secured(socket: Socket): void {
     const connection = this.#byEndpoint.get(`${socket.remoteAddress} ${socket.remotePort}`)
     if (connection === undefined) return
@@ -111,7 +113,7 @@ export class Connections {
     this.#bySocket.set(socket, connection)
   }
 
-  /** The head of a request is complete. */
+  /** Records that the head of a request has arrived. */
   asked(socket: Duplex): void {
     const connection = this.#bySocket.get(socket)
     if (connection === undefined || !this.#all.has(connection)) return
@@ -119,12 +121,12 @@ export class Connections {
     this.#move(connection, 'asked')
   }
 
-  /** Of `clientsMax`. */
+  /** The fraction of `clientsMax` that is in use. */
   get clientsShare(): number {
     return this.#clients / this.#limits.clientsMax
   }
 
-  /** The caller may do what it asks for. False: there are too many clients. */
+  /** Gives an authorised caller a client slot. Returns false when there are too many clients. */
   admit(socket: Duplex, priority: Priority): boolean {
     const connection = this.#bySocket.get(socket)
     if (connection === undefined || connection.stage === 'client') return true
@@ -133,10 +135,7 @@ export class Connections {
     return true
   }
 
-  /**
-   * A client that came over a link has a place among the clients too. Null: there are too many. Otherwise it calls the returned function
-   * once, at its end.
-   */
+  /** Gives a client slot to a client that came over a link. Returns a function to call once when the client leaves, or null when there are too many. */
   admitLinked(priority: Priority): (() => void) | null {
     if (this.#isFull(priority)) return null
     this.#clients++
@@ -145,13 +144,13 @@ export class Connections {
     }
   }
 
-  /** Every request of the connection is answered. */
+  /** Frees the client slot of a connection whose requests are all answered. */
   rest(socket: Duplex): void {
     const connection = this.#bySocket.get(socket)
     if (connection?.stage === 'client') this.#move(connection, 'rested')
   }
 
-  /** The transport has taken the connection over. The returned function is called when the peer has proved the topic, or the key of a member. */
+  /** Hands the connection to the transport, which calls the returned function when the peer has proved the topic, or the key of a member. */
   handOver(socket: Duplex): () => void {
     const connection = this.#bySocket.get(socket)
     if (connection === undefined || !this.#all.has(connection)) return () => {}
@@ -178,7 +177,7 @@ export class Connections {
     return this.#clients >= clientsMax + Math.floor(reservedMax * RESERVE_SHARES[priority])
   }
 
-  /** False when every connection is in use by a client or a peer. */
+  /** Evicts one connection. Returns false when every connection is in use by a client or a peer. */
   #makeRoom(): boolean {
     const { silent, rested, asked } = this.#droppable
     if (asked.size > this.#limits.askedMax) return this.#drop(asked.first)
@@ -229,10 +228,10 @@ export class Connections {
  * takes constant time on average.
  */
 class Waiting {
-  /** A busy connection comes and goes twice for each request, so connections are sorted by origin only when one must be closed. */
+  /** A busy connection is added and removed twice per request, so connections are grouped by origin only when one must be closed. */
   readonly #unsorted = new Chain<Connection>()
   readonly #byOrigin = new Map<string, Set<Connection>>()
-  /** At place n the origins that have n connections. The last place is never empty. */
+  /** Index n holds the origins that have n connections. The last set is never empty. */
   readonly #originsBySize: Set<string>[] = []
   size = 0
 
@@ -248,7 +247,7 @@ class Waiting {
     this.size++
   }
 
-  /** Only for a connection that was added. */
+  /** The connection must have been added before. */
   delete(connection: Connection): void {
     this.size--
     if (connection.unsorted !== null) return this.#unlink(connection)

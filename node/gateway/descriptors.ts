@@ -1,15 +1,15 @@
 /**
- * How many connections a node may hold, from the number of files that the system lets this process open. A process without a free
- * descriptor can neither write its log nor find its peers, so that connections never take the last ones.
+ * How many connections a node may hold, from the number of files that the system lets this process open. A process without a free descriptor can
+ * neither write its log nor find its peers, so connections must never take the last ones.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-/** The log, snapshots, discovery, name lookups, and the links that this node opens itself. An idle node uses about 40. */
+/** File descriptors kept for the log, snapshots, discovery, DNS lookups and outgoing links. An idle node uses about 40. */
 const RESERVED = 256
-/** For links to peers and for connections that have proved nothing yet, where the system allows that many. */
+/** Slots for links to peers and for unauthenticated connections, where the system allows that many. */
 const SPARES = 1280
-/** What the strictest system that is supported gives a process. */
+/** The descriptor limit of the strictest supported system. It is assumed when the real limit cannot be read. */
 const DESCRIPTORS_MIN = 256
 
 export interface ConnectionSlots {
@@ -38,7 +38,7 @@ function linuxLimit(): number | null {
   }
 }
 
-/** A shell inherits the limit and can say it on every other system. */
+/** Asks a shell, which inherits the limit. This works on systems without /proc. */
 function shellLimit(): number | null {
   try {
     const answer = execFileSync('/bin/sh', ['-c', 'ulimit -n'], {

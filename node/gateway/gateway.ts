@@ -68,25 +68,25 @@ export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service
-  /** Waits for the callers of the HTTP routes of locks, elections and `once`. */
+  /** Finds the delegate, which waits for locks, elections and `once` on behalf of HTTP callers. */
   readonly delegate: FindDelegate
   readonly traces?: Traces | undefined
   /** Ask programs of the node's own user for a token too. */
   readonly requireToken: boolean
-  /** Default: what the kernel says. */
+  /** Tells whether a local caller runs as the node's user. The default asks the kernel. */
   readonly isSameUser?: IsSameUser
-  /** Default: what the kernel says. */
+  /** Looks up the processes that hold leases. The default asks the kernel. */
   readonly processes?: Processes
   /** Names under which this node is addressed besides the loopback ones, such as the advertised host. */
   readonly hosts?: readonly string[]
   readonly limits?: Partial<GatewayLimits>
-  /** False: the state machine is not the key-value store, and only it knows what its operations and queries mean. Default true. */
+  /** Set to false when the state machine is not the key-value store, and only it knows what its operations and queries mean. Default true. */
   readonly keyValue?: boolean
-  /** Without it tokens travel in clear. */
+  /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
   /**
-   * A peer asks for a link: the socket is the transport's from now on. It proves itself there, so no token is asked for here. The
-   * transport calls `proved` once it has: from then on the connection is never closed to make room.
+   * Called when a peer asks for a link. The transport takes over the socket and authenticates the peer, so no token is required here. It calls
+   * `proved` after that, and from then on the connection is never evicted.
    */
   readonly onPeerUpgrade: (
     request: IncomingMessage,
@@ -101,12 +101,12 @@ export interface GatewayOptions extends TokenEpochs {
   ) => void
 }
 
-/** What an HTTP connection has asked for and not been answered: the first runs, the others wait for it. */
+/** The unanswered requests of an HTTP connection. The first runs, and the others wait for it. */
 type Pipeline = Exchange[]
 
-/** A close has room for 123 bytes. */
+/** The reason in a WebSocket close frame, which may have at most 123 bytes. */
 const TOPIC_ALONE =
-  'the cluster has renewed its secret, and the topic alone opens nothing: `raft-p2p token` prints a token'
+  'the cluster has renewed its secret, and the topic alone is not enough: `raft-p2p token` prints a token'
 /** The origin of clients that have proved the topic: they may do everything, and are not told apart. */
 const LINKED = 'topic'
 /** The origin of clients inside this process. */
@@ -121,17 +121,17 @@ export class Gateway {
   readonly #clients: Clients
   readonly #store: Store
   readonly #dispatch: Dispatch
-  /** Null: the state machine knows no keys. */
+  /** Null when the state machine is not the key-value store. */
   readonly #etcd: LazyEtcd | null
   readonly #isSameUser: IsSameUser
-  /** Null: the state machine knows no leases. */
+  /** Null when the state machine is not the key-value store, and so has no leases. */
   readonly #leaseHolders: LeaseHolders | null
   #accessOptions: AccessOptions
   #access: Access
   readonly #connections: Connections
-  /** Clients that came over a link: their sockets are the transport's. */
+  /** Clients that came over a link. The transport owns their sockets. */
   readonly #linked = new Set<WebSocketOverChannel>()
-  /** An entry stays until its connection closes: a Map that changed with each request would keep all exchanges alive for long. */
+  /** An entry stays until its connection closes: a Map that changed with each request would delay the garbage collection of all exchanges. */
   readonly #pipelines = new Map<Duplex, Pipeline>()
   /** Connections that became WebSockets of clients, or speak HTTP/2. */
   readonly #upgraded = new WeakSet<Duplex>()
@@ -186,13 +186,13 @@ export class Gateway {
       perMessageDeflate: false,
       maxPayload: limits.frameBytesMax,
       clientTracking: false,
-      // Without an offer there is nothing to select; a foreign one is not answered, which ends a browser's attempt.
+      // Only our own subprotocol is selected. A browser that offers only others gets none, and fails the connection.
       handleProtocols: (offered) => (offered.has(SUBPROTOCOL) ? SUBPROTOCOL : false),
     })
     this.#server = this.#createServer()
   }
 
-  /** Connections of clients now, links to peers not counted. */
+  /** The number of open client connections. Links to peers are not counted. */
   get clientCount(): number {
     return this.#connections.count + this.#linked.size
   }
@@ -218,7 +218,7 @@ export class Gateway {
     return { host: address, port }
   }
 
-  /** These tokens count from now on, and no others. */
+  /** Replaces the valid tokens, and ends the connections and streams whose token has expired. */
   renewTokens(tokens: TokenEpochs): void {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
     this.#access = createAccess(this.#accessOptions, this.#isSameUser)
@@ -230,7 +230,7 @@ export class Gateway {
     }
   }
 
-  /** A client that has proved the topic: `channel` is the link it did so on. `epoch` null: that is not enough any more. */
+  /** Accepts a client that has proved the topic over the link `channel`. A null `epoch` refuses it, because the topic alone is not enough. */
   accept(channel: Channel, { role, operator }: ClientHello, epoch?: number | null): void {
     const socket = new WebSocketOverChannel(channel, {
       messageBytesMax: this.#limits.frameBytesMax,
@@ -258,7 +258,7 @@ export class Gateway {
     })
   }
 
-  /** New connections see this certificate. Only for a gateway that was made with one. */
+  /** Sets the certificate for new connections. The gateway must have been created with TLS. */
   renewCertificate(tls: PortTls): void {
     const server = this.#server as TlsServer
     if (typeof server.setSecureContext !== 'function') {
@@ -267,13 +267,13 @@ export class Gateway {
     server.setSecureContext(secureContextOf(tls))
   }
 
-  /** The node is about to stop. gRPC clients repeat no write that failed, so they are told to use other nodes while their calls still succeed. */
+  /** Prepares for a stop. gRPC clients do not retry a failed write, so they are told to use other nodes while their calls still succeed. */
   drain(): void {
     this.#isDraining = true
     this.#etcd?.loaded?.drain()
   }
 
-  /** Accepts no new client, answers what is pending with `closing`, and closes every client's socket. Idempotent, bounded. */
+  /** Accepts no new client, answers what is pending with `closing`, and closes every client's socket. It is idempotent, and takes a bounded time. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -299,7 +299,7 @@ export class Gateway {
     this.#webSockets.close()
   }
 
-  /** True while an answer or a goodbye has still to leave through this socket. */
+  /** True while an answer, a close frame or a GOAWAY has still to be sent through this socket. */
   #isBusy(socket: Duplex): boolean {
     const isAnswering = (this.#pipelines.get(socket)?.length ?? 0) > 0
     return isAnswering || this.#upgraded.has(socket) || socket.writableLength > 0
@@ -322,7 +322,7 @@ export class Gateway {
       http2: (socket) => void this.#acceptGrpc(socket),
       unparsed: (error, socket) => this.#unparsed(error, socket),
     })
-    // Under TLS too this is the TCP connection: one whose handshake never ends counts from the start.
+    // This is the raw TCP connection under TLS too, so one that never finishes its handshake is counted from the start.
     server.on('connection', (socket: Socket) => this.#connected(socket))
     server.on('secureConnection', (socket: Socket) => {
       this.#connections.secured(socket)
@@ -371,7 +371,7 @@ export class Gateway {
   #unparsed(error: Error, socket: Duplex): void {
     // The parser fails again with each further piece of the request.
     if (socket.writableEnded) return
-    // The refusal must not pass for the answer to an earlier request, which may be applied.
+    // The client must not mistake the refusal for the answer to an earlier request, which may be applied.
     const [first] = this.#pipelines.get(socket) ?? []
     if (!socket.writable || first?.answered || first?.request.complete) return void socket.destroy()
     first?.call.end()
@@ -399,7 +399,12 @@ export class Gateway {
     const pipeline = this.#pipelines.get(socket) ?? []
     if (pipeline.length >= this.#limits.pipelinedMax) {
       exchange.header({ connection: 'close' })
-      exchange.refuse(refuse('overloaded', 'too many requests ahead of their answers'))
+      exchange.refuse(
+        refuse(
+          'overloaded',
+          `a connection may have at most ${this.#limits.pipelinedMax} pipelined requests; wait for their answers`,
+        ),
+      )
       return
     }
     this.#pipelines.set(socket, pipeline)
@@ -420,7 +425,7 @@ export class Gateway {
     if (next === undefined) {
       if (socket.destroyed) this.#pipelines.delete(socket)
       this.#connections.rest(socket)
-      // A stream could not announce this in its headers.
+      // A streamed response has already sent its headers, so it could not announce `Connection: close`.
       if (this.#closing !== null) socket.end(() => socket.destroy())
     } else if (index === 0 && !next.answered) void this.#dispatch(next)
   }
@@ -458,7 +463,7 @@ export class Gateway {
     })
   }
 
-  /** Its process is gone. If no leader takes the write in time, the lease ends by itself. */
+  /** Revokes a lease whose process has exited. If no leader accepts the write in time, the lease expires by its TTL. */
   async #revoke(lease: number): Promise<void> {
     const call = this.#store.begin({ cutOff: () => {} })
     try {

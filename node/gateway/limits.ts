@@ -6,7 +6,7 @@ import { MESSAGE_BYTES_MAX, STEPS_MAX } from '../../protocol/request-limits.ts'
 import { READ_LIMITS } from './requests/read-scheduler.ts'
 import { OPENING_LIMITS } from './requests/session-openings.ts'
 
-/** What is read from the file of a backup at once, and the size of one answer. */
+/** The number of bytes of a backup that are read, and sent in one answer, at a time. */
 export const BACKUP_PART_BYTES = 256 * 1024
 
 export const GATEWAY_LIMITS = {
@@ -14,40 +14,43 @@ export const GATEWAY_LIMITS = {
   ...OPENING_LIMITS,
   keyBytesMax: KEY_BYTES_MAX,
   valueBytesMax: VALUE_BYTES_MAX,
-  /** Comparisons and steps of a transaction: all of them run in one turn of every member. */
+  /** The most comparisons, and steps per branch, of a transaction. Every member applies all of them in one event-loop turn. */
   stepsMax: STEPS_MAX.default,
   /** Clients at a time: WebSockets, and HTTP connections with a request under way. Links to peers do not count. */
   clientsMax: 10_000,
   /**
-   * Connections beyond `clientsMax`: links to peers, and newcomers that have still to prove themselves. When all are taken, a newcomer
-   * takes the place of one that has proved nothing (connections.ts).
+   * Connections beyond `clientsMax`: links to peers, and connections that have not authenticated yet. When all slots are taken, a new connection
+   * evicts an unauthenticated or idle one (connections.ts).
    */
   sparesMax: 1280,
-  /** Of these, the places for clients with the admin role once `clientsMax` is reached. At most a quarter of `sparesMax` counts. */
+  /** The spare slots that clients with the admin role may use once `clientsMax` is reached. It is capped at a quarter of `sparesMax`. */
   reservedMax: 32,
-  /** What a request may wait when the client names no timeout, and the most it may name. */
+  /** The timeout of a request whose client gives none, and the longest timeout that a client may give. */
   requestTimeoutMs: LIMITS.requestTimeoutMs,
   requestTimeoutMsMax: 300_000,
-  /** Time for the head of a request, and for all of it: against connections that only trickle. */
+  /** The time limits for the head of a request and for the whole request. They stop clients that send very slowly. */
   headerTimeoutMs: 10_000,
   bodyTimeoutMs: 60_000,
   /** An idle HTTP connection is kept that long for the next request. */
   keepAliveMs: 30_000,
   /** Requests that one HTTP connection may send ahead of their answers; they run one after the other. */
   pipelinedMax: 64,
-  /** After an early answer the rest of a body is thrown away this long, so that the client can read the answer. */
+  /**
+   * After a response that precedes the end of the request, the rest of the body is discarded for this long, so that the client can read the
+   * response.
+   */
   lingerMs: 1000,
   listItemsMax: 10_000,
   listItemsDefault: 1000,
-  /** One WebSocket message of a client: all requests of one turn of its event loop. */
+  /** The size of one WebSocket message, in which a client batches all requests of one event-loop turn. */
   frameBytesMax: MESSAGE_BYTES_MAX,
-  /** Requests of one WebSocket client without an answer; above a client's session window and its reads. */
+  /** Unanswered requests of one WebSocket client or gRPC connection. It is larger than a client's session window plus its reads. */
   inFlightMax: 4096,
   /** Open reads and writes of all WebSocket clients, beyond which each gets an equal share. A burst may still reach the node's limit. */
   sharedRequestsMax: LIMITS.pendingRequestsMax / 2,
-  /** Of one WebSocket client, at a time. */
+  /** Open watches of one WebSocket client or gRPC connection. */
   watchesMax: 1000,
-  /** Answers a WebSocket client has not read. Beyond half of it no more of its requests are read. */
+  /** Bytes of answers that a WebSocket client has not read. Above half of this, the node stops reading its requests (backpressure). */
   queueBytesMax: 16 * 1024 * 1024,
   /** A client that reads nothing for that long while answers wait, or answers no ping, is cut off. */
   silenceMsMax: 30_000,

@@ -15,11 +15,11 @@ import type { Duplex } from 'node:stream'
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls'
 
 const IS_BUN = 'Bun' in globalThis
-/** How the preface of HTTP/2 begins. No request of HTTP/1.1 has this method. */
+/** The start of the HTTP/2 connection preface. No request of HTTP/1.1 has this method. */
 const PREFACE = Buffer.from('PRI ')
 const TIMED_OUT = Object.assign(new Error('request timeout'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' })
 
-/** PEM. Clients are asked for a certificate only when `clientCa` names who may sign it. */
+/** The TLS certificate and key, in PEM. Clients are asked for a certificate only when `clientCa` is given. */
 export interface PortTls {
   readonly cert: string | Uint8Array
   readonly key: string | Uint8Array
@@ -30,9 +30,9 @@ type Settings = ServerOptions &
   Readonly<Record<'headersTimeout' | 'requestTimeout' | 'keepAliveTimeout', number>>
 
 export interface PortEvents {
-  /** The socket is paused, and its next bytes are the preface. */
+  /** Called with a paused socket whose next bytes are the HTTP/2 preface. */
   readonly http2: (socket: Socket) => void
-  /** A request of HTTP/1.1 is malformed or late. */
+  /** Called when an HTTP/1.1 request is malformed or times out. */
   readonly unparsed: (error: Error, socket: Duplex) => void
 }
 
@@ -117,7 +117,7 @@ function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
   socket.resume()
 }
 
-/** Hands sockets to an HTTP server of Bun, which applies none of its timeouts to those. */
+/** Hands sockets to an HTTP server of Bun, and enforces the timeouts, which Bun does not apply to such sockets. */
 function timedHttp1(http: Server, settings: Settings): (socket: Socket) => void {
   const states = new WeakMap<Duplex, { timer?: NodeJS.Timeout; last?: IncomingMessage }>()
   const limit = (socket: Duplex, ms: number, expire: () => void): void => {
@@ -133,9 +133,9 @@ function timedHttp1(http: Server, settings: Settings): (socket: Socket) => void 
     limit(socket, settings.requestTimeout, () => request.complete || late(socket))
     response.on('finish', () => {
       if (state.last !== request) return
-      // A second later than the server has announced, as Node does.
+      // The socket closes one second after the announced keep-alive timeout, as in Node.
       limit(socket, settings.keepAliveTimeout + 1000, () => socket.destroy())
-      // The parser has had these bytes already. If they made no request, its head is incomplete.
+      // The parser has already seen these bytes. If they started no new request, the head of the next request is incomplete.
       socket.once('data', () => {
         if (state.last === request) limit(socket, settings.headersTimeout, () => late(socket))
       })

@@ -1,7 +1,7 @@
 /**
- * Decides which callers may use the node, and in which role. A program needs no token when it runs on this machine as the same user as
- * the node. Only the kernel can tell that. The request itself can only speak against its caller: a web page in a local browser shows by
- * its Origin and Sec-Fetch-Site, a rebound DNS name by its Host, a proxy by its headers. Nothing here may look at the path or log a token.
+ * Decides which callers may use the node, and in which role. A program needs no token when it runs on this machine as the same user as the node.
+ * Only the kernel can tell that. The request itself can only disqualify its caller: Origin and Sec-Fetch-Site reveal a web page in a local
+ * browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here may look at the path or log a token.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
@@ -22,15 +22,15 @@ export interface Caller {
   readonly role: ClientRole
   /** The Origin to name in CORS headers, or null when the request has none. */
   readonly origin: string | null
-  /** Of the token, if one was shown and the node knows epochs. */
+  /** The epoch of the caller's token, if it sent one and the node knows epochs. */
   readonly epoch?: number
-  /** It has shown no token, and runs as the same user as the node. So it could read the admin token in the data directory. */
+  /** Set when the caller sent no token and runs as the node's user, so it could read the admin token in the data directory. */
   readonly isSameUser?: true
-  /** It has shown a ticket: the renewal that belongs behind each event id (tickets.ts). */
+  /** Set when the caller sent a ticket. Returns the renewal to append to each event id (tickets.ts). */
   readonly idSuffix?: () => string
 }
 
-/** What is judged of a request. */
+/** The parts of a request that the access rules look at. */
 export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion'>
 
 /** Resolves with the caller, or with the refusal to answer with. */
@@ -42,7 +42,7 @@ export type Claim = { readonly caller: Caller; readonly proved: boolean }
 export const TOKEN_EXPIRED =
   'this token is not valid any more: the secret of the cluster was renewed'
 
-/** A token of `epoch` let a caller in, and does so no more. */
+/** Returns whether the tokens of `epoch` have expired. */
 export function isExpired(epoch: number | undefined, valid: TokenEpochs): boolean {
   if (epoch === undefined || valid.epoch === undefined) return false
   return epoch !== valid.epoch && epoch !== valid.earlier?.epoch
@@ -52,7 +52,7 @@ function permits(role: ClientRole, wanted: ClientRole): boolean {
   return CLIENT_ROLES.indexOf(role) >= CLIENT_ROLES.indexOf(wanted)
 }
 
-/** Null when `role` is enough for what needs `wanted`. */
+/** Returns null when `role` is at least `wanted`, and otherwise the error. */
 export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
   if (permits(role, wanted)) return null
   const how = `use raft-p2p token --role ${wanted}, or connect with the topic and role: '${wanted}'`
@@ -61,7 +61,7 @@ export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody 
 
 export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {
   const claimOf = createClaims(options)
-  /** Neither end of a connection changes its user. */
+  /** Sockets known to belong to the node's user. The owner of a connection never changes, so the result is cached. */
   const ofSameUser = new WeakSet<Asking['socket']>()
   return (request) => {
     const claim = claimOf(request)
@@ -120,7 +120,7 @@ function createFindToken(valid: TokenEpochs): (token: string) => KnownToken | nu
   return (token) => {
     const digest = sha256(token)
     let found: KnownToken | null = null
-    // Every token is compared, whichever matches, and digests have one length.
+    // To take constant time, every token is compared, by digests of equal length.
     for (const one of known) if (timingSafeEqual(one.digest, digest)) found = one
     return found
   }
@@ -137,7 +137,7 @@ function knownTokens(tokens: Tokens, epoch: number | undefined): KnownToken[] {
   return given.map((role) => ({ role, epoch, digest: sha256(tokens[role]) }))
 }
 
-/** What the token of an earlier epoch still allows. */
+/** Lowers `admin` to `write`, which is the most that a token of the earlier epoch allows. */
 export function withoutAdmin(role: ClientRole): ClientRole {
   return role === 'admin' ? 'write' : role
 }
@@ -160,10 +160,11 @@ export function subprotocolsOf(request: Asking): string[] {
   return (request.headers['sec-websocket-protocol'] ?? '').split(',').map((one) => one.trim())
 }
 
-/** Why a request is not taken for one that a program on this machine has sent itself, or null. */
+/** Returns why a request does not count as coming directly from a program on this machine, or null if it does. */
 function whyNotLocal(request: Asking): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
-  // What nginx before 1.29.7 speaks by default, and hardly any client. A later nginx of the node's own user looks like any local program.
+  // nginx before 1.29.7 proxies with HTTP/1.0 by default, which hardly any client uses. A later nginx that runs as the node's user looks like any
+  // local program.
   if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
   return Object.keys(request.headers).some(isOfProxy) ? 'a proxy has passed the request on' : null
 }
@@ -189,7 +190,7 @@ export function isLoopbackHost(hostname: string): boolean {
 
 const FOREIGN_PAGE = 'a web page of another origin may not call this node without a token'
 
-/** The function says why a request without a token is a web page's and not a program's, or null. */
+/** Creates a function that returns why a request without a token may come from a foreign web page, or null. */
 function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) => string | null {
   const hosts = new Set(ownHosts.map((host) => hostnameOf(host) ?? host))
   const isOwn = (url: URL): boolean => isLoopbackHost(nameIn(url)) || hosts.has(nameIn(url))
@@ -204,7 +205,7 @@ function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) =>
       }
       last = { header, url }
     }
-    // Sent by browsers only, also where they leave out the Origin. `none`: a person typed the address.
+    // Only browsers send this header, even when they omit Origin. `none` means that a person typed the address.
     const from = request.headers['sec-fetch-site'] ?? 'none'
     const { origin } = request.headers
     if (from !== 'none' && from !== 'same-origin') return FOREIGN_PAGE

@@ -7,13 +7,13 @@ import type { ClientAccess, Epoch } from '../../members/member-secret.ts'
 
 export type Tokens = Readonly<Record<ClientRole, string>>
 
-/** The tokens that open this node, and the epoch of the cluster's secret that they belong to. */
+/** The tokens that this node accepts, and the epoch of the cluster's secret that they belong to. */
 export interface TokenEpochs {
   readonly tokens: Tokens
   readonly epoch?: number
-  /** The tokens of the epoch before, while they still count. They give no admin role, because an administrator could undo the renewal. */
+  /** The tokens of the epoch before, during their grace period. They give no admin role, because an administrator could undo the renewal. */
   readonly earlier?: { readonly epoch: number; readonly tokens: Tokens } | null
-  /** Clients that are connected by the topic are told this key, so that they can connect again. Null: they are told nothing. */
+  /** The key that is sent to clients connected by the topic, so that they can reconnect. When it is null, they are sent none. */
   readonly clientKey?: Uint8Array | null
 }
 
@@ -34,7 +34,7 @@ export function clientTokens(
   }
 }
 
-/** The epoch of a client that has proved the topic. Null: the client is refused, because its key is outdated. */
+/** Returns the epoch of a client that has proved the topic, or null when its key is outdated and it must be refused. */
 export function epochOfClient(
   { present, earlier }: ClientAccess,
   proofs: readonly string[],

@@ -1,10 +1,10 @@
 /**
- * Ends leases as soon as the process that holds them is gone, before their time is over. A client says which leases may end with its
- * process, and with further ones such as its child. This is what makes it safe:
+ * Ends leases as soon as the process that holds them is gone, before their TTL expires. A client says which leases may end with its process, or
+ * once further processes such as its child are gone too. This is what makes it safe:
  *
  * - A closed connection proves nothing. The kernel must say that every named process is gone. A frozen process is not.
- * - The kernel must have said before that the first process has the client's end of this very connection open. So the process is on this
- *   machine, and both mean the same process by its pid.
+ * - The kernel must have said before that the first process has the client's end of this very connection open. So the process is on this machine,
+ *   and both mean the same process by its pid.
  * - A client that lies can only end leases, and each client that may write can do that anyway.
  * - What a client says stays true: it never takes back that a lease may end. So a node that hears of a death late does no harm.
  * - The process's requests on this connection came to the service before the lease ends.
@@ -16,15 +16,15 @@ import type { Processes, ProcessIdentity } from './processes.ts'
 
 export interface HeldLease {
   readonly lease: number
-  /** Besides the client's own process. */
+  /** The pids of further processes that hold the lease, besides the client's own. */
   readonly others: readonly number[]
 }
 
-/** What a client says. */
+/** A client's report of the leases that may end with its process. */
 export interface Told {
   readonly pid: number
   readonly held: readonly HeldLease[]
-  /** With a list, `held` is added to what was said before, and these leases have ended. Otherwise it takes its place. A client of 0.1.0 leaves it out. */
+  /** The leases that have ended. With a list here, `held` adds to the earlier reports; without one it replaces them. A 0.1.0 client omits it. */
   readonly ended: readonly number[] | null | undefined
 }
 
@@ -35,13 +35,13 @@ export interface LeaseHoldersParts {
   readonly revoke: (lease: number) => void
 }
 
-/** In one request, and for one connection. */
+/** The most leases in one request, and the most that are remembered for one connection. */
 const LEASES_MAX = 1_000
 const HELD_MAX = 1_000
 const OTHERS_MAX = 16
 /**
- * A process closes its connections shortly before it is gone. It may also live on, frozen or connected to another node now. So the node
- * looks again after a time that doubles. In the end it leaves the lease to its time to live.
+ * A process closes its connections shortly before it exits, but it may also live on, frozen or connected to another node. So the node polls with
+ * exponential backoff, and after MONITOR_MS_MAX leaves the lease to its TTL.
  */
 const POLL_MS_MIN = 5
 const POLL_MS_MAX = 5_000
@@ -55,7 +55,7 @@ export class LeaseHolders {
     this.#parts = parts
   }
 
-  /** For a new connection of a client. */
+  /** Creates the LeaseHolder for a new client connection. */
   open(socket: Socket): LeaseHolder {
     return new LeaseHolder(socket, this.#parts, (held) => this.#monitor(held))
   }
@@ -76,7 +76,7 @@ export class LeaseHolders {
       for (const identity of new Set(left.flatMap(({ processes }) => processes))) {
         if (await this.#parts.processes.isGone(identity)) gone.add(identity)
       }
-      // What the process has sent through its other connections lies in this node's sockets: read it first.
+      // Requests that the process sent on other connections may still be in this node's socket buffers. Let the event loop read them first.
       await new Promise((resolve) => setImmediate(resolve))
       if (this.#isClosed) return
       const isOver = ({ processes }: Bound) => processes.every((one) => gone.has(one))
@@ -93,16 +93,16 @@ interface Bound {
   readonly processes: readonly ProcessIdentity[]
 }
 
-/** One connection. */
+/** The leases that the client of one connection has tied to its process. */
 export class LeaseHolder {
   readonly #socket: Socket
   readonly #parts: LeaseHoldersParts
   readonly #monitor: (held: readonly Bound[]) => Promise<void>
-  /** The process at the other end: asked once, for the first pid that the client names. */
+  /** The process at the other end. It is looked up once, for the first pid that the client names. */
   #owner: Promise<ProcessIdentity | null> | null = null
   #others = new Map<number, ProcessIdentity>()
   readonly #held = new Map<number, Bound>()
-  /** What the client said is taken in order. */
+  /** A promise chain that handles the client's reports in order. */
   #telling: Promise<boolean> = Promise.resolve(true)
 
   constructor(
@@ -115,7 +115,7 @@ export class LeaseHolder {
     this.#monitor = monitor
   }
 
-  /** False: this node cannot see the process, and only the time to live counts. */
+  /** Records a report. Resolves with false when this node cannot see the process, so that only the TTL ends its leases. */
   tell({ pid, held, ended }: Told): Promise<boolean> {
     this.#owner ??= this.#findOwner(pid)
     const owner = this.#owner
@@ -133,14 +133,14 @@ export class LeaseHolder {
         if (known.length === found.length)
           this.#held.set(lease, { lease, processes: [own, ...known] })
       }
-      // The oldest are kept: they hold the locks.
+      // Over the limit, the oldest leases are kept, because they hold the locks.
       for (const { lease } of held) if (this.#held.size > HELD_MAX) this.#held.delete(lease)
       return true
     })
     return this.#telling
   }
 
-  /** The connection has ended, and every request that came through it was given to the service. */
+  /** Starts to monitor the processes. Call it once the connection has ended and all its requests were passed to the service. */
   closed(): void {
     void this.#telling.then(() => this.#monitor([...this.#held.values()]))
   }
@@ -152,11 +152,11 @@ export class LeaseHolder {
     const { findPeerSocket, processes } = this.#parts
     const peer = await findPeerSocket(this.#socket)
     if (peer === null || !(await processes.owns(pid, peer.inode))) return null
-    // Read last: had the pid passed to another process by now, the node would wait for that one too.
+    // Identify the process last: if the pid has been reused by now, the node only waits longer, for the new process.
     return processes.identify(pid)
   }
 
-  /** The present process with a pid counts. If there is none, it is the one that had the pid when it was last named. */
+  /** Identifies the process behind each pid. A pid without a process keeps the identity that it had in the previous report. */
   async #meet(pids: readonly number[]): Promise<void> {
     const met = new Map<number, ProcessIdentity>()
     for (const pid of new Set(pids)) {
@@ -167,7 +167,7 @@ export class LeaseHolder {
   }
 }
 
-/** `{ pid, leases: [[lease, ...others], ...], ended?: [lease, ...] | null }`. Null when it is malformed or too long. */
+/** Parses `{ pid, leases: [[lease, ...others], ...], ended?: [lease, ...] | null }`. Returns null when it is malformed or too long. */
 export function readHeldLeases(args: unknown): Told | null {
   const { pid, leases, ended } = (args ?? {}) as Readonly<Record<string, unknown>>
   const isEnded = Array.isArray(ended) && ended.length <= LEASES_MAX && ended.every(isCount)

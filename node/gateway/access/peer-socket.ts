@@ -15,8 +15,8 @@ export type FindPeerSocket = (socket: Socket) => Promise<PeerSocket | null>
 
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6']
 /**
- * The table is not read in one step: a line can be missed when the line beside it disappears at the same moment. In a flood of
- * connections that is often so. A connection of another user has a line too, and needs no second read.
+ * The table is not read atomically: a line can be missed when its neighbour disappears during the read, which is common in a flood of connections.
+ * Only a missing line causes another read; a connection of another user has a line too.
  */
 const ATTEMPTS_MAX = 8
 
@@ -30,7 +30,7 @@ export function createFindPeerSocket(readTables = readSystemTables): FindPeerSoc
     if (pattern === null) return null
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const [found, ...others] = socketsIn(await fresh(), pattern)
-      // After the read: while this connection stood, no other process could have had the peer's port.
+      // Check this after the read: as long as this connection was open, no other process could have had the peer's port.
       if (!isConnected(socket)) return null
       if (found !== undefined) return others.length === 0 ? found : null
     }
@@ -52,8 +52,8 @@ async function readSystemTables(): Promise<string> {
 }
 
 /**
- * One read at a time serves every connection that asked before it began: a flood of connections costs no more than a single
- * read that is repeated.
+ * Coalesces reads: one runs at a time, and serves every connection that asked before it began. So a flood of connections costs no more than one
+ * read in a loop.
  */
 function shareReads(read: () => Promise<string>): () => Promise<string> {
   let running: Promise<string> = Promise.resolve('')
@@ -81,7 +81,7 @@ function socketsIn(tables: string, pattern: RegExp): PeerSocket[] {
   return [...sockets.values()]
 }
 
-/** `local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode`, seen from the peer. Null: not an IP connection. */
+/** Returns a pattern for the peer's line, `local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode`, or null without IP addresses. */
 function lineOfPeer(socket: Socket): RegExp | null {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   const peer = endIn(remoteAddress, remotePort)
@@ -95,7 +95,7 @@ function lineOfPeer(socket: Socket): RegExp | null {
   )
 }
 
-/** The forms in which the tables may write an address and its port: IPv4 has two. Null when it is none. */
+/** The forms in which the tables may write an address and its port: IPv4 has two. Returns null for any other address. */
 function endIn(address: string | undefined, port: number | undefined): string[] | null {
   if (address === undefined || port === undefined) return null
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
@@ -114,8 +114,8 @@ function word(bytes: readonly number[]): string {
 }
 
 /**
- * A paused socket does not notice that its peer has reset the connection, and then another process may already have the peer's
- * port. The kernel knows. Bun's sockets have no such call.
+ * A paused socket does not notice that its peer has reset the connection, and then another process may already have the peer's port. So this asks
+ * the kernel with getpeername, which Bun's sockets lack.
  */
 function isConnected(socket: Socket): boolean {
   if (socket.destroyed) return false

@@ -1,19 +1,17 @@
-/**
- * What the kernel says of other processes on this machine. Only Linux tells enough. Every unclear answer means that the process lives.
- */
+/** What the kernel says of other processes on this machine. Only Linux tells enough. When in doubt, a process counts as alive. */
 import { readdir, readFile, readlink } from 'node:fs/promises'
 
-/** The kernel may give a pid again, but not with the same start. */
+/** Identifies a process. The kernel may reuse a pid, but not with the same start time. */
 export interface ProcessIdentity {
   readonly pid: number
-  /** In ticks since the machine started. */
+  /** The start time, in clock ticks since boot. */
   readonly start: string
 }
 
 export interface Processes {
-  /** Whether this node means the same process by the pid as its peer does, and that process has the socket open. */
+  /** Returns whether the process is in this node's pid namespace and has the socket with this inode open. */
   owns(pid: number, inode: number): Promise<boolean>
-  /** Null: the kernel does not show such a process. */
+  /** Returns null when the kernel shows no such process. */
   identify(pid: number): Promise<ProcessIdentity | null>
   isGone(identity: ProcessIdentity): Promise<boolean>
 }
@@ -28,7 +26,7 @@ export const SYSTEM_PROCESSES: Processes = {
       const own = await readlink(`/proc/self/${NAMESPACE}`)
       if ((await readlink(`/proc/${pid}/${NAMESPACE}`)) !== own) return false
       const wanted = `socket:[${inode}]`
-      // The newest first: a client opens its connection shortly before it asks.
+      // Try the newest descriptors first: a client opens its connection shortly before it asks.
       for (const descriptor of (await readdir(`/proc/${pid}/fd`)).reverse()) {
         const target = await readlink(`/proc/${pid}/fd/${descriptor}`).catch(() => '')
         if (target === wanted) return true
@@ -46,7 +44,7 @@ export const SYSTEM_PROCESSES: Processes = {
 
   async isGone({ pid, start }) {
     try {
-      // Asked first: the kernel may hide the status of other users' processes, but not that they exist.
+      // Signal 0 comes first: the kernel may hide the status of other users' processes, but not that they exist.
       process.kill(pid, 0)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ESRCH') return true
@@ -58,7 +56,7 @@ export const SYSTEM_PROCESSES: Processes = {
 
 interface Status {
   readonly start: string
-  /** The parent has not asked for the exit code yet. Another thread may still finish a write when the first one has ended. */
+  /** Whether the process is a zombie with no other thread. Another thread could still finish a write after the main thread has ended. */
   readonly hasEnded: boolean
 }
 

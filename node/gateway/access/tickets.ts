@@ -1,6 +1,6 @@
 /**
- * Tickets let an EventSource watch, which cannot send a token. A ticket is its end by the wall clock, signed with the read token. So every
- * node can check it without any state, and it ends with the tokens of its epoch.
+ * An EventSource cannot send a token, so it watches with a ticket: an expiry time on the wall clock, signed with the read token. So every node can
+ * check it without any state, and it ends with the tokens of its epoch.
  *
  * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream adds a
  * renewal to each event id, which the browser sends back in Last-Event-ID. A renewal counts only together with its ticket.
@@ -11,13 +11,13 @@ import { type Caller, TOKEN_EXPIRED } from './access.ts'
 import type { TokenEpochs } from './client-tokens.ts'
 
 export const TICKET_MS = { min: 1000, default: 60_000, max: 600_000 } as const
-/** How long a page may be disconnected. */
+/** How long a web page may stay disconnected before its renewal expires. */
 export const RENEWAL_MS = 600_000
-/** Between an event id and its renewal. */
+/** The separator between an event id and its renewal. */
 export const RENEWAL_MARK = '~'
 
 const SIGNATURE_CHARS = 22
-/** The `subject` of a ticket. That of a renewal is its ticket. */
+/** The `subject` that is signed in a ticket. A renewal has its ticket as the subject. */
 const FIRST = ''
 
 interface Signer {
@@ -25,7 +25,7 @@ interface Signer {
   readonly key: string
 }
 
-/** For a caller of this epoch; without one, of the present epoch. Throws a Refusal. */
+/** Issues a ticket for `epoch`, or for the current epoch if that is undefined. Throws a Refusal. */
 export function issueTicket(valid: TokenEpochs, epoch: number | undefined, endsMs: number): string {
   const signer = signersOf(valid).find((one) => one.epoch === (epoch ?? valid.epoch))
   if (signer === undefined) throw refuse('unauthorised', TOKEN_EXPIRED)
@@ -60,7 +60,7 @@ function signed({ key }: Signer, subject: string, endsMs: number): string {
   return `${endsMs}.${hmac.digest('base64url').slice(0, SIGNATURE_CHARS)}`
 }
 
-/** 0: the signer has not made this text. */
+/** Returns the expiry time of a ticket or renewal, or 0 when its signature is not this signer's. */
 function endOf(signer: Signer, subject: string, text: string): number {
   const endsMs = Number(/^\d{1,15}/.exec(text)?.[0] ?? 0)
   const [given, right] = [Buffer.from(text), Buffer.from(signed(signer, subject, endsMs))]

@@ -10,7 +10,7 @@ export async function callerOf(access: Access, asking: Asking): Promise<Caller> 
   const { socket, httpVersion } = asking
   const { token, authorization, ...headers } = asking.headers
   const given = (token || authorization)?.toString().replace(/^Bearer +/i, '')
-  // A browser shows its certificate for any page.
+  // A browser sends its client certificate on behalf of any web page, so certificates count only for other programs.
   const isProgram = headers.origin === undefined && headers['sec-fetch-site'] === undefined
   if (!given && isProgram && hasCertificate(socket)) return { role: 'write', origin: null }
   const shown = given ? { ...headers, authorization: `Bearer ${given}` } : headers

@@ -9,7 +9,7 @@ export const ETCD_VERSION = { etcdserver: '3.5.16', etcdcluster: '3.5.0' }
 
 const ALARM_GET = 0
 const NO_SPACE = { name: 'NOSPACE', number: 1 }
-/** By the kind of the node's alarm. `quota` is not among them: it stands before writes are refused, and would fail health checks. */
+/** etcd's alarms by the kind of the node's alarm. `quota` is left out: it is raised before writes are refused, and would fail health checks. */
 const ALARMS = new Map([
   ['disk-full', NO_SPACE],
   ['divergence', { name: 'CORRUPT', number: 2 }],
@@ -36,14 +36,17 @@ export const status: Unary<object> = (rpc) => {
 
 export const alarm: Unary<Requests['AlarmRequest']> = (rpc, { action }) => {
   if (action !== ALARM_GET) {
-    throw new Status('unimplemented', 'an alarm ends with its cause: use `raft-p2p doctor`')
+    throw new Status(
+      'unimplemented',
+      'alarms cannot be set or cleared; they end when their cause is fixed: use `raft-p2p doctor`',
+    )
   }
   const node = rpc.backend.service.status()
   const alarms = alarmsOf(node).map(({ number }) => ({ memberID: node.memberId, alarm: number }))
   return respond(rpc, { alarms })
 }
 
-/** The password is a token, and is its own session: so it holds on every node, until the cluster renews its secret. */
+/** The password is a client token, and is returned as the auth token. So it is valid on every node until the cluster renews its secret. */
 export const authenticate: Unary<Requests['AuthenticateRequest']> = (rpc, { password }) => {
   if (!rpc.backend.isToken(password)) throw WRONG_PASSWORD
   return respond(rpc, { token: password })

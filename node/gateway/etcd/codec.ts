@@ -6,19 +6,19 @@ import { requireBoundedJson } from '../requests/json-bounds.ts'
 import type { Method } from './rpc.ts'
 import { Status, TOO_MANY_OPS } from './status.ts'
 
-/** A flag for compression, and the length. */
+/** The size of gRPC's message prefix: a compression flag and the length. */
 export const PREFIX_BYTES = 5
 const SMALL_REQUEST_BYTES = 4096
 const KEPT_WRITER_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 50_000
-/** A comparison and two steps, with all their fields. */
+/** The protobuf fields in one comparison and two steps with all their fields. */
 const FIELDS_PER_STEP = 32
-/** A string, which may lack its end, a brace, or an integer that `JSON.parse` may round. */
+/** Matches a JSON string (even an unterminated one), a brace, or a number, which `JSON.parse` might round. */
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}]|-?\d[\d.eE+-]*/gs
 
 type Limits = Pick<GatewayLimits, 'stepsMax'>
 
-/** Two bytes can make an object, so the size of a message does not bound its cost. */
+/** Limits the number of decoded fields. Two bytes can create an object, so the size of a message does not bound its cost. */
 class CountingReader extends protobuf.Reader {
   fieldsLeft = 0
 
@@ -28,13 +28,13 @@ class CountingReader extends protobuf.Reader {
   }
 }
 
-/** Only single requests of known callers carry values. */
+/** Returns the size limit of a request. Only unary requests of authenticated callers carry values, so all others get a small limit. */
 export function requestBytesMax(method: Method, limits: GatewayLimits): number {
   if (method.role === null) return SMALL_REQUEST_BYTES
   return method.unary ? limits.frameBytesMax : SMALL_REQUEST_BYTES + 2 * limits.keyBytesMax
 }
 
-/** Its bytes are views of `bytes`. Throws a Status. */
+/** Decodes a request, whose bytes fields are views into `bytes`. Throws a Status. */
 export function decodeMessage(type: Type, bytes: Uint8Array, { stepsMax }: Limits): object {
   const reader = new CountingReader(bytes)
   reader.fieldsLeft = Math.max(FIELDS_MAX, FIELDS_PER_STEP * stepsMax)
@@ -47,10 +47,10 @@ export function decodeMessage(type: Type, bytes: Uint8Array, { stepsMax }: Limit
   }
 }
 
-/** For all messages: a new writer would grow twice for the smallest value. */
+/** One writer is reused for all messages, because a new one would grow its buffer twice even for the smallest value. */
 let writer = protobuf.Writer.create()
 
-/** With gRPC's prefix. */
+/** Encodes a message with gRPC's prefix. */
 export function encodeMessage(type: Type, message: object): Uint8Array {
   const used = writer
   try {
@@ -63,7 +63,7 @@ export function encodeMessage(type: Type, message: object): Uint8Array {
   }
 }
 
-/** Of messages from `encodeMessage`. In protobuf that appends their repeated fields. */
+/** Merges messages from `encodeMessage` into one. Concatenating protobuf messages appends their repeated fields. */
 export function joinMessages(messages: readonly Uint8Array[]): Uint8Array {
   const bodies = messages.map((message) => message.subarray(PREFIX_BYTES))
   const bytes = Buffer.concat([Buffer.alloc(PREFIX_BYTES), ...bodies])
@@ -93,7 +93,7 @@ export function decodeJsonMessages(type: Type, body: Uint8Array, limits: Limits)
   return encoded.map((bytes) => decodeMessage(type, bytes, limits))
 }
 
-/** Fields have their names in the schema, and defaults are left out. The library's printer is ten times slower at base64. */
+/** Converts a message to JSON, with the schema's field names and without defaults. The library's printer is ten times slower at base64. */
 export function jsonOf(type: Type, message: object): object {
   const json: Record<string, unknown> = {}
   for (const field of type.fieldsArray) {

@@ -13,13 +13,13 @@ import { Status, statusOf } from './status.ts'
 
 const HEADERS = encodeHeaders({ ':status': '200', 'content-type': 'application/grpc' })
 const SUCCESS = encodeHeaders({ 'grpc-status': '0' })
-/** Characters. Escaped, they still fit the 8 KiB that clients accept as trailers. */
+/** The most characters of a status message. Percent-encoded, they still fit the 8 KiB that clients accept as trailers. */
 const STATUS_TEXT_MAX = 800
 const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a message')
 
 /** What the calls of one connection share. */
 export interface CallParts extends FrontParts {
-  /** The account of all single responses. A stream of responses has its own, since a client may leave one unread and go on with others. */
+  /** The read-budget account of all unary responses. A streaming call has its own, since a client may leave it unread and continue with others. */
   readonly reader: Reader
   readonly intake: Intake
   readonly watches: { count: number }
@@ -32,13 +32,13 @@ export class GrpcCall implements StreamListener {
   caller: Caller | null = null
   readonly #parts: CallParts
   readonly #messages: MessageReader
-  /** `held`: until the caller is admitted, and while a large request waits for room. */
+  /** The state is `held` until the caller is admitted, and while a large request waits for room in the intake. */
   #state: 'held' | 'receiving' | 'running' | 'finished' = 'held'
   #call: Call | null = null
   #rpc: StreamRpc | null = null
   /** Gives back what the call holds: room in the intake, or the account of a stream. */
   #release: (() => void) | null = null
-  /** Of a stream whose handler waits for a request. */
+  /** Wakes the handler of a streaming call that waits for its next request. */
   #wake: (() => void) | null = null
   #hasResponded = false
 
@@ -49,7 +49,7 @@ export class GrpcCall implements StreamListener {
     this.#messages = new MessageReader(requestBytesMax(method, parts.limits))
   }
 
-  /** It has its status, or its client has gone. */
+  /** Whether the call has its status, or its client has gone. */
   get isFinished(): boolean {
     return this.#state === 'finished'
   }
@@ -114,7 +114,7 @@ export class GrpcCall implements StreamListener {
 
   #reserve(bytes: number): void {
     this.#state = 'held'
-    // Later, so that the room is known as this call's when it goes on, and no call begins inside the end of another.
+    // Resume in a microtask, so that `#release` is set by then, and so that no call begins while another one is ending.
     this.#release = this.#parts.intake.reserve(bytes, () => queueMicrotask(() => this.#receive()))
   }
 

@@ -14,7 +14,7 @@ import { grpcMethod } from './methods.ts'
 import { type FrontParts, requireRole } from './rpc.ts'
 import { INVALID_TOKEN, STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
-/** Beyond the limit of calls, so that the first calls above it get a status. A client queues the rest. */
+/** HTTP/2 streams allowed beyond the limit of calls, so that the first excess calls get an error status. A client queues the rest. */
 const SPARE_STREAMS = 256
 /** Open calls of Authenticate on a connection that has shown no credentials. */
 const STRANGERS_MAX = 64
@@ -33,9 +33,9 @@ export class GrpcConnection {
   readonly #socket: Socket
   readonly #parts: CallParts
   readonly #session: Http2Session
-  /** With what each was admitted as. */
+  /** The open calls, each with the kind that it was admitted as, or null before its admission. */
   readonly #calls = new ChurnMap<GrpcCall, Kind | null>()
-  /** The last headers that were judged, and the result. Most clients send the same with every call. */
+  /** The last headers that were authenticated, and the result. Most clients send the same with every call. */
   #known: Judged | null = null
   /** Calls that were admitted and are open. */
   readonly #open = { unary: 0, streaming: 0, stranger: 0 }
@@ -71,7 +71,7 @@ export class GrpcConnection {
     })
   }
 
-  /** Calls that have no end of their own end with their token. */
+  /** Ends the streaming calls whose token has expired. Unary calls finish by themselves. */
   renewTokens(tokens: TokenEpochs): void {
     this.#known = null
     for (const call of this.#calls.keys()) {
@@ -79,7 +79,7 @@ export class GrpcConnection {
     }
   }
 
-  /** The client is to make its next calls elsewhere. The connection ends with its last call. */
+  /** Tells the client to make its next calls elsewhere. The connection ends with its last call. */
   drain(): void {
     this.#session.drain()
   }
@@ -136,7 +136,7 @@ export class GrpcConnection {
       return this.#known.caller
     const socket = this.#socket
     this.#parts.connections.asked(socket)
-    // The version tells of an old proxy, which cannot pass gRPC on.
+    // The access rules use the HTTP version to detect an old proxy. Such a proxy cannot forward gRPC, so report the version that passes.
     const asking = {
       headers: { ...Object.fromEntries(headers), host: headers.get(':authority') },
       socket,
@@ -177,13 +177,13 @@ export class GrpcConnection {
     this.#stalled = this.#calls.keys().filter((call) => !call.isRunning)
   }
 
-  /** With GOAWAY, after which a client connects again when it needs to. */
+  /** Closes the connection with GOAWAY, after which a client reconnects when it needs to. */
   #sendAway(): void {
     this.drain()
     this.#cutLater()
   }
 
-  /** Unless the client proves itself meanwhile. */
+  /** Destroys the socket after `lingerMs`, unless an unauthenticated client authenticates in the meantime. */
   #cutLater(): void {
     const wasProved = this.#isProved
     const cut = () => (wasProved || !this.#isProved) && this.#socket.destroy()
@@ -191,7 +191,7 @@ export class GrpcConnection {
   }
 }
 
-/** Equal but for what changes from call to call. */
+/** Returns whether the headers are equal apart from the path and the timeout, which change from call to call. */
 function haveSameClaim(known: RequestHeaders, given: RequestHeaders): boolean {
   for (const name of given.keys()) {
     if (name !== ':path' && name !== TIMEOUT && given.get(name) !== known.get(name)) return false

@@ -2,20 +2,20 @@
 import { PREFIX_BYTES } from './codec.ts'
 import { Status, TOO_MANY_REQUESTS } from './status.ts'
 
-/** A message up to this size needs no room of its own: the number of streams bounds those. */
+/** A message up to this size needs no reservation in the Intake, because the limit on streams bounds their total. */
 const SMALL_BYTES = 4096
-/** Each holds up to its flow-control window of 64 KiB. */
+/** The most streams that may wait for the Intake. Each buffers up to its flow-control window of 64 KiB. */
 const WAITING_MAX = 512
 const GROWTH = 3
 const NOTHING = Buffer.alloc(0)
 
 export class MessageReader {
   readonly #bytesMax: number
-  /** Its own copy, since a view of a few bytes would keep all that the socket read with them. */
+  /** A copy of the received bytes, since a small view would keep the socket's whole read buffer in memory. */
   #bytes: Buffer = NOTHING
   #from = 0
   #to = 0
-  /** Of the message that is arriving. Null: its prefix is incomplete. */
+  /** The length of the message that is arriving, or null while its prefix is incomplete. */
   announcedBytes: number | null = null
 
   constructor(bytesMax: number) {
@@ -26,7 +26,7 @@ export class MessageReader {
     return this.#from === this.#to
   }
 
-  /** Of the message that is arriving, or of its prefix. */
+  /** The number of bytes that are still missing from the current message, or from its prefix. */
   get missingBytes(): number {
     return PREFIX_BYTES + (this.announcedBytes ?? 0) - (this.#to - this.#from)
   }
@@ -37,7 +37,7 @@ export class MessageReader {
     this.#to += chunk.length
   }
 
-  /** Null: more must arrive first. Throws a Status. */
+  /** Returns the next complete message, or null when more bytes must arrive first. Throws a Status. */
   take(): Buffer | null {
     if (this.missingBytes > 0) return null
     this.announcedBytes ??= this.#announced()
@@ -53,7 +53,7 @@ export class MessageReader {
     return message
   }
 
-  /** In proportion to what has arrived, not to what is announced. */
+  /** Grows the buffer in proportion to what has arrived, so that announcing a large message allocates nothing. */
   #grow(neededBytes: number): void {
     const kept = this.#to - this.#from
     const { missingBytes } = this
@@ -75,7 +75,7 @@ export class MessageReader {
   }
 }
 
-/** Room for the large requests of one connection, from their first byte to their answer. A stream without room is not read. */
+/** The memory budget for the large requests of one connection, held from their first byte to their answer. A stream without room is not read. */
 export class Intake {
   #freeBytes: number
   readonly #waiting = new Set<{ readonly bytes: number; readonly begin: () => void }>()

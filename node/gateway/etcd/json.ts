@@ -28,7 +28,7 @@ export async function serveJson(parts: FrontParts, exchange: Exchange): Promise<
   }
 }
 
-/** Open to every caller, as `/readyz` is. */
+/** Answers `/version` and `/health`, which are open to every caller, as `/readyz` is. */
 async function answerProbe({ backend }: FrontParts, exchange: Exchange): Promise<void> {
   // Patroni sends a body with its GET, and an unread one would end the connection.
   if (exchange.hasBody) await exchange.body('the body', IGNORED_BODY_BYTES_MAX)
@@ -66,7 +66,11 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
   const requests = await call.convert('read', body.length, () => decode(body))
   const role = caller?.role ?? null
   if (method.streaming) return serveStream(parts, exchange, method, method.streaming, requests)
-  if (requests.length > 1) throw new Status('invalidArgument', 'this method takes one message')
+  if (requests.length > 1)
+    throw new Status(
+      'invalidArgument',
+      `the body must hold one JSON message, but holds ${requests.length}`,
+    )
   const [given] = requests.length === 0 ? decode(Buffer.from('{}')) : requests
   const encode = (response: object) => lineOf(jsonOf(method.response, response))
   const response = await method.unary(
@@ -88,7 +92,7 @@ function echoMember(exchange: Exchange): void {
   exchange.json({ members: [{ clientURLs: [url] }] })
 }
 
-/** A line for each response. An error before the first one is thrown, so that it gets its HTTP status. */
+/** Streams one line of JSON per response. An error before the first one is thrown, so that it gets its HTTP status. */
 async function serveStream(
   parts: FrontParts,
   exchange: Exchange,
@@ -135,7 +139,7 @@ class Lines implements StreamSource {
     this.#end = end
   }
 
-  /** No bytes end the stream. */
+  /** Queues a line. An empty one ends the stream. */
   add(bytes: Uint8Array, taken?: () => void): void {
     this.#queue.push({ bytes, taken })
     this.#flush()
@@ -164,7 +168,7 @@ class Lines implements StreamSource {
   }
 }
 
-/** Each page but the last ends with its list of keys, and each but the first begins with it. */
+/** Joins JSON pages into one response. Each page but the last ends with its `kvs` array, and each but the first begins with it. */
 function joinPages(pages: readonly Uint8Array[]): Uint8Array {
   const [start, end] = ['{"kvs":['.length, ']}\n'.length]
   const parts = pages.flatMap((page, at) => {

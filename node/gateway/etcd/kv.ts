@@ -15,10 +15,10 @@ import { type Rpc, requireRole, type Unary, type UnaryRpc } from './rpc.ts'
 import { bigintOf, fieldBytes, keyValueOf, NO_BYTES, numberOf, type Requests } from './schema.ts'
 import { KEY_NOT_FOUND, TOO_MANY_OPS } from './status.ts'
 
-/** Each takes two levels of a message, and protobuf libraries stop at 100. */
+/** The deepest nesting of transactions. Each one takes two levels of a protobuf message, and protobuf libraries stop at 100. */
 const TXN_DEPTH_MAX = 32
 
-/** By `target`. */
+/** The field that holds a comparison's numeric operand, indexed by its `target`. */
 const OPERANDS = ['version', 'createRevision', 'modRevision', null, 'lease'] as const
 
 const RESPONSE_FIELDS = {

@@ -1,7 +1,7 @@
 /** Loads the etcd front end at its first use, so that a node without etcd clients pays nothing for it. */
 import type { EtcdFrontEnd, EtcdParts } from './front-end.ts'
 
-/** Patroni begins with `/v3beta` for an older etcd. */
+/** Returns whether a path belongs to etcd's JSON gateway. Patroni first tries `/v3beta`, the prefix of an older etcd. */
 export function belongsToEtcd(path: string): boolean {
   return /^\/(v3(beta)?\/|version$|health$)/.test(path)
 }

@@ -3,7 +3,7 @@ import type { LeaseStatus } from '../../../protocol/etcd/messages.ts'
 import type { Rpc, Streaming, Unary } from './rpc.ts'
 import { bigintOf, int64Of, numberOf, type Requests } from './schema.ts'
 
-/** Renewals of one stream that are under way: a client renews all its leases through one, and they share a log entry. */
+/** The most concurrent renewals of one stream. A client renews all its leases through one stream, and concurrent renewals share a log entry. */
 const RENEWALS_MAX = 128
 
 type LeaseRequest = Requests['LeaseRequest']

@@ -1,6 +1,6 @@
 /**
- * The Lock and Election services. They use the keys that etcd's clients use when they take a lock themselves, so both kinds exclude each
- * other: each caller writes `<name>/<lease in hex>` under its lease, and the oldest key holds.
+ * The Lock and Election services. They use the keys that etcd's clients use when they take a lock themselves, so both kinds exclude each other:
+ * each caller writes `<name>/<lease in hex>` under its lease, and the oldest key holds the lock.
  */
 import {
   COMPARE_RESULT,
@@ -31,7 +31,7 @@ import {
 } from './schema.ts'
 import { Status } from './status.ts'
 
-/** Of the lease that a caller gets when it names none. Nobody renews it. */
+/** The TTL of the lease that a caller gets when it names none. Nobody renews that lease. */
 const DEFAULT_TTL_SECONDS = 60
 
 const EXPIRED = new Status('unknown', 'mutex: session is expired')
@@ -105,7 +105,7 @@ async function observeLeader(rpc: StreamRpc, oldest: RangeRequest): Promise<void
   }
 }
 
-/** Joins the queue, or finds its place again, and waits until it is first. */
+/** Joins the queue, or finds the position that this lease already has, and waits until it is first. */
 async function acquire(
   rpc: Rpc,
   request: Requests['CampaignRequest'],
@@ -151,18 +151,18 @@ async function acquire(
   }
 }
 
-/** If this fails, the key ends with its lease. */
+/** Deletes the caller's key if all `guards` still exist. If this fails, the key ends with its lease. */
 async function withdraw(rpc: Rpc, key: Uint8Array, guards: readonly Claim[]): Promise<void> {
   const remove = (caller: Caller) => transact(caller, guards.map(stands), [deletionOf(key)])
   await anyway(rpc, remove).catch(() => {})
 }
 
-/** With a call that outlives the caller's. */
+/** Runs `work` with a call that continues even if the client disconnects. */
 function anyway<T>({ backend }: Caller, work: (caller: Caller) => Promise<T>): Promise<T> {
   return detached(backend, (call) => work({ backend, call }))
 }
 
-/** Ends when the history has lost some of them. */
+/** Yields the events in the span after `revision`. Ends when some of them were compacted away. */
 async function* eventsAfter(
   { backend, call }: Caller,
   { key, rangeEnd }: Span,
@@ -210,7 +210,7 @@ function deletionOf(key: Uint8Array): KvRequest {
   return { type: 'deleteRange', key, rangeEnd: NO_BYTES, prevKv: false }
 }
 
-/** "0" is the byte after "/". */
+/** Returns the request for the oldest key under `<name>/`. The range ends at `<name>0`, since "0" is the byte after "/". */
 function oldestOf(name: Uint8Array): RangeRequest {
   const [key, rangeEnd] = ['/', '0'].map((end) => Buffer.concat([name, Buffer.from(end)]))
   const all = rangeOf({ key, rangeEnd } as Span)

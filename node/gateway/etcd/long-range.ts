@@ -1,6 +1,6 @@
 /**
- * A range of very many keys in their own order. Made in one turn, 300,000 keys would hold up heartbeats for a second. So it is read in pages
- * of one past revision, each in a turn of its own, and the encoded pages are joined.
+ * Serves a range of very many keys in key order. Read in one turn, 300,000 keys would hold up heartbeats for a second. So it is read in pages of
+ * one past revision, each in a turn of its own, and the encoded pages are joined.
  */
 import {
   type RangeRequest,
@@ -15,10 +15,10 @@ import { keyValueOf } from './schema.ts'
 import { STOPPED } from './status.ts'
 
 export const PAGE_KEYS = 5000
-/** As for a range that the store answers at once. */
+/** The same size limit as for a range that the store answers in one piece. */
 const RESPONSE_BYTES_MAX = 128 * 1024 * 1024
 
-/** By backend: the end of the last one. They run one after the other, so that only one unfinished response is in memory. */
+/** For each backend, a promise for the end of its last long range. They run one at a time, so that only one unfinished response is in memory. */
 const queues = new WeakMap<object, Promise<unknown>>()
 
 export function mayBeLong({ rangeEnd, limit, sortOrder, sortTarget }: RangeRequest): boolean {
@@ -26,7 +26,7 @@ export function mayBeLong({ rangeEnd, limit, sortOrder, sortTarget }: RangeReque
   return rangeEnd.length > 0 && isInOrder && (limit <= 0 || limit > PAGE_KEYS)
 }
 
-/** Null: the history has lost the revision meanwhile. */
+/** Reads the range page by page. Resolves with null when its revision is compacted away in the meantime. */
 export function inPages(rpc: UnaryRpc, request: RangeRequest): Promise<Uint8Array | null> {
   const response = Promise.resolve(queues.get(rpc.backend)).then(() => joinedPages(rpc, request))
   queues.set(
@@ -68,7 +68,7 @@ async function joinedPages(rpc: UnaryRpc, request: RangeRequest): Promise<Uint8A
     while (next !== null) {
       if (rpc.call.isOver) throw STOPPED
       const page: RangeRequest = { ...next, limit: Math.min(PAGE_KEYS, keysLeft) }
-      // Not on the caller's account: one that reads nothing must not hold up the queue.
+      // The read is not charged to the caller's account, so that a client that reads nothing cannot hold up the queue.
       next = await detached(backend, (call) => backend.store.etcd.kv(call, page, print))
     }
   } catch (error) {

@@ -29,7 +29,7 @@ export interface FrontParts {
   readonly backend: Backend
   readonly limits: GatewayLimits
   readonly access: Access
-  /** The caller may do what it asks for. False: there are too many clients. */
+  /** Gives an authorised caller a client slot. Returns false when there are too many clients. */
   readonly admit: (socket: Socket, caller: Caller) => boolean
   readonly connections: Pick<Connections, 'asked' | 'rest'>
   readonly shares: RequestShares
@@ -42,12 +42,12 @@ export interface Rpc {
   readonly call: Call
   /** Null for a method that is open to every caller. */
   readonly role: ClientRole | null
-  /** A response of the method, in the format of the transport. */
+  /** Encodes a response of the method in the format of the transport. */
   encode(response: object): Uint8Array
 }
 
 export interface UnaryRpc extends Rpc {
-  /** One response from encoded pages of a range. Only the first has a header, and only the last has totals. */
+  /** Joins the encoded pages of a range into one response. Only the first has a header, and only the last has totals. */
   join(pages: readonly Uint8Array[]): Uint8Array
 }
 
@@ -58,7 +58,7 @@ export type Unary<Request> = (rpc: UnaryRpc, request: Request) => Promise<Uint8A
 export type Streaming<Request> = (rpc: StreamRpc, requests: AsyncIterable<Request>) => Promise<void>
 
 export type Method = {
-  /** Null: open to every caller. */
+  /** The role that the method needs, or null when it is open to every caller. */
   readonly role: ClientRole | null
   readonly request: Type
   readonly response: Type
@@ -143,7 +143,7 @@ export class StreamRpc implements Rpc {
     }
   }
 
-  /** For work beside that of `call`. */
+  /** Runs `work` with a Call of its own, so that it can wait at the same time as `call`. */
   async withCall<T>(work: (call: Call) => Promise<T>): Promise<T> {
     const call = this.#begin()
     try {

@@ -89,7 +89,7 @@ export function messageType(name: string): Type {
   return root.lookupType(name)
 }
 
-/** An absent field of bytes is an empty array: `fieldBytes` makes it bytes. */
+/** protobufjs decodes an absent bytes field as an empty array. `fieldBytes` converts it to a Uint8Array. */
 export type Bytes = Uint8Array | readonly never[]
 
 interface Span {
@@ -99,7 +99,7 @@ interface Span {
 
 type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
 
-/** By the name of the message. A `oneof` is a field that names the arm that is set. */
+/** The decoded requests, by message name. A `oneof` is a field that names the arm that is set. */
 export interface Requests {
   Empty: object
   RangeRequest: Span &
@@ -158,7 +158,7 @@ export function fieldBytes(field: Bytes): Uint8Array {
   return field.length === 0 ? NO_BYTES : (field as Uint8Array)
 }
 
-/** Rounded beyond 2^53. */
+/** Converts a 64-bit integer to a number, which is rounded beyond 2^53. */
 export function numberOf({ low, high }: Long): number {
   return high * 2 ** 32 + (low >>> 0)
 }
@@ -167,7 +167,7 @@ export function bigintOf({ low, high }: Long): bigint {
   return low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) + BigInt(low >>> 0)
 }
 
-/** What the encoder takes for a 64-bit field. It would write a bigint as 0. */
+/** Converts a value for a 64-bit field. The encoder would write a bigint as 0. */
 export function int64Of(value: bigint): number | string {
   const number = Number(value)
   return Number.isSafeInteger(number) ? number : String(value)

@@ -89,7 +89,7 @@ const MEANINGS: Readonly<Record<ErrorCode, Status | Code>> = {
   quota: NO_SPACE,
 }
 
-/** Of anything that a handler has thrown. `failed` is told of bugs. */
+/** Converts anything that a handler has thrown into a Status. Unexpected errors are reported to `failed`. */
 export function statusOf(thrown: unknown, failed: (error: unknown) => void): Status {
   if (thrown instanceof Status) return thrown
   if (!(thrown instanceof Refusal)) {

@@ -7,15 +7,15 @@ import type { Streaming, StreamRpc } from './rpc.ts'
 import { bigintOf, fieldBytes, int64Of, keyValueOf, numberOf, type Requests } from './schema.ts'
 import { Status } from './status.ts'
 
-/** Of a response that is about no watch, or about all. */
+/** The watch id of a response that is about no watch, or about all of them. */
 const NO_WATCH = -1
 const FILTER = { noPut: 0, noDelete: 1 }
 const EVENT_TYPE = { put: 0, delete: 1 }
-/** For watches with `progress_notify`. Kubernetes' installers set etcd to this interval. */
+/** The interval of notifications for watches with `progress_notify`. Kubernetes' installers set etcd to this interval. */
 const PROGRESS_MS = 5000
-/** For watches with `fragment`. gRPC clients accept 4 MiB by default. */
+/** The size of a fragment for watches with `fragment`. gRPC clients accept 4 MiB by default. */
 const FRAGMENT_BYTES = 1024 * 1024
-/** What an event takes besides its keys and values, at most. */
+/** An upper bound on the encoded size of an event without its keys and values. */
 const EVENT_BYTES = 100
 
 interface Watcher {
@@ -23,7 +23,7 @@ interface Watcher {
   readonly watch: EtcdWatch
   readonly mayFragment: boolean
   readonly wantsProgress: boolean
-  /** It has had no event since the last progress notification was due. */
+  /** Whether the watch has had no event since the last progress notification was due. */
   isQuiet: boolean
   cancel: () => void
 }
@@ -47,7 +47,7 @@ export const watch: Streaming<Requests['WatchRequest']> = async (rpc, requests) 
 class Watchers {
   readonly #rpc: StreamRpc
   readonly #byId = new Map<bigint, Watcher>()
-  /** Those that are to read on. */
+  /** The watchers that are ready for their next read. */
   readonly #due = new Set<Watcher>()
   #isReading = false
   #nextId = 0n
@@ -66,7 +66,9 @@ class Watchers {
       return this.#refuse('mvcc: duplicate watch ID provided on the WatchStream')
     }
     if (rpc.watches.count >= limits.watchesMax) {
-      return this.#refuse(`a connection has at most ${limits.watchesMax} watches (--max-watches)`)
+      return this.#refuse(
+        `a connection may have at most ${limits.watchesMax} watches (--max-watches)`,
+      )
     }
     rpc.watches.count++
     const watch = await this.#open(request).finally(() => rpc.watches.count--)
@@ -105,7 +107,7 @@ class Watchers {
     return this.#rpc.backend.store.etcd.revision
   }
 
-  /** Null: this watch is refused, and the stream goes on. */
+  /** Returns null when this watch is refused. The stream continues. */
   async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
     const rpc = this.#rpc
     try {
@@ -126,7 +128,10 @@ class Watchers {
     }
   }
 
-  /** Go's client gives up its watches at etcd's "no leader", and resumes them, on any endpoint, after other texts. */
+  /**
+   * Returns the error that ends the stream. Go's client gives up its watches at etcd's "no leader", but resumes them on any endpoint after other
+   * texts.
+   */
   #endOf(error: ErrorBody): Error {
     const isWanted = this.#rpc.requiresLeader && error.code === 'no-leader'
     return isWanted ? new Refusal(error) : new Status('unavailable', error.message)
@@ -173,7 +178,7 @@ class Watchers {
     }
   }
 
-  /** The response says of all watches that they have had every event up to its revision, and none beyond. So it waits until they have caught up. */
+  /** A progress response promises that all watches have had every event up to its revision, and none beyond. So it waits until they have caught up. */
   #answerProgress(): void {
     if (!this.#isProgressAsked) return
     const revision = this.#revision

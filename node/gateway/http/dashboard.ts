@@ -11,7 +11,7 @@ interface Page {
   readonly body: Uint8Array
 }
 
-/** An application that bundles the node may leave the file out. */
+/** The fallback page, since an application that bundles the node may leave the dashboard's file out. */
 const WITHOUT_FILE: Page = {
   headers: { 'content-type': 'text/plain; charset=utf-8' },
   body: Buffer.from('raft-p2p: the file of the dashboard cannot be read. See /v1/status\n'),
@@ -25,7 +25,7 @@ export async function sendDashboard(exchange: Exchange): Promise<void> {
     return WITHOUT_FILE
   })
   const { headers, body } = await page
-  // Not `reply`, which counts against the room for reads: strangers could use that room up.
+  // `reply` would count against the read budget, which unauthenticated callers could then use up.
   exchange.stream({ headers, sizeBytes: body.length, next: (give) => give(body), close() {} })
 }
 
@@ -55,7 +55,7 @@ function policyFor(html: string): string {
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'none'",
-    // The browser refuses to make HTML of any string.
+    // Trusted Types make the browser refuse to parse any string as HTML.
     "require-trusted-types-for 'script'",
     "trusted-types 'none'",
   ].join('; ')

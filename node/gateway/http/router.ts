@@ -38,9 +38,9 @@ import { parseTarget } from './wire/request-target.ts'
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']
 
 interface Route {
-  /** Null: open to every caller, because the answer reveals nothing. */
+  /** The role that the route needs. Null opens it to every caller, for answers that reveal nothing. */
   readonly role: ClientRole | null
-  /** About keys, leases or watches: the work of a program, not of an operator. */
+  /** Set for routes of keys, leases and watches. Programs use them, so they never get the slots reserved for operators. */
   readonly isData?: boolean
   run(exchange: Exchange): Promise<void> | void
 }
@@ -56,27 +56,27 @@ export type Dispatch = (exchange: Exchange) => Promise<void>
 export interface RouteParts extends AdminParts, TicketParts {
   readonly access: Access
   readonly delegate: FindDelegate
-  /** The state machine knows keys; without it there are no endpoints for them. */
+  /** Whether the state machine is the key-value store. If not, the store's routes do not exist. */
   readonly keyValue: boolean
   readonly etcd: LazyEtcd | null
-  /** The caller may do what it asks for. False: there are too many clients. */
+  /** Gives an authorised caller a client slot. Returns false when there are too many clients. */
   readonly admit: (request: IncomingMessage, priority: Priority) => boolean
   readonly failed: (error: unknown) => void
 }
 
-/** Pages that show such a document may be anywhere. */
+/** The headers of the OpenAPI document. Viewers of any origin may load it. */
 const DOCUMENT_HEADERS = {
   'content-type': 'application/json',
   'access-control-allow-origin': '*',
 }
 
-/** Answered on a full node too, at once and without a place: that is when its metrics are needed. */
+/** This path is answered even without a free client slot, because a full node is when metrics are needed. */
 const METRICS_PATH = '/metrics'
 const METRICS_HEADERS = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
 
 /** The returned function answers every exchange and never rejects. */
 export function createDispatch(parts: RouteParts): Dispatch {
-  /** By path, then by method. */
+  /** The routes by path, then by method. */
   const routes = new Map<string, Map<string, DeclaredRoute>>()
   const operations = operationsWith(parts.limits)
   const rows: RouteRow[] = []
@@ -136,7 +136,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
 
   const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null
-    // Only keys are percent-encoded. Behind any other path a fragment is ignored.
+    // Only keys are percent-encoded. After any other path a fragment is ignored.
     if (path.includes('%')) return null
     return routes.get(path.split('#', 1)[0] ?? '')?.get(method) ?? null
   }
@@ -147,7 +147,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
     } catch (error) {
       if (!(error instanceof Refusal)) parts.failed(error)
       const refusal = error instanceof Refusal ? error : new Refusal(errorBodyOf(error))
-      // These two come before the caller is known, and say nothing of the cluster. A page must be able to read why it failed.
+      // These two errors can occur before the caller is known, and reveal nothing about the cluster. A web page must be able to read them.
       if (refusal.body.code === 'unauthorised' || refusal.body.code === 'bad-request') {
         exchange.header(corsHeaders(exchange.request))
       }
@@ -156,7 +156,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
   }
 }
 
-/** It makes no promise of its own where it need not wait: promises are a large part of what a get costs. */
+/** Routes one request. It creates no promise unless it must wait, because promises are a large part of the cost of a get. */
 function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void | Promise<void> {
   const { request } = exchange
   const method = request.method ?? ''
@@ -169,7 +169,7 @@ function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void 
   }
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
-  // A stranger learns nothing of which paths there are.
+  // Authenticate before answering 404, so that a stranger cannot learn which paths exist.
   const caller = ticketHolderOf(parts, exchange) ?? parts.access(request)
   const serve = (known: Caller | Refusal) => serveCaller(parts, find, exchange, route, known)
   return caller instanceof Promise ? caller.then(serve) : serve(caller)
@@ -216,11 +216,14 @@ async function serveWrite(route: DeclaredRoute, exchange: Exchange): Promise<voi
 function answerUnrouted(find: FindRoute, exchange: Exchange): void {
   const allowed = METHODS.filter((one) => find(one, exchange.target.path) !== null)
   if (allowed.length === 0) throw refuse('not-found', 'there is nothing at this path')
-  const refusal = refuse('bad-request', `${exchange.request.method} is not possible here`)
+  const refusal = refuse(
+    'bad-request',
+    `${exchange.request.method} is not allowed at this path; use ${allowed.join(', ')}`,
+  )
   exchange.refuse(refusal, { status: 405, headers: { allow: allowed.join(', ') } })
 }
 
-/** A browser asks first, and cannot send a token with the question. The request itself is checked when it comes. */
+/** Answers a CORS preflight, which cannot carry a token. The request itself is checked when it comes. */
 function answerPreflight(exchange: Exchange): void {
   if (exchange.request.headers.origin !== undefined) {
     exchange.header({

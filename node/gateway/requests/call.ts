@@ -6,24 +6,24 @@ import type { Ask, Effect, ServiceAnswer } from '../../service.ts'
 import type { Reader, ReadScheduler } from './read-scheduler.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
 
-const CROWDED = 'too many reads wait for their answers'
-/** Converted at once. More waits for its share of a turn. */
+const CROWDED = 'too many reads are queued on this node; try again later'
+/** Data up to this size is converted at once. Larger data waits for the read budget. */
 const BRIEF_BYTES_MAX = 2048
 const GONE = 'the client has gone'
 
 export interface CallOptions {
   /** Ends the connection of a client that does not take its answers. */
   readonly cutOff: () => void
-  /** The account of its connection, if the calls of that share one. Its owner ends it. Such a call cannot run `inSlices`. */
+  /** The read-budget account that the calls of one connection share, if any. Its owner ends it. Such a call cannot use `inSlices`. */
   readonly reader?: Reader
-  /** As the client gave it: a write checks it, and runs once however often it comes with this key. */
+  /** The idempotency key as the client sent it. A write validates it, and runs once however often it is sent with this key. */
   readonly idempotencyKey?: string | undefined
-  /** Puts a span around a request to the state machine. */
+  /** Wraps a request to the state machine in a tracing span. */
   readonly traced?: ((effect: Effect, ask: Ask) => Ask) | undefined
 }
 
 export class Call {
-  /** The front end tells it which bytes were sent and taken. */
+  /** The call's account in the read budget. The front end reports to it which bytes were queued and which have left the process. */
   readonly reader: Reader
   readonly idempotencyKey: string | undefined
   readonly #traced: CallOptions['traced']
@@ -39,24 +39,24 @@ export class Call {
     this.#traced = traced
   }
 
-  /** It has its answer, or its client has gone. */
+  /** Whether the call was answered, or its client has gone. */
   get isOver(): boolean {
     return this.#isOver
   }
 
-  /** The answer is on its way: no further wait begins. */
+  /** Marks the call as answered, after which no further wait can begin. */
   answered(): void {
     this.#isOver = true
   }
 
-  /** Gives up what the call waits for. False: it waits for nothing. */
+  /** Rejects the current wait with `refusal`. Returns false when the call is not waiting. */
   abandon(refusal: Refusal): boolean {
     if (this.#abandon === null) return false
     this.#abandon(refusal)
     return true
   }
 
-  /** The answer has left, or the client has gone. Every call must end so. */
+  /** Ends the call once its answer has left or its client has gone. It must be called for every call. */
   end(): void {
     this.#isOver = true
     if (this.#ownsReader) this.reader.end()
@@ -71,12 +71,12 @@ export class Call {
     }, effect === 'write')
   }
 
-  /** `ask` for a request to the state machine, which may have a span. */
+  /** Works like `ask` for a request to the state machine, and traces it if tracing is on. */
   askMachine(effect: Effect, ask: Ask): Promise<ServiceAnswer> {
     return this.ask(effect, this.#traced?.(effect, ask) ?? ask)
   }
 
-  /** Calls `read` when there is room for its answer, whose size is `sizeOf`. `write`: the request has taken effect already. */
+  /** Calls `read` when the read budget allows, and charges `sizeOf` its answer. With the effect `write`, a refusal says `maybeApplied`. */
   whenRoom<T>(effect: Effect, read: () => T, sizeOf: (answer: T) => number): T | Promise<T> {
     if (this.#isOver || !this.reader.isFree) return this.#waitForRoom(effect, read, sizeOf)
     return this.reader.runNow(read, sizeOf)
@@ -121,7 +121,7 @@ export class Call {
     return this.whenRoom(effect, work, () => sizeBytes)
   }
 
-  /** Waits for anything. `maybeApplied` is for the refusal when the call is given up meanwhile. */
+  /** Waits until `start` resolves or rejects. If the call is abandoned first, the refusal carries `maybeApplied`. */
   wait<T>(
     start: (
       resolve: (value: T) => void,

@@ -3,8 +3,8 @@ import type { ClaimRequest, ClaimStatus, ErrorBody } from '../../../protocol/pro
 import type { Service } from '../../service.ts'
 
 /**
- * Answers once, in this turn or in a later one. `waiting` comes after some seconds, or at once when there is no room to wait: the caller
- * then pauses before it asks again. Returns a function that cancels.
+ * Calls `answer` once, at once or later, and returns a function that cancels. The status `waiting` comes after some seconds, or at once when too
+ * many callers wait. The caller then pauses before it asks again.
  */
 export function answerClaimPoll(
   service: Service,

@@ -16,21 +16,21 @@ import { errorBody, Refusal, refuse } from './refusal.ts'
 /** A UUID has 36 characters; a name made of a few fields still fits. */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255
 
-/** A String of RFC 9651, as the draft of the header asks for. Parameters behind it mean nothing. */
+/** A String of RFC 9651, as the draft of the header asks for. Parameters after it are ignored. */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"(?:; *[a-z*][\w.*-]*(?:=[^;, ]+)?)*$/
 
-/** `"a"` and `a` are one key. Refuses what is no key rather than make a promise that is not kept. */
+/** Parses the header, in which `"a"` and `a` are the same key. An invalid key is refused: ignoring it would let a retry run twice. */
 function nameOf(given: string): string {
   const unquoted = QUOTED.exec(given)?.[1]?.replace(/\\(.)/g, '$1')
   const name = unquoted ?? (/^[\x21-\x7e]+$/.test(given) ? given : '')
   if (name.length > 0 && name.length <= IDEMPOTENCY_KEY_CHARS_MAX) return name
   throw refuse(
     'bad-request',
-    `Idempotency-Key is 1 to ${IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters, in quotes if it has spaces`,
+    `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters, in quotes if it has spaces`,
   )
 }
 
-/** Returns the machine's result: that of the first time, if this very request came under this key before. */
+/** Returns the state machine's result. A repeat of the same request under the same key gets the result of the first run. */
 export async function writeKeyed(
   service: Pick<Service, 'request' | 'timeMoves'>,
   call: Call,
@@ -55,14 +55,15 @@ export async function writeKeyed(
     case 'done':
       return body
     case 'conflict': {
-      const message = 'this Idempotency-Key came with another request before; nothing was written'
+      const message =
+        'this Idempotency-Key was already used for a different request; nothing was written'
       throw new Refusal(errorBody('bad-request', message), { isKeyReused: true })
     }
     case 'full':
       throw new Refusal(tooManyKeys())
     case 'expired': {
       const message =
-        'the write came too late to tell whether it ran before; read to see what holds'
+        'the write came too late to tell whether it ran before; read the data to see whether it was applied'
       throw new Refusal(errorBody('timeout', message, true))
     }
     case 'forgotten':

@@ -7,7 +7,7 @@ import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 /** Fewer bytes are decoded at once: counting first would cost more than it can save. */
 const COUNTED_BYTES_MIN = 16 * 1024
 
-/** Throws MalformedError. */
+/** Returns whether a WebSocket message holds more than MESSAGE_REQUESTS_MAX requests. Throws MalformedError. */
 export function hasTooManyRequests(message: Uint8Array): boolean {
   if (message.length < COUNTED_BYTES_MIN) return false
   const reader = new ByteReader(message)
@@ -18,7 +18,7 @@ export function hasTooManyRequests(message: Uint8Array): boolean {
   return false
 }
 
-/** True only for a transaction. False says nothing of a short one. Throws MalformedError. */
+/** Returns true for a transaction with a list longer than `stepsMax`. A short operation is not counted, and gives false. Throws MalformedError. */
 export function hasTooManySteps(operation: Uint8Array, stepsMax: number): boolean {
   if (operation.length < COUNTED_BYTES_MIN || operation[0] !== OPERATIONS.transaction.code) {
     return false

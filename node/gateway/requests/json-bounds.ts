@@ -4,7 +4,7 @@ import type { GatewayLimits } from '../limits.ts'
 import { refuse } from './refusal.ts'
 
 const VALUES_MAX = 50_000
-/** A comparison and two steps, with all their fields. */
+/** The JSON values in one comparison and two steps with all their fields. */
 const VALUES_PER_STEP = 24
 
 /** Throws a Refusal. What passes may still be malformed. */
@@ -15,10 +15,10 @@ export function requireBoundedJson(
   const valuesMax = Math.max(VALUES_MAX, VALUES_PER_STEP * stepsMax)
   const excess = excessOfJson(json, { depthMax: JSON_DEPTH_MAX, valuesMax })
   if (excess === 'depth') {
-    throw refuse('too-large', `JSON is nested at most ${JSON_DEPTH_MAX} levels deep`)
+    throw refuse('too-large', `JSON may be nested at most ${JSON_DEPTH_MAX} levels deep`)
   }
   if (excess === 'values') {
     const steps = `a transaction at most ${stepsMax} comparisons and steps`
-    throw refuse('too-large', `JSON has at most ${valuesMax} values, and ${steps}`)
+    throw refuse('too-large', `JSON may have at most ${valuesMax} values, and ${steps}`)
   }
 }

@@ -1,31 +1,43 @@
 /**
- * Decides when a read may run, over all clients of the node. A read of 20 bytes may answer with a megabyte, so the limits count answers:
- * the bytes made and the time spent in one turn of the event loop, the bytes that one client has not read, and those that all clients have
- * not read. A read that finds no room waits. Clients take turns, one read each.
+ * The read budget: decides when a read may run, over all clients of the node. A read of 20 bytes may answer with a megabyte, so the limits count
+ * answers: the bytes made and the time spent in one turn of the event loop, the bytes that one client has not read, and those that all clients
+ * have not read. A read that finds no room waits. Clients are served round-robin, one read each.
  *
- * Work that is too long for one turn, such as the JSON of a list, comes in slices. Such jobs run one after the other, so that only one
- * unfinished answer is in memory, and on a budget of their own, so that a small read never waits behind them.
+ * Work that is too long for one turn, such as the JSON of a list, comes in slices. Such jobs run one after the other, so that only one unfinished
+ * answer is in memory, and on a budget of their own, so that a small read never waits behind them.
+ *
+ * Example, with `turnBytesMax` 4 MiB and `readerBytesMax` 1 MiB. Every answer has 2 MiB, and the time limit is not reached.
+ * Clients A, B and C ask for the reads a1, a2, b1 and c1. Sizes are in MiB:
+ *
+ *   event               runs    turn  unread A B C  queue  why
+ *   A asks a1           a1      2            2 0 0  -
+ *   A asks a2           -       2            2 0 0  A      A has too much unread
+ *   B asks b1           b1      4            2 2 0  A      a blocked client holds up no other
+ *   C asks c1           -       4            2 2 0  A C    the turn's bytes are spent
+ *   next turn           c1      2            2 2 2  A      A is still blocked
+ *   A takes its answer  -       2            0 2 2  A      the queue is served in the next turn
+ *   next turn           a2      2            2 2 2  -
  */
 import { Chain, type Link } from '../../../base/pure/chain.ts'
 
 export const READ_LIMITS = {
-  /** Bytes of answers made in one turn: heartbeats wait no longer than this takes. */
+  /** Bytes of answers produced in one event-loop turn. This bounds how long reads can delay a heartbeat. */
   turnBytesMax: 4 * 1024 * 1024,
-  /** No read or slice begins later than this after the first one of its turn. Bytes do not tell what many small items or a user's query cost. */
+  /** No read or slice begins later than this after the first one of its turn. Bytes alone miss the CPU time of many small items or a user's query. */
   turnMsMax: 5,
   /** A client with more unread bytes gets no further answer to a read. */
   readerBytesMax: 1024 * 1024,
   /** Unread bytes of all clients together. */
   unreadBytesMax: 64 * 1024 * 1024,
-  /** Memory of the reads that wait. Beyond it a client keeps only its share. */
+  /** Memory of the reads that wait. Beyond it, a client with more than an equal share is refused. */
   waitingBytesMax: 32 * 1024 * 1024,
-  /** While there is no room, a client that has read nothing for this long is cut off. */
+  /** While `unreadBytesMax` is reached, a client that has read nothing for this long is disconnected. */
   stuckMsMax: 2000,
 }
 
 type ReadLimits = Readonly<typeof READ_LIMITS>
 
-/** What a read costs beside its answer: time in its turn, and memory while it waits. */
+/** The fixed cost of a read, charged to the turn when it runs and to `waitingBytesMax` while it waits. */
 const READ_BYTES = 1024
 const CHECKS_PER_STUCK = 4
 
@@ -44,12 +56,12 @@ export class ReadScheduler {
   readonly #readers = new Chain<Reader>()
   /** Readers with reads that wait; the first reader is next. */
   readonly #queue = new Set<Reader>()
-  /** The first one is under way. */
+  /** The jobs that run in slices. Only the first one is in progress. */
   readonly #sliced = new Map<Reader, Slices>()
   #unreadBytes = 0
   #waitingBytes = 0
   #turnBytes = 0
-  /** Null until the first read of the turn. */
+  /** When this turn's time budget ends. It is null until the first read of the turn. */
   #turnEndMs: number | null = null
   #scheduled = false
   #relief: ReturnType<typeof setTimeout> | null = null
@@ -63,14 +75,14 @@ export class ReadScheduler {
     return this.#unreadBytes
   }
 
-  /** A client, or one HTTP exchange. `cutOff` ends its connection; `end` must follow when the connection is gone. */
+  /** Opens an account for a client or one HTTP exchange. `cutOff` closes its connection. Call `Reader.end` when the connection is gone. */
   open(cutOff: () => void): Reader {
     const reader = new Reader(this, cutOff, this.#now)
     reader.link = this.#readers.add(reader)
     return reader
   }
 
-  /** For Reader alone, as are the methods below. */
+  /** Only Reader calls this method and those below. */
   isFreeFor(reader: Reader): boolean {
     return (
       this.#queue.size === 0 && this.#hasRoom() && reader.unreadBytes < this.limits.readerBytesMax
@@ -135,7 +147,7 @@ export class ReadScheduler {
     let blocked = 0
     for (const reader of this.#queue) {
       if (!this.#hasRoom()) break
-      // Readers that were moved to the end are met again; a round in which none has room is the last.
+      // The loop meets requeued readers again. It stops after a full round in which every reader had too many unread bytes.
       if (blocked >= this.#queue.size) break
       this.#queue.delete(reader)
       if (reader.unreadBytes >= readerBytesMax) {
@@ -167,7 +179,7 @@ export class ReadScheduler {
 
   run(work: () => number): void {
     this.#turnEndMs ??= this.#now() + this.limits.turnMsMax
-    // The turn ends for all that was spent in it, whether or not anything waits, and also if the work throws.
+    // Schedule the renewal of the budget first: it is needed even if nothing waits, and even if the work throws.
     this.#schedule()
     this.#turnBytes += READ_BYTES
     const answerBytes = work()
@@ -179,7 +191,7 @@ export class ReadScheduler {
     this.#scheduled = true
     setImmediate(() => {
       this.#scheduled = false
-      // Decided first: reads that fill all room that becomes free must not starve the slices.
+      // This is decided before the reads run, so that reads that use up all freed room cannot starve the slices.
       const maySlice = this.#sliced.size > 0 && this.#unreadBytes < this.limits.unreadBytesMax
       this.#renewBudget()
       if (this.#queue.size > 0) this.#serve()
@@ -194,7 +206,7 @@ export class ReadScheduler {
     this.#turnEndMs = null
   }
 
-  /** Clients that take nothing must not keep the others from reading. */
+  /** Starts a timer that disconnects clients that have stopped reading, so that their unread answers do not block the others. */
   #relieveLater(): void {
     if (this.#relief !== null) return
     const { stuckMsMax, unreadBytesMax } = this.limits
@@ -211,16 +223,16 @@ export class ReadScheduler {
   }
 }
 
-/** The account of one client: what it asks for, and what it has not taken. */
+/** One client's account in the read budget: its waiting reads and its unread bytes. */
 export class Reader {
   readonly #scheduler: ReadScheduler
   readonly cutOff: () => void
-  /** Of ReadScheduler. */
+  /** The reads that wait, oldest first. This field and the next two are maintained by ReadScheduler. */
   readonly waiting: Waiting[] = []
   link: Link<Reader> | null = null
   waitingBytes = 0
   unreadBytes = 0
-  /** When it last took something, or began to have something unread. */
+  /** When the client last read something, or began to have unread bytes, on the monotonic clock. */
   tookMs = 0
   #ended = false
   readonly #now: () => number
@@ -231,10 +243,7 @@ export class Reader {
     this.#now = now
   }
 
-  /**
-   * Calls `run` when there is room for its answer, now or later; it returns the size of the answer. False: too many reads wait, and it is
-   * never called.
-   */
+  /** Calls `run`, which returns the size of its answer, now or when there is room. Returns false, and never calls it, when too many reads wait. */
   ask(queryBytes: number, run: () => number): boolean {
     return this.#ended || this.#scheduler.ask(this, { bytes: READ_BYTES + queryBytes, run })
   }
@@ -244,7 +253,7 @@ export class Reader {
     return !this.#ended && this.#scheduler.isFreeFor(this)
   }
 
-  /** Runs a read right after `isFree` was true, and returns its answer. It must not look again: the turn's time may have run out since. */
+  /** Runs a read right after `isFree` was true, and returns its answer. It must not check again: the turn's time may have run out since. */
   runNow<T>(read: () => T, sizeOf: (answer: T) => number): T {
     let answer: T | undefined
     this.#scheduler.run(() => {
@@ -259,12 +268,12 @@ export class Reader {
     if (!this.#ended) this.#scheduler.askInSlices(this, slices)
   }
 
-  /** These bytes of a large request count towards the turn too. False: the connection should not be read again in this turn. */
+  /** Charges received bytes of a large request to the turn. Returns false when the connection should not be read again in this turn. */
   received(bytes: number): boolean {
     return this.#scheduler.received(bytes)
   }
 
-  /** An answer of any kind was handed to the connection. */
+  /** Records that an answer of any kind was handed to the connection. */
   sent(bytes: number): void {
     if (this.#ended) return
     if (this.unreadBytes === 0) this.tookMs = this.#now()
@@ -272,7 +281,7 @@ export class Reader {
     this.#scheduler.count(bytes)
   }
 
-  /** These bytes have left the process. */
+  /** Records that these bytes have left the process. */
   taken(bytes: number): void {
     if (this.#ended) return
     this.tookMs = this.#now()
@@ -280,7 +289,7 @@ export class Reader {
     this.#scheduler.count(-bytes)
   }
 
-  /** The connection is gone. Idempotent. */
+  /** Closes the account when its connection is gone. It is idempotent. */
   end(): void {
     if (this.#ended) return
     this.#ended = true

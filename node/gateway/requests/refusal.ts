@@ -11,11 +11,11 @@ export { errorBody } from '../../../protocol/protocol.ts'
 
 /** What a front end may tell besides the code. */
 export interface RefusalDetails {
-  /** Of a refused write on a key that exists: the present revision of the key. */
+  /** The current revision of the key, when a write on an existing key is refused. */
   readonly revision?: number
   /** The idempotency key came with another request before. */
   readonly isKeyReused?: true
-  /** Of a request of `EtcdStore`. */
+  /** The reason in etcd's terms, when `EtcdStore` refuses a request. */
   readonly etcd?: EtcdReason
 }
 
@@ -37,10 +37,28 @@ export function refuse(code: ErrorCode, message: string): Refusal {
 }
 
 export function tooLarge(what: string, length: number, bytesMax: number): Refusal {
-  return refuse('too-large', `${what} has at most ${bytesMax} bytes, not ${length}`)
+  return refuse('too-large', `${what} may have at most ${bytesMax} bytes, but has ${length}`)
 }
 
-/** `revision`: of the key now; 0 when it is absent. */
+const SHOWN_CHARS_MAX = 64
+
+/** Refuses a field or parameter with what is required and what was found: `"limit" must be an integer of at least 1, but is 0`. */
+export function invalidField(name: string, required: string, found: unknown): Refusal {
+  return refuse('bad-request', `"${name}" must be ${required}, but is ${describeFound(found)}`)
+}
+
+/** Describes a client's JSON value in a bounded number of characters. */
+function describeFound(found: unknown): string {
+  if (found === undefined) return 'missing'
+  if (Array.isArray(found)) return 'an array'
+  if (typeof found !== 'string')
+    return found && typeof found === 'object' ? 'an object' : `${found}`
+  return found.length > SHOWN_CHARS_MAX
+    ? `a string of ${found.length} characters`
+    : JSON.stringify(found)
+}
+
+/** `revision` is the key's current revision, or 0 when the key is absent. */
 export function conditionFailed(revision: number): Refusal {
   if (revision === 0) return refuse('compare-failed', 'the key is absent')
   return new Refusal(errorBody('compare-failed', `the key is at revision ${revision}`), {

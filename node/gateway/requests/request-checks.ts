@@ -26,18 +26,18 @@ import { Refusal, refuse, tooLarge } from './refusal.ts'
 
 export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | 'stepsMax'>
 
-/** Behind the hash of the name. */
+/** The offset of the request's hash in a keyed operation. The hash of the idempotency key comes before it. */
 const REQUEST_HASH_START = 32
 
-/** What the gateway asks of the bytes for the state machine. Without an error they may go on. */
+/** The checks on bytes that go to the state machine. Bytes that cause no error are passed on. */
 export interface Checks {
   readonly command: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | Command
   readonly query: (bytes: Uint8Array, limits: SizeLimits) => ErrorBody | null
-  /** The error that a client gets in place of this outcome of its command; null: none. */
+  /** Returns the error that a client gets instead of this outcome of its command, or null to send the outcome. */
   readonly outcome: (bytes: Uint8Array) => ErrorBody | null
 }
 
-/** Of the key-value machine. */
+/** The checks for the key-value state machine. */
 export const KEY_VALUE_CHECKS: Checks = {
   command: checkCommand,
   query: checkQuery,
@@ -46,7 +46,7 @@ export const KEY_VALUE_CHECKS: Checks = {
 
 const CLAIMED = RESULTS.indexOf('claimed')
 
-/** An outcome is a status and the result, which begins with its own status. */
+/** Byte 0 of an outcome is the session's status, and byte 1 is the status of the result. */
 function checkOutcome(bytes: Uint8Array): ErrorBody | null {
   return bytes[1] === CLAIMED ? errorOfRefusal('claimed') : null
 }
@@ -58,7 +58,7 @@ export const OPAQUE_CHECKS: Checks = {
   outcome: () => null,
 }
 
-/** The decoded command, when it may go on. */
+/** Returns the decoded command, or the error that refuses it. */
 export function checkCommand(
   bytes: Uint8Array,
   limits: SizeLimits,
@@ -75,12 +75,12 @@ export function checkCommand(
   }
 }
 
-/** Null when the query may go on. */
+/** Returns the error that refuses the query, or null. */
 export function checkQuery(bytes: Uint8Array, limits: SizeLimits): ErrorBody | null {
   return refusalOf(() => requireSizes(decodeKvQuery(bytes), limits))
 }
 
-/** Null when the request names no cluster, or this one. */
+/** Returns a Refusal when the request names another cluster than this node's, and otherwise null. */
 export function checkCluster(
   service: Service,
   wanted: string | string[] | undefined,
@@ -102,7 +102,7 @@ export function refusalOf(check: () => void): ErrorBody | null {
   }
 }
 
-/** What `make` returns. Throws a Refusal when that finds the request malformed. */
+/** Returns the result of `make`, and turns its MalformedError into a Refusal. */
 export function wellFormed<T>(make: () => T): T {
   try {
     return make()
@@ -111,7 +111,7 @@ export function wellFormed<T>(make: () => T): T {
   }
 }
 
-/** Throws an error again that is not the client's fault. */
+/** Converts an error that the client caused into a Refusal, and rethrows any other. */
 function asRefusal(error: unknown): Refusal {
   if (error instanceof MalformedError) return refuse('bad-request', error.message)
   if (error instanceof Refusal) return error
@@ -120,7 +120,7 @@ function asRefusal(error: unknown): Refusal {
 
 // --- each of these throws a Refusal -----------------------------------------------------------------------------------
 
-/** What `encode` returns, for the log. */
+/** Encodes an operation for the log with `encode`, and checks the result. */
 export function checkedOperation(encode: () => Uint8Array, limits: SizeLimits): Uint8Array {
   return wellFormed(() => {
     const encoded = encode()
@@ -175,23 +175,24 @@ export function requireSteps(lists: readonly unknown[], limits: SizeLimits): voi
 }
 
 function tooManySteps({ stepsMax }: SizeLimits): Refusal {
-  return refuse('too-large', `a transaction has at most ${stepsMax} comparisons and steps`)
+  return refuse('too-large', `a transaction may have at most ${stepsMax} comparisons and steps`)
 }
 
 /**
- * The second hash of a keyed operation is that of the operation. Otherwise a client could run an operation of its own under the name and
- * the hash of another client's request, and that request would count as a repeat: answered `done`, and never run.
+ * Checks that the second hash in a keyed command is the hash of its operation. Otherwise a client could run an operation of its own under the name
+ * and the hash of another client's request, and that request would count as a repeat: answered `done`, and never run.
  */
 function requireHash({ kind, operation }: Command): void {
   if (kind !== 'keyed') return
   const claimed = operation.subarray(REQUEST_HASH_START, KEYED_HEADER_BYTES)
   const actual = createHash('sha256').update(operation.subarray(KEYED_HEADER_BYTES)).digest()
   if (equalBytes(claimed, actual)) return
-  throw refuse('bad-request', 'the hash in a keyed command is not that of its operation')
+  throw refuse('bad-request', 'the hash in a keyed command must be the SHA-256 of its operation')
 }
 
 export function requireKey(key: Uint8Array, limits: SizeLimits): void {
-  if (key.length === 0) throw refuse('bad-request', 'a key has at least one byte')
+  if (key.length === 0)
+    throw refuse('bad-request', 'a key must have at least one byte, but is empty')
   requireBound(key, limits)
 }
 

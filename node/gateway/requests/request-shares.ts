@@ -1,9 +1,9 @@
 /**
- * Shares the room for open reads and writes among the WebSocket clients of a node. While there is room, a client may take any part of it. After
- * that, only clients below an equal share get more.
+ * Divides the node's limit on open reads and writes among its WebSocket and gRPC clients. Below the limit, a client may take any part of it. At
+ * the limit, only clients below an equal share get more.
  *
- * Example: twenty batch jobs have filled the room, and another client asks for a lock. That request passes, and further ones of the jobs are
- * refused. Without shares a job would take each place again as soon as its answer has freed it.
+ * Example: twenty batch jobs have reached the limit, and another client asks for a lock. That request passes, and further ones of the jobs are
+ * refused. Without shares a job would take each slot again as soon as an answer has freed it.
  */
 export class RequestShares {
   readonly #room: number
@@ -20,7 +20,7 @@ export class RequestShares {
     return this.#requests < this.#room || open * this.#clients < this.#room
   }
 
-  /** The open requests of one client have changed. */
+  /** Records a change in the number of open requests of one client. */
   count(before: number, after: number): void {
     this.#requests += after - before
     this.#clients += Math.sign(after) - Math.sign(before)

@@ -1,4 +1,4 @@
-/** A write on one key that is guarded by several revisions. The operation has room for one, so it runs inside a transaction. */
+/** A write on one key whose condition names several revisions. A plain operation can name only one, so the write runs inside a transaction. */
 
 import { equalBytes } from '../../../protocol/bytes.ts'
 import {
@@ -20,7 +20,7 @@ export interface RevisionSet {
   readonly revisions: readonly number[]
 }
 
-/** As `Store.writeKey`, for an operation without a condition of its own. */
+/** Works like `Store.writeKey`, with the set as the condition. The operation must have no condition of its own. */
 export async function writeKeyAt(
   store: Store,
   call: Call,
@@ -29,13 +29,16 @@ export async function writeKeyAt(
 ): Promise<KvResult> {
   const { stepsMax } = store.limits
   if (revisions.length > stepsMax) {
-    throw refuse('too-large', `a condition names at most ${stepsMax} revisions`)
+    throw refuse(
+      'too-large',
+      `a condition may name at most ${stepsMax} revisions, but names ${revisions.length}`,
+    )
   }
   const { key } = operation
   const isAtNone = revisions.map(
     (operand): Comparison => ({ key, target: 'revision', relation: '!=', operand }),
   )
-  // Not a `get`, whose value may be too large for the result of a transaction.
+  // Reads the key's revision with a keys-only list. A `get` would return the value, which may be too large for the result of a transaction.
   const look: TransactionStep = { type: 'list', prefix: key, after: null, limit: 1, keysOnly: true }
   const [atNone, atOne] = type === 'noneOf' ? [operation, look] : [look, operation]
   const { succeeded, results } = await store.writeMultiKey(

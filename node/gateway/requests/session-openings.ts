@@ -1,7 +1,7 @@
 /**
- * Bounds the sessions that one connection opens, on the way of its commands to the service. A client needs one session, and another one after
- * an idle minute. An opening that goes on says from where it comes: when the cluster has too many sessions, it takes them from the
- * callers that opened the most (node/state/sessions/sessions.ts).
+ * Rate-limits the sessions that one connection opens. A client needs one session, and another one after an idle minute. Each opening that passes
+ * is stamped with its address and connection: when the cluster has too many sessions, it evicts those of the callers that opened the most
+ * (node/state/sessions/sessions.ts).
  */
 import { createHash } from 'node:crypto'
 import { COMMAND_HEADER_BYTES, decodeCommand, encodeCommand } from '../../../protocol/protocol.ts'
@@ -17,20 +17,20 @@ export const OPENING_LIMITS = {
 
 type OpeningLimits = Readonly<typeof OPENING_LIMITS>
 
-/** The numbers of addresses and connections have 48 bits, which every JavaScript number holds exactly. */
+/** The ids of addresses and connections have 48 bits, which a JavaScript number holds exactly. */
 const NUMBER_BYTES = 6
 
 export class SessionOpenings {
   readonly #service: Pick<Service, 'request'>
   readonly #limits: OpeningLimits
   readonly #address: number
-  /** It enters the state. So it comes from the global `crypto`, which the simulator replaces. */
+  /** The connection's random id. It becomes part of the replicated state, so it comes from the global `crypto`, which the simulator replaces. */
   readonly #connection = Number.parseInt(crypto.randomUUID().slice(-2 * NUMBER_BYTES), 16)
   /** Sessions that may be opened now. */
   #left: number
   #countedMs = performance.now()
 
-  /** `origin`: the machine of the caller, the same text at every node. */
+  /** `origin` identifies the caller's host, and is the same string at every node. */
   constructor(service: Pick<Service, 'request'>, origin: string, limits: OpeningLimits) {
     this.#service = service
     this.#limits = limits
@@ -68,7 +68,7 @@ export class SessionOpenings {
   }
 }
 
-/** Of a well-formed command. */
+/** Returns whether a command, which must be well-formed, opens a session. */
 export function isOpening(command: Uint8Array): boolean {
   return command.length === COMMAND_HEADER_BYTES && decodeCommand(command).kind === 'openSession'
 }

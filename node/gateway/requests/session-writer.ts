@@ -19,7 +19,7 @@ import type { Index } from '../../raft/types.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import { errorBody } from './refusal.ts'
 
-/** `body`: the machine's result. */
+/** The answer to a write. `body` is the state machine's result. */
 export type WriteAnswer =
   | { readonly ok: true; readonly index: Index; readonly body: Uint8Array }
   | { readonly ok: false; readonly error: ErrorBody }
@@ -37,7 +37,7 @@ interface Write {
   readonly deadlineMs: number
   readonly answer: (answer: WriteAnswer) => void
   settled: boolean
-  /** Gives the write up wherever it is. */
+  /** Cancels the write, whether it waits for a session or was already sent. */
   cancel: () => void
 }
 
@@ -47,7 +47,7 @@ export class SessionWriter {
   readonly #service: Pick<Service, 'request'>
   readonly #options: SessionWriterOptions
   readonly #now: () => number
-  /** For the next write. An earlier session is closed in the cluster once its last write is answered. */
+  /** The session for the next write. An earlier session is closed in the cluster once its last write is answered. */
   #session: Session | null = null
   /** Gives up the request that opens a session, while one is under way. */
   #cancelOpening: (() => void) | null = null
@@ -63,8 +63,8 @@ export class SessionWriter {
   }
 
   /**
-   * Answers once, in a later turn, unless the returned function gave it up before. `operation` is copied. An error is
-   * `maybeApplied` exactly when the write may have taken effect.
+   * Calls `answer` once, asynchronously, unless the returned function cancels the write first. `operation` is copied. An error is `maybeApplied`
+   * exactly when the write may have taken effect.
    */
   write(
     request: { readonly operation: Uint8Array; readonly timeoutMs: number },
@@ -81,7 +81,10 @@ export class SessionWriter {
     if (this.#closed) {
       this.#failLater(write, errorBody('closing', 'the node is stopping'))
     } else if (this.#pending > this.#options.pendingMax) {
-      this.#failLater(write, errorBody('overloaded', 'too many writes without an answer'))
+      this.#failLater(
+        write,
+        errorBody('overloaded', 'too many writes are pending on this node; try again later'),
+      )
     } else {
       this.#admit(write)
     }
@@ -147,7 +150,7 @@ export class SessionWriter {
     this.#cancelOpening = null
     if (this.#closed) return
     if (!answer.ok) {
-      // A write may have more time than one opening: try again. Every other error fails all waiting writes.
+      // A write's timeout may be longer than that of one attempt to open a session, so try again. Any other error fails all waiting writes.
       if (answer.error.code === 'timeout') {
         if (this.#waiting.size > 0) this.#open()
         return
@@ -197,7 +200,8 @@ export class SessionWriter {
     // The cluster does not know the session any more. The node may have sent the command more than once, so an earlier
     // copy may have run while the session was still known.
     if (this.#session === session) this.#session = null
-    const message = 'the cluster forgot this session before it answered; read to see what holds'
+    const message =
+      'the cluster forgot this session before it answered; read the data to see whether the write was applied'
     return { ok: false, error: errorBody('session-expired', message, true) }
   }
 

@@ -48,7 +48,7 @@ import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
 import { ReadScheduler } from './read-scheduler.ts'
-import { conditionFailed, Refusal, refuse } from './refusal.ts'
+import { conditionFailed, invalidField, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
 import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './watch.ts'
@@ -56,14 +56,14 @@ import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './
 /** The answer to a query, and the state that it was read from. */
 export interface Read<Value> {
   readonly value: Value
-  /** Of the last change of keys. A watch from this revision + 1 misses no change. */
+  /** The revision of the last change of keys. A watch from this revision + 1 misses no change. */
   readonly revision: number
   /** How old a stale read may be. Null for a linearizable one, and when the node does not know. */
   readonly lagMs: number | null
 }
 
 export interface PageRequest {
-  /** Null: the default. One above the maximum is no mistake: the page says `more`. */
+  /** The page size, or null for the default. A limit above the maximum is lowered to it, and the page says `more`. */
   readonly limit: number | null
   readonly consistency: Consistency
 }
@@ -71,7 +71,7 @@ export interface PageRequest {
 /** Prints a page in slices of about a millisecond, and yields the bytes that each has made. */
 export type PrintPage<Page> = (read: Read<Page>) => Iterable<number>
 
-/** From `Store.checkTransaction`. */
+/** A transaction that `Store.checkTransaction` has validated and encoded. */
 export interface CheckedTransaction {
   readonly encoded: Uint8Array
 }
@@ -105,7 +105,7 @@ export class Store {
     })
   }
 
-  /** One for each request. The front end ends it. */
+  /** Creates the Call for one request. The front end must end it. */
   begin(options: CallOptions): Call {
     return new Call(this.reads, options)
   }
@@ -115,7 +115,7 @@ export class Store {
     this.#writer.close()
   }
 
-  /** A put, or another operation on a single key. A condition that does not hold is the refusal `compare-failed`. */
+  /** Runs a put, or another operation on a single key. A condition that does not hold is the refusal `compare-failed`. */
   async writeKey(call: Call, operation: KvOperation): Promise<KvResult> {
     const encoded = checkedOperation(() => encodeBriefly(writeKvOperation, operation), this.limits)
     const result = decodeKvResult(await this.#write(call, encoded))
@@ -125,7 +125,7 @@ export class Store {
     throw new Refusal(errorOfRefusal(refused), revision === 0 ? {} : { revision })
   }
 
-  /** Any operation on several keys or none, with the decoder of its result. */
+  /** Runs an operation on several keys or none, and decodes its result with `decode`. */
   async writeMultiKey<Result extends Refusable>(
     call: Call,
     operation: MultiKeyOperation,
@@ -139,7 +139,7 @@ export class Store {
   }
 
   grantLease(call: Call, wantedMs: number): Promise<LeaseResult> {
-    // The encoding has no room for every number, and the check behind it must still see one that is too large.
+    // Not every number can be encoded, so clamp to just above the maximum: the later check then still refuses it.
     const ttlMs = Math.min(wantedMs, LEASE_TTL_MS_MAX + 1)
     return this.writeMultiKey(call, { type: 'grantLease', ttlMs }, decodeLeaseResult)
   }
@@ -152,7 +152,7 @@ export class Store {
     return this.writeMultiKey(call, { type: 'revokeLease', lease }, decodeLeaseResult)
   }
 
-  /** A step of its own, because its cost grows with the transaction: a front end runs it in the same `Call.convert` as its parser. */
+  /** Validates and encodes a transaction. The cost grows with its size, so a front end runs this in the same `Call.convert` as its parser. */
   checkTransaction(transaction: Transaction): CheckedTransaction {
     return { encoded: this.#encodeMultiKey(transaction) }
   }
@@ -225,7 +225,7 @@ export class Store {
     )
   }
 
-  /** Those with a higher id than `after`. */
+  /** Lists the leases whose id is greater than `after`. */
   async listLeases(
     call: Call,
     request: PageRequest & { readonly after: number },
@@ -270,7 +270,7 @@ export class Store {
   }
 
   #limitOf({ limit }: PageRequest): number {
-    if (limit !== null && limit < 1) throw refuse('bad-request', 'limit is a number of at least 1')
+    if (limit !== null && limit < 1) throw invalidField('limit', 'an integer of at least 1', limit)
     return Math.min(limit ?? this.limits.listItemsDefault, this.limits.listItemsMax)
   }
 
@@ -306,7 +306,7 @@ export class Store {
     const service = this.#service
     if (!answer.ok) throw new Refusal(answer.error)
     return () => {
-      // Both in one step: a watch that begins behind this revision must miss no change.
+      // Read the revision and the value synchronously, so that a watch from this revision + 1 misses no change.
       const revision = service.revision()
       const given = answer.read?.() ?? answer
       if (!given.ok) throw new Refusal(given.error)

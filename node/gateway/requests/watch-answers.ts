@@ -1,6 +1,6 @@
 /**
- * Answers watches of WebSocket and HTTP clients: reads the changes behind a cursor when there is room for them, and waits when there are
- * none. Between two answers a watch costs nothing but its cursor.
+ * Answers watches of WebSocket and HTTP clients: reads the changes after a cursor when the read budget allows, and waits when there are none.
+ * Between two answers a watch costs nothing but its cursor.
  */
 import {
   costOfPush,
@@ -21,10 +21,10 @@ export interface WatchParts {
   readonly timeoutMs: number
 }
 
-/** Sends encoded Changes ahead of the answer. False: it has not sent them, and they are the answer. */
+/** Streams encoded Changes before the final answer. Returns false when it did not send them, and they must become the final answer. */
 export type Push = (body: Uint8Array) => boolean
 
-/** The flow control of a stream (protocol/watch-protocol.ts). */
+/** Returns a Push that sends until the client's credit or STREAM_MS is used up (protocol/watch-protocol.ts). */
 export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void): Push {
   const endMs = performance.now() + STREAM_MS
   let leftBytes = creditBytes
@@ -37,8 +37,8 @@ export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void
 }
 
 /**
- * Answers once, in this turn or in a later one: with changes, with a cursor that has moved on, or with an error. The cursor's bytes are
- * kept. Returns a function that cancels.
+ * Answers once, in this turn or in a later one: with changes, with a cursor that has moved on, or with an error. The cursor's bytes are retained,
+ * not copied. Returns a function that cancels.
  */
 export function answerWatch(
   { service, reader, timeoutMs }: WatchParts,
@@ -74,7 +74,8 @@ export function answerWatch(
       else cancel = waiting
       return bytes
     })
-    if (!isTaken) settle(errorBody('overloaded', 'too many reads wait for their answers'))
+    if (!isTaken)
+      settle(errorBody('overloaded', 'too many reads are queued on this node; try again later'))
   }
   if (cursor.from > 0) read(cursor, !cursor.isBrief)
   else {
@@ -90,8 +91,8 @@ export function answerWatch(
 }
 
 /**
- * Calls `done` once: when all that was acknowledged before is applied here, or with an error. Like a waiting watch it is sent away by a node
- * that is cut off, and does not wait for its timeout there. Returns a function that cancels.
+ * Calls `done` once: when this node has applied every write that was acknowledged before, or with an error. A node that is cut off from the
+ * cluster fails it early, as it does a waiting watch. Returns a function that cancels.
  */
 function catchUp(
   { service, timeoutMs }: Omit<WatchParts, 'reader'>,

@@ -10,7 +10,7 @@ import type { Call } from './call.ts'
 import { Refusal } from './refusal.ts'
 import { answerWatch, type WatchParts } from './watch-answers.ts'
 
-/** In one part of a stream: printing them takes a few milliseconds. */
+/** The most events in one part of a stream. Formatting that many takes a few milliseconds. */
 const EVENTS_MAX = 1500
 
 export type WatchRequest = Omit<WatchCursor, 'isBrief'>
@@ -45,7 +45,7 @@ export async function beginWatch(
   return { first, next }
 }
 
-/** At most EVENTS_MAX of the changes that were read from `start`. The next read finds the others again. */
+/** Returns the first EVENTS_MAX of the changes that were read from `start`. The next read finds the others again. */
 function firstOf(changes: Changes, start: WatchPosition): Changes {
   const from = changes.events[EVENTS_MAX]?.item.revision
   if (from === undefined) return changes

@@ -15,7 +15,7 @@ export class ClientBackup {
     this.#service = service
   }
 
-  /** Takes the place of an earlier one. */
+  /** Opens a new backup, and closes the previous one. */
   open(answer: (info: Backup['info'] | ErrorBody) => void): void {
     this.#release()
     this.#cancel = this.#service.backup((made) => {
@@ -26,16 +26,32 @@ export class ClientBackup {
     })
   }
 
-  /** An empty part is the end. */
+  /** Reads the part at `offset`. An empty part marks the end. */
   read(offset: unknown, answer: (part: Uint8Array | ErrorBody) => void): void {
     const open = this.#open
     if (open === null) {
-      return answer(errorBody('bad-request', 'no snapshot is open on this connection: begin again'))
+      return answer(
+        errorBody(
+          'bad-request',
+          'no snapshot is open on this connection: start the download again',
+        ),
+      )
     }
-    if (this.#isReading) return answer(errorBody('overloaded', 'one part at a time'))
+    if (this.#isReading)
+      return answer(
+        errorBody(
+          'overloaded',
+          'wait for the previous part of the snapshot before asking for the next',
+        ),
+      )
     const { sizeBytes } = open.info
     if (!Number.isSafeInteger(offset) || (offset as number) < 0 || (offset as number) > sizeBytes) {
-      return answer(errorBody('bad-request', 'an offset lies within the snapshot'))
+      return answer(
+        errorBody(
+          'bad-request',
+          `"offset" must be an integer from 0 to ${sizeBytes}, the size of the snapshot`,
+        ),
+      )
     }
     const length = Math.min(BACKUP_PART_BYTES, sizeBytes - (offset as number))
     if (length === 0) {

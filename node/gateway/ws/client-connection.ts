@@ -34,23 +34,28 @@ import { ClientBackup } from './client-backup.ts'
 import { type ClientSocket, ClientWriter } from './client-writer.ts'
 import { type Asked, CROWDED, RequestBatches } from './request-batches.ts'
 
-/** The last is HTTP's 401 in the range that is free for applications. */
+/** WebSocket close codes. 4401 is HTTP's 401, moved into the range for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
 const OPERATION_NAME_BYTES_MAX = 256
-/** Room for the longest list of held leases. */
+/** The size limit of an admin operation's arguments. It fits the longest list of held leases. */
 const ARGUMENT_BYTES_MAX = 1024 * 1024
 const UNWATCHED = 'the client has ended this watch'
-/** Encoded once: under overload there are many. */
-const OVER_SHARE = encodeJson(errorBody('overloaded', 'this client has its share of a busy node'))
+/** This error is encoded once, because it is sent very often under overload. */
+const OVER_SHARE = encodeJson(
+  errorBody(
+    'overloaded',
+    'the node is busy and this client has used its share of requests; send fewer at a time',
+  ),
+)
 
 /** What a node tells about itself. */
 export type Report = 'status' | 'metrics'
 
 export interface AdmittedClient {
   readonly role: ClientRole
-  /** Of the token or secret by which it was let in. */
+  /** The epoch of the token or secret with which the client was admitted. */
   readonly epoch: number | undefined
-  /** Those that share it may be one caller (session-openings.ts). */
+  /** Where the client comes from. Clients with the same origin may be one caller (session-openings.ts). */
   readonly origin: string
   /** Absent when the node cannot know the client's process. */
   readonly leaseHolder?: LeaseHolder | undefined
@@ -75,7 +80,7 @@ export class ClientConnection {
   readonly #socket: ClientSocket
   #role: ClientRole
   #epoch: number | undefined
-  /** Its token or secret is of an epoch that is not valid any more. */
+  /** Whether the client's token or secret belongs to an expired epoch. */
   #isExpired = false
   readonly #leaseHolder: LeaseHolder | undefined
   readonly #parts: ClientParts
@@ -84,9 +89,9 @@ export class ClientConnection {
   readonly #batches: RequestBatches
   readonly #openings: SessionOpenings
   readonly #pending = new Set<Pending>()
-  /** Those of `#pending` that watch or wait for a turn, by their ids. */
+  /** The long polls among `#pending`, by request id: watches, and polls of a lock claim's status. */
   readonly #polls = new Map<number, Pending>()
-  /** The ids of those that wait for a turn. They have a limit of their own. */
+  /** The ids of the claim polls. They are limited separately from watches. */
   readonly #claimPolls = new Set<number>()
   readonly #backup: ClientBackup
   #ended = false
@@ -142,7 +147,7 @@ export class ClientConnection {
     this.#closeIfExpired()
   }
 
-  /** What was asked before is still answered: it may be the very request that renewed the secret. */
+  /** Closes an expired client once its open requests are answered: one of them may be the request that renewed the secret. */
   #closeIfExpired(): void {
     if (this.#isExpired && this.#openRequests() === 0) this.leave(CLOSE.unauthorised, TOKEN_EXPIRED)
   }
@@ -169,11 +174,12 @@ export class ClientConnection {
     if (this.#ended) return
     let requests: Request[]
     try {
-      if (!isBinary) throw new MalformedError('a text message; the protocol is binary')
+      if (!isBinary)
+        throw new MalformedError('WebSocket messages must be binary, but this one is text')
       if (hasTooManyRequests(frame)) {
-        throw new MalformedError(`a message has at most ${MESSAGE_REQUESTS_MAX} requests`)
+        throw new MalformedError(`a message may have at most ${MESSAGE_REQUESTS_MAX} requests`)
       }
-      // Not the Buffer itself, whose slice() is no copy.
+      // Pass a plain Uint8Array, because Buffer's slice() does not copy.
       requests = readRequests(new Uint8Array(frame.buffer, frame.byteOffset, frame.length))
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
@@ -203,7 +209,10 @@ export class ClientConnection {
     if (this.#isExpired)
       return this.send(errorAnswer(requestId, errorBody('unauthorised', TOKEN_EXPIRED)))
     if (this.#openRequests() >= this.#parts.limits.inFlightMax) {
-      const error = errorBody('overloaded', 'too many requests of this client without an answer')
+      const error = errorBody(
+        'overloaded',
+        'this client has too many unanswered requests; send fewer at a time',
+      )
       this.send(errorAnswer(requestId, error))
       return
     }
@@ -282,7 +291,7 @@ export class ClientConnection {
     const error = refusalOf(() => {
       requireBound(cursor.target, limits)
       if (this.#polls.size - this.#claimPolls.size >= watchesMax) {
-        throw refuse('too-large', `a client has at most ${watchesMax} watches`)
+        throw refuse('too-large', `a client may have at most ${watchesMax} watches (--max-watches)`)
       }
     })
     if (error !== null) return this.send(errorAnswer(requestId, error))
@@ -294,7 +303,7 @@ export class ClientConnection {
     const { service, limits } = this.#parts
     const error = refusalOf(() => requireBound(claim.queue, limits))
     if (error !== null) return this.send(errorAnswer(requestId, error))
-    // Holders, who ask with 0 places, leave room for the waiters.
+    // A lock's holder polls with `places` 0 to learn of its loss. It may wait only below half of `watchesMax`, which leaves the rest for waiters.
     const mayWait = this.#claimPolls.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
     this.#poll(requestId, (answer) => {
       this.#claimPolls.add(requestId)
@@ -304,13 +313,21 @@ export class ClientConnection {
     })
   }
 
-  /** `start` answers once, now or later, and returns a function that cancels. */
+  /** Registers a long poll. `start` answers once, now or later, and returns a function that cancels. */
   #poll(
     requestId: number,
     start: (answer: (given: { readonly body: Uint8Array } | ErrorBody) => void) => () => void,
   ): void {
     if (this.#polls.has(requestId)) {
-      return this.send(errorAnswer(requestId, errorBody('bad-request', 'this id is in use')))
+      return this.send(
+        errorAnswer(
+          requestId,
+          errorBody(
+            'bad-request',
+            'this request id is already used by an open watch or claim poll',
+          ),
+        ),
+      )
     }
     let cancel = (): void => {}
     const pending: Pending = { requestId, isWrite: false, cancel: () => cancel() }
@@ -323,7 +340,7 @@ export class ClientConnection {
     })
   }
 
-  /** The answer is an error. Does nothing when there is no such watch. */
+  /** Ends a long poll with this error. Does nothing when there is no such poll. */
   #endPoll(requestId: number, error: ErrorBody): void {
     const pending = this.#polls.get(requestId)
     if (pending === undefined) return
@@ -338,7 +355,7 @@ export class ClientConnection {
     this.#pending.delete(pending)
   }
 
-  /** Waits for room like a read: a report is small, but the request for it is far smaller. */
+  /** Sends a report through the read budget, because it is much larger than the request for it. */
   #report(requestId: number, report: Report): void {
     const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
     this.#pending.add(pending)
@@ -362,7 +379,8 @@ export class ClientConnection {
     const { index, body } = answer
     const refusal = isWrite ? this.#parts.checks.outcome(body) : null
     if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
-    // Reads have waited for room, so this answer is very large, or a state machine answered a write with much data. The client may ask again.
+    // The answer would overflow the client's queue. Reads wait for the budget, so it is very large, or it is the large result of a write. The client
+    // may ask again.
     if (
       body.length > 256 &&
       this.#writer.unreadBytes() + body.length > this.#parts.limits.queueBytesMax
@@ -378,8 +396,8 @@ export class ClientConnection {
   #admin(request: Request & { type: 'admin' }): void {
     const { requestId } = request
     const tooLarge = refusalOf(() => {
-      requireSize('the name of a verb', request.name, OPERATION_NAME_BYTES_MAX)
-      requireSize('the JSON of a verb', request.json, ARGUMENT_BYTES_MAX)
+      requireSize('the name of an admin operation', request.name, OPERATION_NAME_BYTES_MAX)
+      requireSize('the JSON of an admin operation', request.json, ARGUMENT_BYTES_MAX)
       requireBoundedJson(request.json, this.#parts.limits)
     })
     if (tooLarge !== null) return this.send(errorAnswer(requestId, tooLarge))
@@ -387,7 +405,12 @@ export class ClientConnection {
     const error = refusalWithout(this.#role, roleFor(name))
     const args = request.json.length === 0 ? null : decodeJson(request.json)
     if (error !== null || args === undefined) {
-      this.send(errorAnswer(requestId, error ?? errorBody('bad-request', 'malformed JSON')))
+      this.send(
+        errorAnswer(
+          requestId,
+          error ?? errorBody('bad-request', 'the arguments are not valid JSON'),
+        ),
+      )
       return
     }
     if (name === 'snapshot.open' || name === 'snapshot.read') {
@@ -407,11 +430,19 @@ export class ClientConnection {
     )
   }
 
-  /** The client says which leases may end with its process. Answers whether this node can see that process. */
+  /** Records which leases may end with the client's process. Answers whether this node can see that process. */
   #holdLeases(requestId: number, args: unknown): void {
     const read = readHeldLeases(args)
     if (read === null) {
-      return this.send(errorAnswer(requestId, errorBody('bad-request', 'malformed leases')))
+      return this.send(
+        errorAnswer(
+          requestId,
+          errorBody(
+            'bad-request',
+            `invalid arguments for ${HOLD_LEASES}: expected { pid, leases: [[lease, ...pids], ...] } with positive integers, within the length limits`,
+          ),
+        ),
+      )
     }
     const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
     this.#pending.add(pending)
@@ -427,7 +458,7 @@ export class ClientConnection {
     })
   }
 
-  /** The whole state as a file, which the client pulls part by part. */
+  /** Serves a backup of the whole state, which the client pulls part by part. */
   #snapshot(requestId: number, name: 'snapshot.open' | 'snapshot.read', args: unknown): void {
     const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
     this.#pending.add(pending)
@@ -465,7 +496,7 @@ function isGathered({ type }: Request): boolean {
   return type === 'command' || type === 'query'
 }
 
-/** For a verb. As over HTTP, the role that reads the status may read settings and metrics. */
+/** Returns the role that an admin operation needs. As over HTTP, the read role may read settings and metrics. */
 function roleFor(name: string): ClientRole {
   if (name === 'config.get' || name === 'metrics') return 'read'
   return name === HOLD_LEASES ? 'write' : 'admin'

@@ -6,9 +6,9 @@ import { ByteWriter } from '../../../protocol/bytes.ts'
 import { type Answer, writeAnswer } from '../../../protocol/protocol.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
 
-/** Room for the answers to some 30 writes. */
+/** The initial buffer of a frame holds the answers to about 30 writes. */
 const INITIAL_FRAME_BYTES = 1024
-/** An answer's header, for counting what waits in a turn. */
+/** An allowance for the header of the next answer, added when unread bytes are counted. */
 const ANSWER_OVERHEAD_BYTES = 32
 
 /** The connection of a client: a WebSocket, or the same inside a link (protocol/secure/web-socket-over-channel.ts). */
@@ -19,7 +19,7 @@ export interface ClientSocket {
   /** `taken` is called when the frame has left. */
   send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): void
   ping(): void
-  /** Only of a client that has proved the topic. */
+  /** Sends the new client key after a renewal. Only a client that has proved the topic has this method. */
   tellKey?(key: Uint8Array): void
   pause(): void
   resume(): void
@@ -36,7 +36,7 @@ export class ClientWriter {
   #ended = false
   #paused = false
   #answeredPing = true
-  /** What lay unread at the last ping, and whether a frame has left since: a client that takes nothing is cut off. */
+  /** The unread bytes at the last ping, and whether a frame has left since. A client that makes no progress is disconnected. */
   #unreadAtPing = 0
   #tookFrame = false
 
@@ -49,7 +49,7 @@ export class ClientWriter {
     })
   }
 
-  /** Nothing more is sent. */
+  /** Stops sending, and drops the answers that were not flushed. */
   end(): void {
     this.#ended = true
     this.#frameWriter = null
@@ -64,7 +64,7 @@ export class ClientWriter {
     const before = this.#frameWriter.length
     writeAnswer(this.#frameWriter, answer)
     this.#reader.sent(this.#frameWriter.length - before)
-    // Large answers have waited, or were refused, before this point. So this client leaves a flood of small answers unread.
+    // Large answers were delayed or refused before this point, so only a flood of small unread answers reaches this limit.
     if (this.unreadBytes() > 2 * this.#queueBytesMax) this.#reader.cutOff()
   }
 

@@ -1,4 +1,4 @@
-/** All WebSocket clients of the node, and what they share: news of the leader, pings, tokens, reports and the room for requests. */
+/** All WebSocket clients of the node, and what they share: news of the leader, pings, tokens, reports and the limit on open requests. */
 import { encodeJson } from '../../../base/json.ts'
 import type { Answer } from '../../../protocol/protocol.ts'
 import type { LeaderInfo, Service } from '../../service.ts'
@@ -17,7 +17,7 @@ export class Clients {
   readonly #limits: GatewayLimits
   readonly #checks: Checks
   readonly #reads: ReadScheduler
-  /** gRPC connections take theirs from the same room. */
+  /** The shares of open requests, which gRPC connections draw on too. */
   readonly shares: RequestShares
   readonly #clients = new Set<ClientConnection>()
   readonly #unsubscribe: () => void
@@ -65,7 +65,7 @@ export class Clients {
     client.send(leaderAnswer(this.#service.leader(), this.#clients.size))
   }
 
-  /** The secret of the cluster was renewed, or the earlier epoch has ended. Clients whose token is not valid any more are closed. */
+  /** Applies a renewal of the cluster's secret, or the end of the earlier epoch. Clients whose token is not valid any more are closed. */
   renew(tokens: TokenEpochs): void {
     this.#tokens = tokens
     for (const client of this.#clients) client.renew(tokens)

@@ -1,6 +1,6 @@
 /**
- * A WebSocket between a client and the node of the same process: frames go from one to the other without a socket. Both ends behave as
- * theirs do over a network, so that neither client nor gateway can tell the difference.
+ * A WebSocket between a client and the node of the same process: frames go from one to the other without a socket. Both ends behave like those of
+ * a network WebSocket, so that neither client nor gateway can tell the difference.
  */
 import { EventEmitter } from 'node:events'
 import type { WebSocketConstructor } from '../../../client/connection/connection.ts'
@@ -117,7 +117,7 @@ class NodeEnd extends EventEmitter implements ClientSocket {
     })
   }
 
-  /** In a turn of its own: a client that asks again at each answer must not keep the event loop from its other work. */
+  /** Reads in a later event-loop turn: a client that asks again at each answer must not keep the event loop from its other work. */
   #readSoon(): void {
     if (this.#isReading) return
     this.#isReading = true

@@ -13,13 +13,13 @@ import type { Refusal } from '../requests/refusal.ts'
 const CLOSE_TRY_LATER = 1013
 const CLOSE_UNAUTHORISED = 4401
 const REASON = 'this page needs a valid token: `raft-p2p token` prints one'
-/** The browser has this long to answer the close. A reset at once could overtake the code. */
+/** The browser has this long to answer the close. An immediate TCP reset could discard the close code. */
 const CLOSE_MS = 1_000
 
 const refusing = new WebSocketServer({
   noServer: true,
   clientTracking: false,
-  // Room for the first question, which the page sends before it sees the close.
+  // This fits the first request, which the page sends before it sees the close.
   maxPayload: 125,
   handleProtocols: (offered) => (offered.has(SUBPROTOCOL) ? SUBPROTOCOL : false),
 })
@@ -44,7 +44,7 @@ function closeAtOnce(request: IncomingMessage, socket: Duplex, code: number, rea
   })
 }
 
-/** On a socket that the HTTP server does not serve any more. */
+/** Writes an error response to a raw socket that the HTTP server has let go of, and closes it. */
 export function answerProblem(socket: Duplex, refusal: Refusal, options?: ProblemOptions): void {
   const { status, headers, text } = problemOf(refusal, options)
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}`)

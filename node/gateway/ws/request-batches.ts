@@ -1,4 +1,4 @@
-/** The fast path: the commands and reads of one WebSocket client go to the service in runs, as the bytes that the client has sent. */
+/** The fast path: the commands and reads of one WebSocket client go to the service in batches, as the bytes that the client has sent. */
 import { ByteWriter } from '../../../protocol/bytes.ts'
 import type { Command, Consistency } from '../../../protocol/protocol.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
@@ -8,7 +8,7 @@ import type { RequestShares } from '../requests/request-shares.ts'
 
 export const CROWDED = errorBody(
   'overloaded',
-  'too many reads wait for clients that take no answers',
+  'too many reads are queued behind answers that clients have not read; try again later',
 )
 
 /** A request that is still to be answered. */
@@ -17,7 +17,7 @@ export interface Asked {
   readonly isWrite: boolean
 }
 
-/** `bytes`: a view of its frame. */
+/** A request to add to a batch. `bytes` is a view into its WebSocket frame. */
 interface Gathered {
   readonly requestId: number
   readonly timeoutMs: number
@@ -34,13 +34,13 @@ interface BatchParts {
 /** Commands, or reads of one consistency, that came one after the other in one frame, and go to the service together. */
 interface Batch {
   readonly type: 'command' | Consistency
-  /** By position; ANSWERED in place of those that have their answer. */
+  /** The request ids in batch order. An answered request has ANSWERED instead. */
   readonly requestIds: number[]
-  /** How many have none. 0 too when the run was given up. */
+  /** The number of unanswered requests, or 0 when the batch was abandoned. */
   left: number
   /** The encoded commands or queries, as views of their frame, until they go to the service. */
   views: Uint8Array[]
-  /** Of commands: what the views hold. */
+  /** The decoded form of `views`, in a batch of commands. */
   decoded: Command[]
   sizeBytes: number
   readonly timeoutMs: number
@@ -48,9 +48,9 @@ interface Batch {
 }
 
 const ANSWERED = -1
-/** A larger request goes alone: one that waits keeps the memory of its whole run. */
+/** The size limit of a batch, since one waiting request keeps the memory of its whole batch. A larger request forms a batch of its own. */
 const BATCH_BYTES_MAX = 8 * 1024
-/** The data of more reads would push each other out of the CPU's cache. */
+/** The number of reads that are prefetched together. The data of more would evict each other from the CPU cache. */
 const PREFETCHED = 32
 
 function newBatch(type: Batch['type'], timeoutMs: number): Batch {
@@ -66,7 +66,7 @@ function newBatch(type: Batch['type'], timeoutMs: number): Batch {
   }
 }
 
-/** Copies side by side in `bytes`. */
+/** Copies the views one after the other into `bytes`, and returns views of the copies. */
 function copiesIn(bytes: Uint8Array, views: readonly Uint8Array[]): Uint8Array[] {
   const writer = new ByteWriter(bytes)
   return views.map((view) => writer.raw(view).since(writer.length - view.length))
@@ -76,20 +76,20 @@ function nothing(): void {}
 
 export class RequestBatches {
   readonly #parts: BatchParts
-  /** The oldest first. No Set, for the reason in base/churn-map.ts. */
+  /** The submitted batches, oldest first. This is not a Set, for the reason given in base/churn-map.ts. */
   #batches: Batch[] = []
-  /** Requests of all runs that have no answer. */
+  /** The number of unanswered requests in all batches. */
   #openInBatches = 0
-  /** Those of them that wait for the service. Only they take a share: a read may wait for its own client without a time limit. */
+  /** How many of those wait for the service. Only they count towards the client's share, since a read may wait indefinitely for its own slow client. */
   #inService = 0
-  /** The run that is being read. */
+  /** The batch that is being collected from the current frame. */
   #batch: Batch | null = null
 
   constructor(parts: BatchParts) {
     this.#parts = parts
   }
 
-  /** Requests that have no answer. */
+  /** The number of unanswered requests. */
   get open(): number {
     return this.#openInBatches
   }
@@ -107,7 +107,7 @@ export class RequestBatches {
     this.#gather(consistency, request)
   }
 
-  /** Gives up all runs at the service, and tells `unanswered` of each of their open requests. */
+  /** Cancels all batches at the service, and calls `unanswered` for each of their open requests. */
   cancel(unanswered: (asked: Asked) => void = nothing): void {
     for (const { type, requestIds, cancel } of this.#batches) {
       cancel()
@@ -117,7 +117,7 @@ export class RequestBatches {
     }
   }
 
-  /** No request is answered any more. */
+  /** Drops all requests without answering them. */
   forget(): void {
     for (const batch of this.#batches) batch.left = 0
     this.#batches = []
@@ -126,11 +126,11 @@ export class RequestBatches {
     this.#countInService(-this.#inService)
   }
 
-  /** Adds a request to the run that is being read, or to a new one. */
+  /** Adds a request to the current batch, or to a new one. */
   #gather(type: Batch['type'], request: Gathered): Batch {
     const { length } = request.bytes
     const isFull = (this.#batch?.sizeBytes ?? 0) + length > BATCH_BYTES_MAX
-    // A read comes to the service behind the writes that stand before it.
+    // A change of type ends the batch, so a read reaches the service after the writes that precede it.
     const isOther = this.#batch?.type !== type || this.#batch.timeoutMs !== request.timeoutMs
     if (isFull || isOther) this.submit()
     this.#batch ??= newBatch(type, request.timeoutMs)
@@ -153,7 +153,7 @@ export class RequestBatches {
     const { service } = this.#parts
     batch.views = []
     batch.decoded = []
-    // A view keeps all bytes in memory that came with it.
+    // A view keeps its whole buffer in memory, so a batch that fills less than half of the buffer is copied.
     const { buffer } = views[0] as Uint8Array
     const fillsFrame = buffer.byteLength <= 2 * sizeBytes
     if (type === 'command') {
@@ -170,7 +170,7 @@ export class RequestBatches {
     )
   }
 
-  /** Answers the reads of a run, each when there is room for its answer. */
+  /** Answers the reads of a batch, each when there is room for its answer. */
   #read(batch: Batch, queries: readonly Uint8Array[], given: ServiceAnswer): void {
     this.#countInService(-batch.left)
     const read = given.ok ? given.read : undefined
@@ -190,9 +190,9 @@ export class RequestBatches {
     }
   }
 
-  /** Answers one request of a run. */
+  /** Answers one request of a batch. */
   #settle(batch: Batch, position: number, answer: ServiceAnswer): void {
-    // An earlier answer of the run may have ended the connection.
+    // An earlier answer of the batch may have ended the connection.
     if (batch.left === 0) return
     const requestId = batch.requestIds[position] as number
     batch.requestIds[position] = ANSWERED

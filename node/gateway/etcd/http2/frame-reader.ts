@@ -1,4 +1,4 @@
-/** Cuts what a client sends into frames, no faster than it takes the replies, and for a bounded time in each turn of the event loop. */
+/** Splits a client's bytes into frames. It pauses while the client does not read the replies (backpressure), and limits its work per event-loop turn. */
 import type { Socket } from 'node:net'
 import {
   ConnectionError,
@@ -9,16 +9,16 @@ import {
   WINDOW_MAX,
 } from './frames.ts'
 
-/** After this many bytes other connections and the timers get a turn. Each frame counts as `FRAME_COST_BYTES` more. */
+/** After this many bytes the reader yields to the event loop. Each frame counts as `FRAME_COST_BYTES` more. */
 const TURN_BYTES = 512 * 1024
 const FRAME_COST_BYTES = 512
 const NOTHING = Buffer.alloc(0)
 
 export interface FrameEvents {
   readonly frame: (frame: Frame) => void
-  /** Too many replies are unsent. `resume` must follow when that changes. */
+  /** Returns whether too many replies are unsent. `resume` must be called when that changes. */
   readonly isClogged: () => boolean
-  /** Also with what `frame` has thrown. No frame follows. */
+  /** Called with a protocol error, or with what `frame` has thrown. No frame follows. */
   readonly failed: (error: unknown) => void
 }
 
@@ -45,7 +45,7 @@ export class FrameReader {
     if (this.#state === 'clogged') this.#goOn()
   }
 
-  /** What still arrives is thrown away. */
+  /** Stops parsing. Bytes that still arrive are discarded. */
   stop(): void {
     this.#state = 'stopped'
     this.#rest = NOTHING

@@ -1,20 +1,20 @@
-/** What an HTTP/2 connection sends: the frames of a turn leave in one write, and streams share the client's window in turns. */
+/** Writes the frames of an HTTP/2 connection. Those of one event-loop turn leave in one write, and streams share the client's window round-robin. */
 import type { Socket } from 'node:net'
 import { ChurnMap } from '../../../../base/churn-map.ts'
 import { FLAG, FRAME_HEAD_BYTES, PAYLOAD_BYTES_MAX, TYPE, WINDOW_DEFAULT } from './frames.ts'
 import { NO_TABLE } from './hpack.ts'
 
-/** No further DATA frame is made while the socket has not taken this much. */
+/** No further DATA frame is made while this many bytes wait to be written to the socket. */
 const UNSENT_BYTES_MAX = 256 * 1024
-/** Other frames cannot wait. Beyond this many of their bytes the client's frames are not read. */
+/** Other frames cannot be held back. When more than this many of their bytes are unsent, the node stops reading the client's frames. */
 const UNSENT_CONTROL_BYTES_MAX = 64 * 1024
 
-/** Told of each part of a body that has left the process, or never will. */
+/** Called with the size of each part of a body that has left the process, or was dropped. */
 export type Taken = (bytes: number) => void
 
 export interface Sender {
   readonly id: number
-  /** Adds one DATA frame of at most this size. False: it has no data, or no window. */
+  /** Adds one DATA frame of at most this size. Returns false when the stream has no data, or no window. */
   sendFrame(bytesMax: number): boolean
 }
 
@@ -27,9 +27,9 @@ interface Unsent {
 }
 
 export class Http2Writer {
-  /** What the client accepts on all streams together. */
+  /** The send window of the whole connection. */
   window = WINDOW_DEFAULT
-  /** What it accepts on a new stream. */
+  /** The initial send window of a stream. */
   streamWindow = WINDOW_DEFAULT
   /** The streams that have data to send, by their ids. The first is next. */
   readonly senders = new ChurnMap<number, Sender>()
@@ -57,20 +57,20 @@ export class Http2Writer {
     this.#add({ type, flags, streamId, payload, taken: null })
   }
 
-  /** The block fits into one frame. */
+  /** Queues a header block, which must fit into one frame. */
   headers(streamId: number, block: Buffer, isLast: boolean): void {
     const payload = this.#hasSentHeaders ? block : Buffer.concat([NO_TABLE, block])
     this.#hasSentHeaders = true
     this.control(TYPE.headers, FLAG.endHeaders | (isLast ? FLAG.endStream : 0), streamId, payload)
   }
 
-  /** For `sendFrame` alone. */
+  /** Queues a DATA frame. Only `sendFrame` calls this. */
   data(streamId: number, payload: Uint8Array, taken: Taken): void {
     this.window -= payload.length
     this.#add({ type: TYPE.data, flags: 0, streamId, payload, taken })
   }
 
-  /** A stream has new data, or a window has grown. */
+  /** Schedules a flush. Call it when a stream has new data, or a window has grown. */
   schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -104,7 +104,7 @@ export class Http2Writer {
     while (next.length > 0) next = next.filter((sender) => this.#serve(sender))
   }
 
-  /** True: it has sent a frame and has more, so it moves to the end of the queue. */
+  /** Lets a stream send one frame. Returns true, and moves it to the end of the queue, if it did and has more. */
   #serve(sender: Sender): boolean {
     if (this.window <= 0 || this.#unsentBytes >= UNSENT_BYTES_MAX) return false
     const hasSent = sender.sendFrame(Math.min(this.window, PAYLOAD_BYTES_MAX))

@@ -1,8 +1,8 @@
-/** The numbers of HTTP/2 (RFC 9113), and its errors. */
+/** The constants and errors of HTTP/2 (RFC 9113). */
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 export const FRAME_HEAD_BYTES = 9
-/** The default of the protocol. The node accepts no larger frame and sends none. */
+/** The protocol's default maximum frame size. The node accepts no larger frame and sends none. */
 export const PAYLOAD_BYTES_MAX = 16_384
 export const WINDOW_DEFAULT = 65_535
 export const WINDOW_MAX = 2 ** 31 - 1

@@ -1,10 +1,10 @@
-/** Header compression (RFC 7541). Requests may use all of it. Responses use no dynamic table, so that a block can be made once for all. */
+/** Header compression (RFC 7541). Requests may use all of it. Responses use no dynamic table, so that a block can be encoded once and reused. */
 import { ConnectionError } from './frames.ts'
 import { decodeHuffman } from './huffman.ts'
 
 export type HeaderField = readonly [name: string, value: string]
 
-/** Of a request's fields, each counted with `FIELD_BYTES` more. */
+/** The size limit of a request's header list. Each field counts as its name and value plus `FIELD_BYTES`. */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024
 /** Sets the size of the dynamic table to 0. After that no setting of the client calls for another update. */
 export const NO_TABLE = Buffer.of(0x20)
@@ -12,7 +12,7 @@ const FIELD_BYTES = 32
 const TABLE_BYTES_MAX = 4096
 const INTEGER_BITS_MAX = 28
 
-/** Appendix A, from index 1 on. */
+/** The static table of appendix A, starting at index 1. */
 const STATIC_TABLE =
   `:authority;:method=GET;:method=POST;:path=/;:path=/index.html;:scheme=http;:scheme=https;
   :status=200;:status=204;:status=206;:status=304;:status=400;:status=404;:status=500;accept-charset;
@@ -54,7 +54,7 @@ function integerBytes(value: number, prefixBits: number): Buffer {
 
 /** Reads the header blocks of one connection, in their order. */
 export class HeaderDecoder {
-  /** The newest field first. */
+  /** The dynamic table, newest field first. */
   readonly #table: HeaderField[] = []
   #tableBytes = 0
   #tableBytesMax = TABLE_BYTES_MAX
@@ -106,7 +106,10 @@ export class HeaderDecoder {
 
   #resize(bytes: number, isAtStart: boolean): void {
     if (!isAtStart || bytes > TABLE_BYTES_MAX)
-      throw new ConnectionError('compression', 'a wrong update of the table size')
+      throw new ConnectionError(
+        'compression',
+        `a table size update must start the block and be at most ${TABLE_BYTES_MAX}`,
+      )
     this.#tableBytesMax = bytes
     this.#evict()
   }
@@ -137,7 +140,7 @@ export class HeaderDecoder {
     throw new ConnectionError('compression', 'a number is too large')
   }
 
-  /** Returns where these bytes begin. */
+  /** Advances by `bytes`, and returns the offset at which they begin. */
   #skip(bytes: number): number {
     this.#at += bytes
     if (this.#at > this.#block.length)
@@ -147,7 +150,10 @@ export class HeaderDecoder {
 }
 
 export function tooManyHeaders(): ConnectionError {
-  return new ConnectionError('enhanceYourCalm', `headers above ${HEADER_LIST_BYTES_MAX} bytes`)
+  return new ConnectionError(
+    'enhanceYourCalm',
+    `the headers may have at most ${HEADER_LIST_BYTES_MAX} bytes`,
+  )
 }
 
 function sizeOf(field: HeaderField): number {

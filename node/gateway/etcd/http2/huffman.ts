@@ -17,17 +17,17 @@ const CODE_BITS_MIN = 5
 const CODE_BITS_MAX = 30
 const PADDING_BITS_MAX = 7
 
-/** By the length of their codes. */
+/** The symbols, grouped by the length of their codes. */
 const SYMBOLS = Array.from({ length: CODE_BITS_MAX + 1 }, (_, bits) =>
   [...LENGTHS.keys()].filter((symbol) => LENGTHS[symbol] === bits),
 )
 
-/** One character for each byte. Throws a ConnectionError. */
+/** Decodes a string as Latin-1, one character per byte. Throws a ConnectionError. */
 export function decodeHuffman(bytes: Uint8Array): string {
   const text = Buffer.allocUnsafe(Math.ceil((bytes.length * 8) / CODE_BITS_MIN))
   let length = 0
   let bits = 0
-  /** The bits so far, less the first code of as many bits. */
+  /** The bits read so far, minus the first code of that length. */
   let rank = 0
   for (const byte of bytes) {
     for (let shift = 7; shift >= 0; shift--) {
@@ -37,7 +37,7 @@ export function decodeHuffman(bytes: Uint8Array): string {
         text[length++] = symbols[rank] as number
         bits = rank = 0
       } else if (bits < CODE_BITS_MAX) rank -= symbols.length
-      else throw new ConnectionError('compression', 'a string contains its end mark')
+      else throw new ConnectionError('compression', 'a Huffman string contains the EOS symbol')
     }
   }
   const padding = 2 ** bits - 1

@@ -1,7 +1,7 @@
 /** What makes the headers of a request well-formed (RFC 9113, sections 8.2 and 8.3). */
 import type { HeaderField } from './hpack.ts'
 
-/** By name, pseudo-headers included. The values of a repeated name are joined with commas. */
+/** The headers by name, pseudo-headers included. The values of a repeated name are joined with commas. */
 export type RequestHeaders = ReadonlyMap<string, string>
 
 const PSEUDO_HEADERS = new Set([':method', ':scheme', ':authority', ':path'])
@@ -15,7 +15,7 @@ const OF_HTTP_1 = new Set([
 const NAME = /^[!-9;-@[-~]+$/
 const BREAKS_VALUE = /[\0\r\n]/
 
-/** Null: they are malformed. */
+/** Returns null when the headers are malformed. */
 export function requestHeadersOf(fields: readonly HeaderField[]): RequestHeaders | null {
   const headers = new Map<string, string>()
   let mayBePseudo = true

@@ -24,7 +24,7 @@ import { HEADER_LIST_BYTES_MAX, HeaderDecoder, tooManyHeaders } from './hpack.ts
 import { requestHeadersOf } from './request-headers.ts'
 import { Http2Stream } from './stream.ts'
 
-/** All streams together. It is renewed as data arrives: the windows of the streams bound the memory. */
+/** The receive window of the whole connection. It is renewed as data arrives, since the windows of the streams bound the memory. */
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
 const PRIORITY_BYTES = 5
 const PING_BYTES = 8
@@ -33,11 +33,11 @@ const FRAME_SIZE_SETTING_MAX = 2 ** 24 - 1
 const EMPTY = Buffer.alloc(0)
 
 export interface SessionEvents {
-  /** Sets the stream's listener, or ends the stream. */
+  /** Called for a new stream. It must set the stream's listener, or end the stream. */
   readonly opened: (stream: Http2Stream) => void
   /** The session has ended its side of the socket. */
   readonly ended: () => void
-  /** A bug; the connection ends. */
+  /** Called with an unexpected error, which is a bug. The connection ends. */
   readonly failed: (error: unknown) => void
 }
 
@@ -57,7 +57,7 @@ export class Http2Session {
   readonly #streams = new ChurnMap<number, Http2Stream>()
   #openBlock: OpenBlock | null = null
   #lastStreamId = 0
-  /** Since the connection's window was last renewed. */
+  /** The DATA bytes received since the connection's window was last renewed. */
   #receivedBytes = 0
   #hasSettings = false
   #isPingDue = false
@@ -84,7 +84,7 @@ export class Http2Session {
     socket.on('close', () => this.#stop())
   }
 
-  /** False, and nothing is sent: the last ping has no answer yet. */
+  /** Sends a ping. Returns false, and sends nothing, when the previous ping is still unanswered. */
   ping(): boolean {
     if (this.#isPingDue) return false
     this.#isPingDue = true
@@ -92,7 +92,7 @@ export class Http2Session {
     return true
   }
 
-  /** Takes no new stream, and ends with the last open one. */
+  /** Sends GOAWAY: the session accepts no new stream, and ends with the last open one. */
   drain(): void {
     if (this.#finalStreamId !== null || this.#isOver) return
     this.#goAway('none', '')
@@ -128,7 +128,7 @@ export class Http2Session {
     }
   }
 
-  /** Undefined: it is closed, and the frame may have been under way. */
+  /** Returns undefined for a closed stream, whose frames may still have been in flight. */
   #streamOf({ streamId }: Frame): Http2Stream | undefined {
     if (streamId % 2 === 0 || streamId > this.#lastStreamId)
       throw violation(`stream ${streamId} was never opened`)
@@ -167,7 +167,7 @@ export class Http2Session {
 
   #takeBlock(first: Frame, block: Buffer): void {
     const { streamId } = first
-    // Also for a stream that is refused or closed, since a block changes the decoder's table.
+    // Decode the block even for a refused or closed stream, since it changes the decoder's table.
     const fields = this.#decoder.decode(block)
     const isLast = has(first, FLAG.endStream)
     if (streamId % 2 === 0 || streamId <= this.#lastStreamId) {
@@ -223,7 +223,7 @@ export class Http2Session {
     requireSize(frame.payload.length === 4)
     const bytes = frame.payload.readInt32BE(0) & WINDOW_MAX
     if (frame.streamId !== 0) return this.#streamOf(frame)?.widen(bytes)
-    if (bytes === 0) throw violation('a window update of 0')
+    if (bytes === 0) throw violation('a WINDOW_UPDATE must have an increment above 0')
     this.#writer.window = requireWindow(this.#writer.window + bytes)
     if (this.#writer.senders.size > 0) this.#writer.schedule()
   }
@@ -261,7 +261,7 @@ function has({ flags }: Frame, flag: number): boolean {
   return (flags & flag) !== 0
 }
 
-/** Without the padding, and without the first `skippedBytes`. */
+/** Returns the payload without its padding and without the first `skippedBytes`. */
 function contentOf(frame: Frame, skippedBytes: number): Buffer {
   const { payload } = frame
   const isPadded = has(frame, FLAG.padded)
@@ -282,7 +282,8 @@ function requireSize(isRight: boolean): void {
 }
 
 function requireNoStream({ type, streamId }: Frame): void {
-  if (streamId !== 0) throw violation(`a frame of type ${type} belongs to no stream`)
+  if (streamId !== 0)
+    throw violation(`a frame of type ${type} must be on stream 0, but is on stream ${streamId}`)
 }
 
 function requireWindow(bytes: number): number {

@@ -5,7 +5,7 @@ import { ERROR, type ErrorName, TYPE, uint32Bytes, WINDOW_DEFAULT, WINDOW_MAX } 
 import type { RequestHeaders } from './request-headers.ts'
 
 export interface StreamListener {
-  /** A view of what the socket has read: copy what is kept. */
+  /** `chunk` is a view into the socket's read buffer. Copy what must be kept. */
   received(chunk: Buffer): void
   /** The client sends no more. */
   ended(): void
@@ -21,7 +21,7 @@ export class Http2Stream implements Sender {
   readonly #forget: (stream: Http2Stream) => void
   readonly #unsent: { bytes: Uint8Array; readonly taken: Taken }[] = []
   #trailers: Buffer | null = null
-  /** The window for sending, less that of a new stream, which the client may change at any time. */
+  /** The send window minus the initial window size. The two are kept apart because the client may change the initial size at any time. */
   #credit = 0
   #receiveWindow = WINDOW_DEFAULT
   #receivedBytes = 0
@@ -52,7 +52,7 @@ export class Http2Stream implements Sender {
     this.#receiveWindow = bytes
   }
 
-  /** Before the first `write`. */
+  /** Sends the response headers. Call it before the first `write`. */
   respond(block: Buffer): void {
     if (!this.#isClosed) this.#writer.headers(this.id, block, false)
   }
@@ -64,7 +64,7 @@ export class Http2Stream implements Sender {
     this.#writer.schedule()
   }
 
-  /** The last header block: the trailers, or the whole of a response without a body. */
+  /** Sends the last header block: the trailers, or the whole of a response without a body. */
   end(block: Buffer): void {
     if (this.#isClosed) return
     this.#trailers = block
@@ -81,7 +81,7 @@ export class Http2Stream implements Sender {
     this.close()
   }
 
-  /** For the session and its outbox alone, as are the methods below. */
+  /** Only the session and its writer call this method and those below from outside. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -22,7 +22,7 @@ export function declaredNames(operation: Operation, where: 'query' | 'header'): 
   return parameters.filter((one) => one.in === where).map(({ name }) => String(name))
 }
 
-/** Of the query and the headers. Throws a Refusal. */
+/** Refuses query parameters and guard headers that the operation does not declare. Throws a Refusal. */
 export function requireDeclared(exchange: Exchange, operation: Operation): void {
   for (const name of exchange.target.query.keys()) {
     requireAmong('the query', name, declaredNames(operation, 'query'))
@@ -31,20 +31,20 @@ export function requireDeclared(exchange: Exchange, operation: Operation): void 
   if (!Object.keys(headers).some((field) => GUARD_FIELDS.has(field))) return
   for (const { name, field } of GUARD_HEADERS) {
     if (headers[field] === undefined) continue
-    // If-Match replaces it (RFC 9110, 13.1.4).
+    // If-Unmodified-Since is ignored when If-Match is present (RFC 9110, 13.1.4).
     if (name === 'If-Unmodified-Since' && headers['if-match'] !== undefined) continue
     requireAmong('the headers', name, declaredNames(operation, 'header'))
   }
 }
 
-/** For a route that declares no body. Rejects with a Refusal. */
+/** Checks the body of a request whose route declares none. Rejects with a Refusal. */
 export async function requireEmptyBody(exchange: Exchange): Promise<void> {
   const body = await exchange.body('the body', UNDECLARED_BODY_BYTES_MAX)
   if (EMPTY_BODY.test(Buffer.from(body).toString())) return
   throw refuse('bad-request', 'this request takes no body')
 }
 
-/** Only the top level: what lies below has a parser of its own. Throws a Refusal. */
+/** Refuses undeclared top-level fields of the body. Nested objects have parsers of their own. Throws a Refusal. */
 export function requireDeclaredFields(body: Json, operation: Operation | null): void {
   const content = operation?.body?.['application/json'] as { readonly schema: Json } | undefined
   const fields = content?.schema.properties as Json | undefined

@@ -42,7 +42,7 @@ export function object(properties: Json, optional: Json = {}): Json {
   return { type: 'object', properties: all, required: Object.keys(properties) }
 }
 
-/** The node refuses fields that it does not know. */
+/** The schema of a request body. Unlike `object` it forbids unknown fields, as the node does. */
 export function request(properties: Json, optional: Json = {}): Json {
   return { ...object(properties, optional), additionalProperties: false }
 }
@@ -51,7 +51,7 @@ export function ref(name: string): Json {
   return { $ref: `#/components/schemas/${name}` }
 }
 
-/** Bytes that are not UTF-8 stand under the second name. */
+/** The two fields for a byte string: `name` for UTF-8, and `<name>Base64` for any other bytes. */
 export function bytes(name: string): Json {
   return { [name]: TEXT, [`${name}Base64`]: BASE64 }
 }
@@ -79,9 +79,12 @@ export const HEADERS = {
   ETag: { schema: ETAG, description: 'the revision of the key' },
   'Raft-Lag-Ms': { schema: { type: 'integer' }, description: 'how old a stale answer may be' },
   'Raft-Role': { schema: TEXT, description: 'the role of the caller' },
-  'Raft-Cluster-Id': { schema: TEXT, description: 'of the backup' },
-  'Raft-Index': { schema: { type: 'integer' }, description: 'what the backup covers of the log' },
-  'Raft-Snapshot-Sha256': { schema: TEXT, description: 'of the backup, in hex' },
+  'Raft-Cluster-Id': { schema: TEXT, description: 'the cluster id of the backup' },
+  'Raft-Index': {
+    schema: { type: 'integer' },
+    description: 'the last log index that the backup covers',
+  },
+  'Raft-Snapshot-Sha256': { schema: TEXT, description: 'the SHA-256 of the backup, in hex' },
   'Retry-After': { schema: { type: 'integer' }, description: 'in seconds' },
   'WWW-Authenticate': { schema: TEXT, description: 'asks for a token' },
 } as const satisfies Record<string, Json>

@@ -47,7 +47,7 @@ import {
 
 export interface RouteRow {
   readonly method: string
-  /** With `{key}` for the key of `/v1/kv/{key}`. */
+  /** The path template, such as `/v1/kv/{key}`. */
   readonly path: string
   readonly role: ClientRole | null
 }
@@ -231,7 +231,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
 
 const PLAIN = { 'text/plain': { schema: TEXT } }
 
-/** Of every request that needs a role. */
+/** The errors that every request that needs a role can get. */
 const COMMON_ERRORS: readonly ErrorCode[] = [
   ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
   ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
@@ -289,7 +289,7 @@ const ADMIN_DESCRIPTIONS = Object.fromEntries(
   }),
 )
 
-/** By method and path, such as `GET /v1/status`. */
+/** Returns the description of every route, by method and path, such as `GET /v1/status`. */
 export function operationsWith(limits: GatewayLimits): Readonly<Record<string, Operation>> {
   const ofStore = Object.values(STORE_ROUTES).map(({ method, path, describe }) => [
     `${method} ${path}`,
@@ -383,7 +383,7 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
   return {
     operationId: nameOf(method, path),
     summary,
-    // The empty one: a caller on the same machine needs no token.
+    // The empty requirement makes the token optional: a caller on the same machine needs none.
     security: role === null ? [] : role === 'admin' ? [needsToken] : [needsToken, {}],
     parameters: role === null ? all : [...all, { $ref: '#/components/parameters/cluster' }],
     ...(body !== undefined && { requestBody: { required: !isBodyOptional, content: body } }),
@@ -404,7 +404,7 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
   }
 }
 
-/** `POST /v1/members/add` is postMembersAdd. */
+/** Returns the operationId: `POST /v1/members/add` becomes postMembersAdd. */
 function nameOf(method: string, path: string): string {
   const words = path.replace(/^\/v1/, '').match(/[a-z]+/g) ?? ['root']
   const capitals = words.map((word) => word.charAt(0).toUpperCase() + word.slice(1))

@@ -8,12 +8,12 @@ import { CLIENT_ROLES } from '../../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
-import { errorBody, errorBodyOf, Refusal, refuse } from '../../requests/refusal.ts'
+import { errorBody, errorBodyOf, invalidField, Refusal, refuse } from '../../requests/refusal.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
-/** A request names members and settings: far less than this. */
+/** The size limit of a body. A request only names members and settings, so it needs far less. */
 const BODY_BYTES_MAX = 16 * 1024
-/** A memberId, a name, or digits of a node key. */
+/** The longest reference to a member: a memberId, a name, or the first digits of a node key. */
 const ID_CHARS_MAX = 128
 
 export interface AdminParts {
@@ -24,11 +24,11 @@ export interface AdminParts {
 type Check = readonly [what: string, isRight: (value: unknown) => boolean]
 
 const MEMBER: Check = [
-  'a member: its id, name, or the start of its key',
+  "a member's id, name, or the start of its key",
   (value) => value !== '' && text(ID_CHARS_MAX)(value),
 ]
 const SWITCH: Check = ['true or false', flag]
-const PERIOD: Check = ['a number of milliseconds', integer(0)]
+const PERIOD: Check = ['a non-negative integer of milliseconds', integer(0)]
 const FIELDS = {
   ...{ id: MEMBER, with: MEMBER, to: MEMBER },
   ...{ dryRun: SWITCH, revoke: SWITCH, once: SWITCH, graceMs: PERIOD, validMs: PERIOD },
@@ -38,10 +38,10 @@ const FIELDS = {
 } as const satisfies Record<string, Check>
 export type Field = keyof typeof FIELDS
 
-/** A verb that has them does nothing without them. */
+/** These fields are required by every admin operation that takes them. */
 export const REQUIRED: readonly Field[] = ['id', 'settings']
 
-/** The fields of each verb, by the name that the service knows; the path is the same with slashes. */
+/** The fields of each admin operation, by the name that the service knows. Its path is that name with a slash for the dot. */
 export const ADMIN_FIELDS = {
   'members.add': ['id', 'dryRun', 'ifConfig'],
   'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs'],
@@ -67,7 +67,7 @@ export async function runAdminOperation(
   exchange: Exchange,
   name: AdminOperation,
 ): Promise<void> {
-  const bytes = await exchange.body('a request of this kind', BODY_BYTES_MAX)
+  const bytes = await exchange.body('the body of an admin request', BODY_BYTES_MAX)
   requireBoundedJson(bytes, parts.limits)
   exchange.json(await ask(parts, exchange, name, parseArguments(name, bytes)))
 }
@@ -76,7 +76,7 @@ export async function showConfig(parts: AdminParts, exchange: Exchange): Promise
   exchange.json(await ask(parts, exchange, 'config.get'))
 }
 
-/** No body is no arguments. Throws a Refusal. */
+/** Parses and checks the arguments of an admin operation. An empty body means no arguments. Throws a Refusal. */
 export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<string, unknown> {
   const fields: readonly Field[] = ADMIN_FIELDS[name]
   const body = bytes.length === 0 ? {} : decodeJsonObject(bytes)
@@ -91,11 +91,12 @@ export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<
     if (value === null) continue
     const [what, isRight] = FIELDS[field]
     const given = FIELDS[field] === MEMBER && isInteger(value, 1) ? String(value) : value
-    if (!isRight(given)) throw refuse('bad-request', `${field} is ${what}`)
+    if (!isRight(given)) throw invalidField(field, what, value)
     args[field] = given
   }
   const missing = fields.filter((field) => REQUIRED.includes(field) && !(field in args))
-  if (missing.length > 0) throw refuse('bad-request', `${missing.join(', ')} is missing`)
+  if (missing.length > 0)
+    throw refuse('bad-request', `the required field ${missing.join(', ')} is missing`)
   return args
 }
 
@@ -110,7 +111,7 @@ async function ask(
   const effect = name === 'config.get' ? 'read' : 'write'
   const outcome = await exchange.call.ask<Outcome>(effect, (done) => {
     const timer = setTimeout(() => {
-      const message = 'no answer of the leader in time'
+      const message = 'the leader did not answer in time'
       done({ error: new Refusal(errorBody('timeout', message, effect === 'write')) })
     }, limits.requestTimeoutMs)
     service

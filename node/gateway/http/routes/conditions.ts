@@ -27,7 +27,7 @@ export function writeCondition(headers: IncomingHttpHeaders): Condition | Revisi
   return { type: 'noneOf', revisions: match === '*' ? [ABSENT, ...noneMatch] : noneMatch }
 }
 
-/** What a read's conditional headers make of a key at `revision`: 200, 304 or 412. A malformed header matches nothing. */
+/** Returns the status that the conditional headers give a read of a key at `revision`. A malformed header matches nothing. */
 export function readStatus(headers: IncomingHttpHeaders, revision: number): 200 | 304 | 412 {
   const { 'if-match': match, 'if-none-match': noneMatch } = headers
   const lists = (tags: Tags | null): boolean => tags === '*' || tags?.includes(revision) === true
@@ -48,10 +48,10 @@ function wellFormedTags(
 ): Tags | undefined {
   const tags = header === undefined ? undefined : tagsOf(header, comparison)
   if (tags !== null) return tags
-  throw refuse('bad-request', `${name} takes ETags with their quotes, such as "17", or *`)
+  throw refuse('bad-request', `${name} must be * or a list of ETags in double quotes, such as "17"`)
 }
 
-/** Null: the header is malformed, or empty, as from an empty variable in a script. */
+/** Returns null when the header is malformed or empty, as from an empty variable in a script. */
 function tagsOf(header: string, comparison: 'strong' | 'weak'): Tags | null {
   if (header.trim() === '*') return '*'
   const list = header.replace(/^[ \t,]+/, '')

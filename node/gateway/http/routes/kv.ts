@@ -1,11 +1,11 @@
-/** The keys over HTTP: one handler an endpoint. Each parses a request, calls the store, and prints the result. */
+/** The keys over HTTP: one handler per endpoint. Each parses a request, calls the store, and prints the result. */
 import {
   type Attributes,
   type Consistency,
   type KvOperation,
   OPERATIONS,
 } from '../../../../protocol/protocol.ts'
-import { refuse } from '../../requests/refusal.ts'
+import { invalidField, refuse } from '../../requests/refusal.ts'
 import { requireBound, requireKey } from '../../requests/request-checks.ts'
 import { writeKeyAt } from '../../requests/revision-sets.ts'
 import type { PageRequest, PrintPage, Read, Store } from '../../requests/store.ts'
@@ -26,7 +26,7 @@ export async function writeKey(
 ): Promise<void> {
   const key = keyOf(store, exchange)
   if (type !== 'put' && exchange.target.query.has('ttlMs')) {
-    throw refuse('bad-request', 'only PUT takes ttlMs; POST and PATCH keep the time of the key')
+    throw refuse('bad-request', 'only PUT takes ttlMs; POST and PATCH keep the expiry of the key')
   }
   const guard = writeCondition(exchange.request.headers)
   const condition = 'revisions' in guard ? { type: 'none' } : guard
@@ -55,7 +55,7 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
     : store.getAt(exchange.call, { key, revision }, consistency))
   tellLag(exchange, read)
   const got = read.value
-  // Whatever the conditions say (RFC 9110, 13.2.1).
+  // An absent key gets 404 regardless of the conditional headers (RFC 9110, 13.2.1).
   if (got === null) throw refuse('not-found', 'no such key')
   const status = readStatus(exchange.request.headers, got.revision)
   exchange.header({ etag: etagOf(got.revision) })
@@ -70,13 +70,13 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
 
 /**
  * A writer chooses both the value and its type. As a page of this origin, HTML or SVG could use what a browser has stored for the node's own
- * pages. So a browser runs no script in it, loads nothing for it, and gives it an origin of its own.
+ * pages. With this policy a browser runs no script in it, loads nothing for it, and gives it an origin of its own.
  */
 const SANDBOX = "sandbox; default-src 'none'"
 
 /**
- * `curl --data` calls every value a form, which says nothing about it. The parts of a multipart value could bring headers of their own,
- * without the sandbox.
+ * Returns the Content-Type to serve. Two stored types are replaced: the form type, which `curl --data` gives every value, and multipart, whose
+ * parts could bring headers of their own without the sandbox.
  */
 function contentTypeOf(mediaType: string): string {
   const isKept =
@@ -103,7 +103,7 @@ export async function listKeys(store: Store, exchange: Exchange): Promise<void> 
   const { query } = exchange.target
   const prefix = query.get('prefix') ?? new Uint8Array(0)
   const after = query.get('after') ?? null
-  // Ahead of the store, because this refusal goes before those of the other parameters.
+  // The store checks these too, but this error must take precedence over those of the other parameters.
   requireBound(prefix, store.limits)
   requireBound(after, store.limits)
   const print = printPage(exchange, keyListPieces)
@@ -127,7 +127,7 @@ function trimmed(text: Uint8Array): Uint8Array {
 
 function keyOf({ limits }: Store, exchange: Exchange): Uint8Array {
   const key = decodePercent(exchange.target.path.slice(KEY_PATH.length), 'path')
-  // Ahead of the store, so that no body is read for a key that is refused.
+  // The store checks this too, but no body should be read for a key that is refused.
   requireKey(key, limits)
   return key
 }
@@ -136,20 +136,20 @@ export function pageOf(exchange: Exchange): PageRequest {
   return { limit: numberOf(exchange.target, 'limit'), consistency: consistencyOf(exchange) }
 }
 
-/** Null when the parameter is absent. */
+/** Parses a positive integer parameter. Returns null when it is absent. */
 function numberOf(target: Target, name: string): number | null {
   const word = wordOf(target, name)
   if (word === null) return null
   const number = /^\d+$/.test(word) ? Number(word) : 0
   if (number > 0 && Number.isSafeInteger(number)) return number
-  throw refuse('bad-request', `${name} is a number of at least 1`)
+  throw invalidField(name, 'an integer of at least 1', word === '0' ? 0 : word)
 }
 
 function consistencyOf(exchange: Exchange): Consistency {
   const word = wordOf(exchange.target, 'consistency')
   if (word === null || word === 'linearizable') return 'linearizable'
   if (word === 'stale') return 'stale'
-  throw refuse('bad-request', 'consistency is linearizable or stale')
+  throw invalidField('consistency', 'linearizable or stale', word)
 }
 
 export function printPage<Page>(

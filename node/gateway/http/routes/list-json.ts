@@ -5,7 +5,7 @@ import { bytesJson, itemJson } from '../../../../protocol/kv/kv-json.ts'
 import type { KvItem, KvList, LeaseList } from '../../../../protocol/protocol.ts'
 
 const PIECE_ITEMS = 256
-/** A piece ends once it has this many characters, and takes no more bytes of a value. */
+/** A piece ends once it has this many characters. A longer value is cut into parts of this many bytes. */
 const PIECE_LENGTH = 32 * 1024
 
 export function* keyListPieces({ items, more }: KvList, revision: number): Generator<string> {
@@ -41,10 +41,10 @@ function itemTexts(item: KvItem): Iterable<string> {
   return item.value.length <= PIECE_LENGTH ? [JSON.stringify(itemJson(item))] : longItemTexts(item)
 }
 
-/** As `itemJson`. */
+/** Yields the JSON of `itemJson` in pieces, for an item with a long value. */
 function* longItemTexts({ key, value, revision }: KvItem): Generator<string> {
   const isText = isUtf8(value)
-  // It keeps back the bytes of an unfinished character, or group of base64, for the next piece.
+  // The decoder keeps back the bytes of an unfinished character, or group of base64, for the next piece.
   const decoder = new StringDecoder(isText ? 'utf8' : 'base64')
   yield JSON.stringify(bytesJson('key', key)).slice(0, -1)
   yield isText ? ',"value":"' : ',"valueBase64":"'

@@ -35,13 +35,16 @@ const HOLDING = {
   },
   waitMs: {
     ...WHOLE,
-    description: 'then the answer is `timeout`; without it, as long as it takes',
+    description: 'answer `timeout` after this time; by default the wait has no limit',
   },
 }
 const HANDED = {
   lease: COUNT,
   token: { ...COUNT, description: 'the fencing token' },
-  key: { ...TEXT, description: 'its createRevision is the token, for as long as the caller holds' },
+  key: {
+    ...TEXT,
+    description: 'its createRevision is the token, for as long as the caller holds the claim',
+  },
   ttlMs: COUNT,
 }
 const KEEP = {
@@ -56,7 +59,10 @@ const QUEUE = object({
   name: TEXT,
   holders: CLAIMANTS,
   waiters: CLAIMANTS,
-  count: { ...COUNT, description: 'of holders and all waiters, also those beyond the limit' },
+  count: {
+    ...COUNT,
+    description: 'the number of holders and waiters, including those beyond the limit',
+  },
 })
 
 export const LOCK_ROUTES = {
@@ -93,9 +99,9 @@ export const LOCK_ROUTES = {
     describe: () => ({
       summary: 'store the result of a job, and end its lease; may be repeated',
       parameters: [
-        { ...inQuery('name', NAME, 'as for the begin'), required: true },
-        { ...inQuery('lease', COUNT, 'from the begin'), required: true },
-        { ...inQuery('token', COUNT, 'from the begin'), required: true },
+        { ...inQuery('name', NAME, 'the name given to POST /v1/once/begin'), required: true },
+        { ...inQuery('lease', COUNT, 'from POST /v1/once/begin'), required: true },
+        { ...inQuery('token', COUNT, 'from POST /v1/once/begin'), required: true },
         inQuery('keepMs', KEEP, 'how long the result is kept: 24 hours by default'),
       ],
       body: { [ONCE_TYPES.json]: { schema: {} }, [ONCE_TYPES.bytes]: {} },
@@ -147,7 +153,7 @@ function listingRoute(path: string, kind: ClaimKind): StoreRoute {
       summary: `who holds each ${kind}, and who waits`,
       parameters: [
         inQuery('name', TEXT, 'this one only'),
-        inQuery('after', TEXT, 'the last name before'),
+        inQuery('after', TEXT, 'start after this name'),
         limitOf(limits),
         CONSISTENCY,
       ],

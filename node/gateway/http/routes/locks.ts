@@ -1,4 +1,4 @@
-/** Locks, elections and `once` over HTTP (docs/reference/http.md). The node waits for the caller, who then keeps the lease alive. */
+/** Locks, elections and `once` over HTTP (docs/reference/http.md). The node waits on behalf of the caller, who then keeps the lease alive. */
 import { isUtf8 } from 'node:buffer'
 import { decodeJson } from '../../../../base/json.ts'
 import type { Delegate } from '../../../../client/coordination/delegate.ts'
@@ -17,13 +17,13 @@ import {
   queueNamed,
 } from '../../../../protocol/protocol.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
-import { errorBody, Refusal, refuse } from '../../requests/refusal.ts'
+import { errorBody, invalidField, Refusal, refuse } from '../../requests/refusal.ts'
 import type { Store } from '../../requests/store.ts'
 import type { Exchange } from '../wire/exchange.ts'
 import { pageOf, printPage } from './kv.ts'
 import { jsonBody } from './multi-key.ts'
 
-/** Made at the first request that needs it. */
+/** Returns the delegate, which is created at the first request that needs it. */
 export type FindDelegate = () => Promise<Delegate>
 
 type Fields = Readonly<Record<string, unknown>>
@@ -74,7 +74,7 @@ export async function beginOnce(
 ): Promise<void> {
   const body = await jsonBody(store, exchange, (json) => json)
   const { retry = false } = body
-  if (typeof retry !== 'boolean') throw refuse('bad-request', 'retry is true or false')
+  if (typeof retry !== 'boolean') throw invalidField('retry', 'true or false', retry)
   const name = nameIn(body, 'name')
   const options = { ...holdingIn(body), keepMs: keepMsIn(body), retry }
   const begun = await delegated(exchange, find, (delegate, signal) =>
@@ -86,7 +86,7 @@ export async function beginOnce(
     return exchange.json({ run: false, resultBase64: Buffer.from(value).toString('base64') })
   }
   if (decodeJson(value) === undefined) return exchange.json({ run: false })
-  // As it was stored: JavaScript would round a large whole number.
+  // The result is sent as it was stored, because parsing it would round large integers.
   const text = `{"run":false,"result":${decodeUtf8(value)}}\n`
   exchange.reply({ status: 200, headers: { 'content-type': ONCE_TYPES.json }, body: text })
 }
@@ -102,7 +102,10 @@ export async function finishOnce(
   )
   const [lease, token] = [wholeIn(numbers, 'lease', 1), wholeIn(numbers, 'token', 1)]
   if (lease === undefined || token === undefined) {
-    throw refuse('bad-request', 'lease and token are missing: give those that the begin answered')
+    throw refuse(
+      'bad-request',
+      'both "lease" and "token" are required: use those from POST /v1/once/begin',
+    )
   }
   const [name, keepMs] = [nameIn(query, 'name'), keepMsIn(numbers)]
   const value = await exchange.body('a result', RESULT_BYTES_MAX)
@@ -110,7 +113,10 @@ export async function finishOnce(
   if (!isBytes && value.length > 0) {
     requireBoundedJson(value, store.limits)
     if (decodeJson(value) === undefined) {
-      throw refuse('bad-request', `a result is JSON, nothing, or of the type ${ONCE_TYPES.bytes}`)
+      throw refuse(
+        'bad-request',
+        `the result is not valid JSON: send JSON, no body, or Content-Type: ${ONCE_TYPES.bytes}`,
+      )
     }
   }
   const result = { value, mediaType: isBytes ? ONCE_TYPES.bytes : ONCE_TYPES.json }
@@ -120,7 +126,7 @@ export async function finishOnce(
   exchange.json({ token })
 }
 
-/** The signal aborts when the client goes, or the node closes. */
+/** Calls `run` with the delegate, and with a signal that aborts when the client disconnects or the node closes. */
 function delegated<T>(
   { call }: Exchange,
   find: FindDelegate,
@@ -147,7 +153,7 @@ function queryOf({ target }: Exchange): Readonly<Record<string, string>> {
 
 function utf8Of(name: string, bytes: Uint8Array): string {
   if (isUtf8(bytes)) return decodeUtf8(bytes)
-  throw refuse('bad-request', `${name} is not UTF-8`)
+  throw refuse('bad-request', `"${name}" must be valid UTF-8 after percent-decoding`)
 }
 
 function holdingIn(body: Fields): { readonly ttlMs: number; readonly waitMs: number | undefined } {
@@ -160,10 +166,10 @@ function keepMsIn(fields: Fields): number | undefined {
   return wholeIn(fields, 'keepMs', LEASE_TTL_MS_MIN, KEY_TTL_MS_MAX)
 }
 
-/** An empty variable in a script must not name one lock for all. */
+/** Reads a required string. An empty one is refused, or all scripts with an unset variable would share one lock. */
 function nameIn(fields: Fields, name: string): string {
   const text = textIn(fields, name)
-  if (text === undefined || text === '') throw refuse('bad-request', `${name} is missing`)
+  if (text === undefined || text === '') throw invalidField(name, 'a non-empty string', text)
   return text
 }
 
@@ -172,7 +178,7 @@ function textIn(fields: Fields, name: string): string | undefined {
   if (value === undefined || (typeof value === 'string' && !/\p{Surrogate}/u.test(value))) {
     return value
   }
-  throw refuse('bad-request', `${name} is a string of whole characters`)
+  throw invalidField(name, 'a string without unpaired surrogates', value)
 }
 
 function wholeIn(
@@ -186,5 +192,6 @@ function wholeIn(
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) {
     return value
   }
-  throw refuse('bad-request', `${name} is a whole number from ${min} to ${max}`)
+  const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`
+  throw invalidField(name, `an integer ${range}`, value)
 }

@@ -5,18 +5,18 @@ import { outcomeJson, parseTransaction } from '../../../../protocol/kv/kv-json.t
 import { resultsFrom, toTransaction } from '../../../../protocol/kv/transaction.ts'
 import { type LeaseOperation, rangeOf } from '../../../../protocol/protocol.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
-import { refuse } from '../../requests/refusal.ts'
+import { invalidField, refuse } from '../../requests/refusal.ts'
 import { requireSteps, wellFormed } from '../../requests/request-checks.ts'
 import type { Store } from '../../requests/store.ts'
 import { requireDeclaredFields } from '../openapi/declared-inputs.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
-/** The largest value fits in as base64. More would hold up the node while it reads the JSON. */
+/** A body may be this many times `valueBytesMax`, which fits the largest value as base64. Parsing more JSON would stall the node. */
 const BODY_VALUES_MAX = 2
 
 export async function runTransaction(store: Store, exchange: Exchange): Promise<void> {
   const { transaction, checked } = await jsonBody(store, exchange, (json) => {
-    // Counted first: to parse all steps that fit into a body takes too long.
+    // Count the steps first, because parsing as many as fit into a body takes too long.
     requireSteps([json.compare, json.then, json.else], store.limits)
     const parsed = wellFormed(() => parseTransaction(json))
     return { transaction: parsed, checked: store.checkTransaction(toTransaction(parsed)) }
@@ -29,7 +29,8 @@ export async function runTransaction(store: Store, exchange: Exchange): Promise<
 export async function deleteKeys(store: Store, exchange: Exchange): Promise<void> {
   const prefix = exchange.target.query.get('prefix')
   // An empty variable in a script must not delete everything.
-  if (prefix === undefined || prefix.length === 0) throw refuse('bad-request', 'prefix is missing')
+  if (prefix === undefined || prefix.length === 0)
+    throw invalidField('prefix', 'a non-empty string', prefix && '')
   const { revision, deleted, more } = await store.deleteRange(exchange.call, rangeOf(prefix))
   exchange.json({ revision, deleted, more })
 }
@@ -43,14 +44,14 @@ export async function changeLease(
   const body = await jsonBody(store, exchange, (json) => json)
   const number = body[field]
   if (typeof number !== 'number' || !Number.isSafeInteger(number) || number < 1) {
-    throw refuse('bad-request', `the number ${field} is missing`)
+    throw invalidField(field, 'an integer of at least 1', number)
   }
   if (field === 'lease' && 'ttlMs' in body) await requireTtl(store, exchange, number, body.ttlMs)
   const { lease, ttlMs } = await store[type](exchange.call, number)
   exchange.json({ lease, ttlMs })
 }
 
-/** Programs send the whole answer of a grant back. With another `ttlMs` they ask for a change that no lease allows. */
+/** Refuses a `ttlMs` other than the lease's own, which cannot change. The field is allowed because programs send back the whole answer of a grant. */
 function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown): Promise<void> {
   const page = { after: id - 1, limit: 1, consistency: 'linearizable' } as const
   return store.listLeases(call, page, ({ value }) => {
@@ -60,7 +61,7 @@ function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown
   })
 }
 
-/** What `parse` makes of the body, which is one JSON object. It runs inside the read budget. */
+/** Reads the body as one JSON object, and returns the result of `parse`, which runs inside the read budget. */
 export async function jsonBody<T>(
   { limits }: Store,
   exchange: Exchange,

@@ -33,5 +33,5 @@ export const WRITE_ERRORS: readonly ErrorCode[] = [
 
 export function limitOf({ listItemsDefault, listItemsMax }: GatewayLimits): Json {
   const schema = { ...COUNT, default: listItemsDefault }
-  return inQuery('limit', schema, `a page has at most ${listItemsMax}`)
+  return inQuery('limit', schema, `a page has at most ${listItemsMax} items`)
 }

@@ -1,5 +1,5 @@
 /**
- * The route of each operation and query of the store, with its handler and its part of the OpenAPI document, which has this order. An
+ * The route of each operation and query of the store, with its handler and its part of the OpenAPI document, which lists them in this order. An
  * operation of protocol/kv/operation-table.ts without a row here fails the type check.
  */
 import type { OperationType, QueryType, StepType } from '../../../../protocol/kv/operation-table.ts'
@@ -37,7 +37,7 @@ import { CONSISTENCY, LEASE_TIME, limitOf, type StoreRoute, WRITE_ERRORS } from 
 import { watchKeys } from './watch-stream.ts'
 import { TICKET } from './watch-tickets.ts'
 
-/** `step`: the fields that it has as a step of a transaction. The routes of `get` and `list` serve `range` too. */
+/** `step` holds the fields that an operation has as a step of a transaction. The routes of `get` and `list` serve `range` too. */
 type StoreRoutes = typeof LOCK_ROUTES & {
   readonly [Type in OperationType | Exclude<QueryType, 'range'> | 'watch']: StoreRoute &
     (Type extends StepType ? { readonly step: Json } : unknown)
@@ -74,7 +74,7 @@ export const STORE_ROUTES: StoreRoutes = {
       parameters: [
         PREFIX,
         limitOf(limits),
-        inQuery('after', TEXT, 'the last key before'),
+        inQuery('after', TEXT, 'start after this key'),
         inQuery('from', TEXT, 'the lowest key'),
         inQuery('to', TEXT, 'only keys below this one'),
         PAST,
@@ -92,7 +92,7 @@ export const STORE_ROUTES: StoreRoutes = {
     role: 'write',
     run: deleteKeys,
     describe: () => ({
-      summary: 'delete all keys that begin with the prefix; more: ask again',
+      summary: 'delete all keys that begin with the prefix; repeat while `more` is true',
       parameters: [{ ...PREFIX, required: true }, KEPT],
       answer: json(object({ ...REVISION, deleted: WHOLE, more: FLAG })),
       errors: WRITE_ERRORS,
@@ -114,7 +114,7 @@ export const STORE_ROUTES: StoreRoutes = {
           ...REVISION,
           results: {
             ...list({ type: ['object', 'null'] }),
-            description: 'of each step that ran',
+            description: 'the result of each step that ran',
           },
         }),
       ),
@@ -151,7 +151,7 @@ export const STORE_ROUTES: StoreRoutes = {
     run: listLeases,
     describe: (limits) => ({
       summary: 'all granted leases',
-      parameters: [inQuery('after', COUNT, 'the last lease before'), limitOf(limits), CONSISTENCY],
+      parameters: [inQuery('after', COUNT, 'start after this lease'), limitOf(limits), CONSISTENCY],
       answer: json(
         object({
           leases: list(object({ lease: COUNT, ttlMs: WHOLE, remainingMs: WHOLE, keys: WHOLE })),
@@ -162,10 +162,10 @@ export const STORE_ROUTES: StoreRoutes = {
     }),
   },
   grantLease: leaseRoute('grantLease', '/v1/leases/grant', 'begin a lease', { ttlMs: LEASE_TIME }),
-  keepLease: leaseRoute('keepLease', '/v1/leases/keepalive', 'its time begins anew', {
+  keepLease: leaseRoute('keepLease', '/v1/leases/keepalive', 'restart the TTL of a lease', {
     lease: COUNT,
   }),
-  revokeLease: leaseRoute('revokeLease', '/v1/leases/revoke', 'end it now', { lease: COUNT }),
+  revokeLease: leaseRoute('revokeLease', '/v1/leases/revoke', 'end a lease now', { lease: COUNT }),
   watch: {
     method: 'GET',
     hasHead: true,
@@ -173,7 +173,8 @@ export const STORE_ROUTES: StoreRoutes = {
     role: 'read',
     run: watchKeys,
     describe: () => ({
-      summary: 'server-sent events: {type, key, value, revision} for each change; no end',
+      summary:
+        'server-sent events: {type, key, value, revision} for each change, until the client disconnects',
       parameters: [
         PREFIX,
         inQuery('key', TEXT, 'one key only'),
@@ -185,7 +186,7 @@ export const STORE_ROUTES: StoreRoutes = {
         inQuery('cursors', oneOfWords('true', 'false'), 'the id of each event is its cursor'),
         inQuery('previous', oneOfWords('true', 'false'), 'with what the key held before'),
         TICKET,
-        inHeader('Last-Event-ID', TEXT, 'the id of an event: go on behind it'),
+        inHeader('Last-Event-ID', TEXT, 'the id of an event: resume after it'),
       ],
       answer: { 'text/event-stream': {} },
       errors: ['compacted', 'too-large'],
@@ -236,7 +237,7 @@ export const STORE_ROUTES: StoreRoutes = {
   },
   increment: {
     ...keyRoute('increment', 'PATCH', {
-      summary: 'add a whole number to a counter; an absent key counts as 0',
+      summary: 'add an integer to a counter; an absent key counts as 0',
       body: { 'text/plain': { schema: { type: 'string', pattern: '^-?\\d+$' } } },
       answer: json(object({ ...REVISION, value: ANY_WHOLE })),
     }),
@@ -245,7 +246,7 @@ export const STORE_ROUTES: StoreRoutes = {
   ...LOCK_ROUTES,
 }
 
-/** `own`: how its description differs from that of other writes on a key. */
+/** Builds the route of a write on one key. `own` overrides parts of the description that such writes share. */
 function keyRoute(
   type: KvOperation['type'],
   method: Method,

@@ -45,21 +45,24 @@ function requestOf(exchange: Exchange): WatchRequest {
   }
 }
 
-/** The browser sends the id of the last event when it asks again, with the same address as before. */
+/** Returns where the watch starts. A browser reconnects with the same URL, so its Last-Event-ID takes precedence over `from`. */
 function startOf({ target, request }: Exchange): WatchPosition {
   const last = request.headers['last-event-id'] || undefined
   const [word = ''] = String(last ?? wordOf(target, 'from') ?? '0').split(RENEWAL_MARK)
   if (/^\d{1,15}$/.test(word)) return { from: Number(word) + (last === undefined ? 0 : 1), skip: 0 }
   const position = parsePosition(word)
   if (position !== null) return position
-  throw refuse('bad-request', 'from and Last-Event-ID are revisions, or cursors such as 17:2')
+  throw refuse(
+    'bad-request',
+    '"from" and Last-Event-ID must be a revision, or a cursor such as 17:2',
+  )
 }
 
 class WatchStream implements StreamSource {
   readonly headers = EVENT_STREAM_HEADERS
   readonly sizeBytes = null
   readonly #watch: Watch
-  /** What came before the stream was ready for it. */
+  /** A part or an error that arrived before the stream asked for it. */
   #ready: Given | null
   #take: ((given: Given) => void) | null = null
   #cancel = (): void => {}
@@ -105,8 +108,8 @@ class WatchStream implements StreamSource {
 }
 
 /**
- * With `hasCursors` the id of each event is its cursor. Otherwise only the last event of a revision has an id, the revision: a client that
- * goes on behind it gets each revision whole. Without events the id alone moves on, which no browser shows to the page.
+ * With `hasCursors` the id of each event is its cursor. Otherwise only the last event of a revision has an id, the revision: a client that resumes
+ * after it gets each revision whole. When there are no events, only an id is sent, which browsers do not show to the page.
  */
 function printerFrom(
   start: WatchPosition,

@@ -5,7 +5,7 @@ import type { Service } from '../../../service.ts'
 import type { Caller } from '../../access/access.ts'
 import type { TokenEpochs } from '../../access/client-tokens.ts'
 import { holderOfTicket, issueTicket, TICKET_MS } from '../../access/tickets.ts'
-import { Refusal, refuse } from '../../requests/refusal.ts'
+import { invalidField, Refusal, refuse } from '../../requests/refusal.ts'
 import type { Store } from '../../requests/store.ts'
 import { declaredNames } from '../openapi/declared-inputs.ts'
 import {
@@ -24,12 +24,12 @@ import { jsonBody } from './multi-key.ts'
 export interface TicketParts {
   readonly service: Service
   readonly store: Store
-  /** Those that count now. */
+  /** Returns the tokens that are currently valid. */
   readonly tokens: () => TokenEpochs
 }
 
 export const TICKET_PATH = '/v1/watch/ticket'
-/** A route that declares it takes tickets. */
+/** The `ticket` parameter. A route accepts tickets if it declares this parameter. */
 export const TICKET = inQuery('ticket', TEXT, `in place of a token: from POST ${TICKET_PATH}`)
 
 const { min: minimum, max: maximum } = TICKET_MS
@@ -45,13 +45,13 @@ export const TICKET_OPERATION: Operation = {
 export async function sendTicket(parts: TicketParts, exchange: Exchange): Promise<void> {
   const validMs = await jsonBody(parts.store, exchange, (body) => body.validMs ?? TICKET_MS.default)
   if (!isInteger(validMs, minimum) || validMs > maximum) {
-    throw refuse('bad-request', `validMs is a whole number from ${minimum} to ${maximum}`)
+    throw invalidField('validMs', `an integer from ${minimum} to ${maximum}`, validMs)
   }
   const ticket = issueTicket(parts.tokens(), exchange.caller?.epoch, Date.now() + validMs)
   exchange.json({ ticket, validMs })
 }
 
-/** Null: the request shows no ticket, or its route takes none. */
+/** Authenticates a request by its ticket. Returns null when it has no ticket, has an Authorization header, or its route accepts no tickets. */
 export function ticketHolderOf(parts: TicketParts, exchange: Exchange): Caller | Refusal | null {
   const { target, operation } = exchange
   const { authorization, origin = null, 'last-event-id': last = '' } = exchange.request.headers

@@ -4,14 +4,14 @@ import type { ErrorBody } from '../../../../protocol/protocol.ts'
 import { HEADERS, type Operation } from '../openapi/openapi-parts.ts'
 
 export const EVENT_STREAM = 'text/event-stream'
-/** Without the second one nginx holds events back until its buffer is full. */
+/** Without `x-accel-buffering`, nginx holds events back until its buffer is full. */
 export const EVENT_STREAM_HEADERS = { 'content-type': EVENT_STREAM, 'x-accel-buffering': 'no' }
 /** After this time a browser that has lost its stream asks again, with the id of the last event. */
 export const RETRY_MS = 500
 
 const EXPOSED = Object.keys(HEADERS).join(', ')
 
-/** None for a request without an Origin. */
+/** Returns the CORS headers, or none for a request without an Origin. */
 export function corsHeaders({ headers: { origin } }: IncomingMessage): OutgoingHttpHeaders {
   if (origin === undefined) return {}
   return {
@@ -26,8 +26,8 @@ export function errorEvent(error: ErrorBody): string {
 }
 
 /**
- * An EventSource gives up after any status but 200, and reconnects after a stream that ends. So it gets a refusal that will pass as a stream
- * with one error event. Null for other refusals and callers. `operation` is null before the route is known.
+ * An EventSource gives up after any status but 200, and reconnects after a stream that ends. So a retriable refusal is sent to it as a stream with
+ * one error event. Returns that body, or null for other refusals and callers. `operation` is null before the route is known.
  */
 export function retryStream(
   request: IncomingMessage,

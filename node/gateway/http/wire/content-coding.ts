@@ -19,7 +19,7 @@ interface Decoded {
   readonly engine: { readonly bytesWritten: number }
 }
 
-/** In lower case; empty for a body that is sent as it is. */
+/** Returns the Content-Encoding in lower case, or an empty string for an unencoded body. */
 export function codingOf(headers: IncomingHttpHeaders): string {
   const header = headers['content-encoding']
   if (header === undefined) return ''
@@ -27,25 +27,31 @@ export function codingOf(headers: IncomingHttpHeaders): string {
   return names.filter((name) => name !== '' && name !== 'identity').join(', ')
 }
 
-/** Null when the node can decode the body. */
+/** Returns the refusal for a coding that the node cannot decode, and otherwise null. */
 export function unknownCoding(headers: IncomingHttpHeaders): [Refusal, ProblemOptions] | null {
   // The parser undoes only the chunks of `gzip, chunked`.
   const transfer = headers['transfer-encoding'] ?? 'chunked'
   if (transfer.toLowerCase() !== 'chunked') {
-    return [refuse('bad-request', `Transfer-Encoding is chunked, not ${transfer}`), { status: 501 }]
+    return [
+      refuse('bad-request', `Transfer-Encoding must be chunked, but is ${transfer}`),
+      { status: 501 },
+    ]
   }
   const coding = codingOf(headers)
   if (coding === '' || DECODERS.has(coding)) return null
-  const refusal = refuse('bad-request', `Content-Encoding is gzip or deflate, not ${coding}`)
+  const refusal = refuse(
+    'bad-request',
+    `Content-Encoding must be gzip or deflate, but is ${coding}`,
+  )
   return [refusal, { status: UNKNOWN_CODING, headers: { 'accept-encoding': 'gzip, deflate' } }]
 }
 
-/** Data that does not compress grows a little. */
+/** Returns the size limit of a compressed body, which allows for incompressible data growing a little. */
 export function codedBytesMax(bytesMax: number): number {
   return bytesMax + Math.ceil(bytesMax / 100) + 1024
 }
 
-/** Stops at `bytesMax`, however much the input would expand. Throws a Refusal. */
+/** Decompresses a body, and stops at `bytesMax` however far the input would expand. Throws a Refusal. */
 export function uncompressed(
   coded: Uint8Array,
   coding: string,
@@ -55,12 +61,15 @@ export function uncompressed(
   try {
     const options = { maxOutputLength: bytesMax, info: true }
     const decoded = DECODERS.get(coding)?.(coded, options) as Decoded | undefined
-    // zlib drops what follows the end of its stream.
+    // zlib ignores trailing bytes, so check that it has consumed the whole input.
     if (coded.length > 0 && decoded?.engine.bytesWritten === coded.length) return decoded.buffer
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') {
-      throw refuse('too-large', `${what} has at most ${bytesMax} bytes, also after decoding`)
+      throw refuse(
+        'too-large',
+        `${what} may have at most ${bytesMax} bytes, but has more after decompression`,
+      )
     }
   }
-  throw refuse('bad-request', `the body is not valid ${coding}, as Content-Encoding says`)
+  throw refuse('bad-request', `the body is not valid ${coding}, although Content-Encoding says so`)
 }

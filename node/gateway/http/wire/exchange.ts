@@ -25,7 +25,7 @@ export class Exchange {
   readonly #wire: Wire
   readonly call: Call
   target: Target = NO_TARGET
-  /** What its route declares. Null until the route is found. */
+  /** The OpenAPI description of the request's route, or null until the route is found. */
   operation: Operation | null = null
   /** Null for requests that are open to every caller. */
   caller: Caller | null = null
@@ -37,7 +37,7 @@ export class Exchange {
   #source: StreamSource | null = null
   #expired: ErrorBody | null = null
 
-  /** `closed`: the answer has left, or the client is gone. */
+  /** `closed` is called when the answer has left, or the client is gone. */
   constructor(wire: Wire, call: Call, closed: (exchange: Exchange) => void) {
     this.request = wire.request
     this.#wire = wire
@@ -55,12 +55,12 @@ export class Exchange {
     return this.call.isOver
   }
 
-  /** Headers of every answer, errors included. */
+  /** Adds headers to the answer, whether it is a success or an error. */
   header(headers: OutgoingHttpHeaders): void {
     Object.assign(this.#headers, headers)
   }
 
-  /** The whole body, decoded, which is `what`. Refuses before it holds much more than `bytesMax`. */
+  /** Reads and decodes the whole body, and refuses it before holding much more than `bytesMax`. `what` names the body in the error. */
   async body(what: string, bytesMax: number): Promise<Uint8Array> {
     const coding = this.hasBody ? codingOf(this.request.headers) : ''
     if (coding === '') return this.#receive(what, bytesMax, bytesMax)
@@ -82,7 +82,7 @@ export class Exchange {
     const { parts, body = '' } = reply
     const partBytes = parts?.reduce((sum, { length }) => sum + length, 0) ?? 0
     const headers = Object.assign(this.#headers, reply.headers)
-    // These two have no body, and a length would be wrong for the one and is forbidden for the other.
+    // 204 and 304 have no body. Content-Length is forbidden for 204, and would be wrong for 304.
     if (reply.status !== 204 && reply.status !== 304) {
       headers['content-length'] = partBytes + Buffer.byteLength(body)
     }
@@ -90,7 +90,7 @@ export class Exchange {
     this.#wire.send(reply, headers)
   }
 
-  /** A body in parts, each made when the one before has left. It is cut off when a part cannot be made. */
+  /** Sends a body in parts, each made when the one before has left. It is cut off when a part cannot be made. */
   stream(source: StreamSource): void {
     if (this.answered) return source.close()
     this.call.answered()
@@ -110,7 +110,7 @@ export class Exchange {
     this.reply({ status: 200, headers, body: `${JSON.stringify(value)}\n` })
   }
 
-  /** As `json`, from pieces of the text. Each piece is a slice. */
+  /** Works like `json`, but takes the text in pieces. Each piece is one slice of the read budget. */
   *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
     const parts: Uint8Array[] = []
     for (const piece of pieces) {
@@ -133,7 +133,7 @@ export class Exchange {
     this.reply({ status, headers, body: text })
   }
 
-  /** The node closes: answers now, and gives up what the handler waits for. */
+  /** Answers at once because the node closes, and cancels what the handler waits for. */
   interrupt(): void {
     this.header({ connection: 'close' })
     const refusal = new Refusal(errorBody('closing', 'the node is stopping'))
@@ -141,7 +141,7 @@ export class Exchange {
     else if (!this.call.abandon(refusal)) this.refuse(refusal)
   }
 
-  /** The caller's token is not valid any more. What it has asked for is still answered, but a stream that has no end of its own ends. */
+  /** Called when the caller's token expires. An ordinary request is still answered, but an endless stream is ended. */
   expire(error: ErrorBody): void {
     this.#expired = error
     this.#source?.interrupt?.(error)

@@ -8,7 +8,7 @@ function wantsWebSocket({ headers }: IncomingMessage): boolean {
   return /\bwebsocket\b/i.test(headers.upgrade ?? '')
 }
 
-/** Node 20 and Deno ask no callback. They serve a request as an ordinary one, with its body, when its `upgrade` is false. */
+/** Node 20 and Deno ignore `shouldUpgradeCallback`. They serve a request as an ordinary one, with its body, when its `upgrade` is false. */
 class WebSocketUpgradesOnly extends IncomingMessage {
   /** Not private, and without an initial value: the constructor of the base class sets it. */
   declare offersUpgrade: boolean | null
@@ -36,7 +36,7 @@ export function useOriginForm(request: IncomingMessage): void {
   request.headers.host = absolute.authority
 }
 
-/** Room for two percent-encoded keys, as in `prefix` and `after`, and for the headers. */
+/** Returns the size limit of a request head. It fits two percent-encoded keys, as in `prefix` and `after`, and the headers. */
 export function headBytesMaxFor(keyBytesMax: number): number {
   return Math.max(16 * 1024, 10 * 1024 + 6 * keyBytesMax)
 }
@@ -47,7 +47,7 @@ export function refusalOfUnparsed(
   headBytesMax: number,
 ): { readonly refusal: Refusal; readonly status: number } {
   if (code === 'HPE_HEADER_OVERFLOW') {
-    const message = `the URL and the headers have at most ${headBytesMax} bytes together`
+    const message = `the URL and the headers may have at most ${headBytesMax} bytes together`
     return { refusal: refuse('too-large', message), status: 431 }
   }
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
@@ -56,6 +56,6 @@ export function refusalOfUnparsed(
   const message =
     code === 'HPE_INVALID_URL'
       ? 'the URL is malformed: spaces and bytes beyond ASCII must be percent-encoded'
-      : `this is no valid HTTP/1.1 request (${code})`
+      : `the request is not valid HTTP/1.1 (${code})`
   return { refusal: refuse('bad-request', message), status: 400 }
 }

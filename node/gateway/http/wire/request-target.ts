@@ -2,18 +2,18 @@
  * Request targets. Keys are arbitrary bytes. A URL parser would decode them as UTF-8, or take `..` in a key for a path, so this
  * file undoes percent-encoding itself.
  */
-import { refuse } from '../../requests/refusal.ts'
+import { invalidField, refuse } from '../../requests/refusal.ts'
 
 export interface Target {
-  /** Still percent-encoded. */
+  /** The path, still percent-encoded. */
   readonly path: string
-  /** Decoded to bytes; a parameter without `=` is empty. */
+  /** The parameters, decoded to bytes. A parameter without `=` is empty. */
   readonly query: ReadonlyMap<string, Uint8Array>
 }
 
 export const NO_QUERY: Target['query'] = new Map()
 
-/** Of a target such as `http://host:7700/v1/kv`. Null for any other form, and with a user name, which could hide the host. */
+/** Splits an absolute target such as `http://host:7700/v1/kv`. Returns null for any other form, and for a user name, which could hide the host. */
 export function splitAuthority(
   url: string,
 ): { readonly authority: string; readonly rest: string } | null {
@@ -24,10 +24,13 @@ export function splitAuthority(
   return { authority, rest: rest.startsWith('/') ? rest : `/${rest}` }
 }
 
-/** Of the origin form. Throws a Refusal. */
+/** Parses a target in origin form, `/path?query`. Throws a Refusal. */
 export function parseTarget(url: string): Target {
   if (!url.startsWith('/'))
-    throw refuse('bad-request', 'the request target is a path or an http URL')
+    throw refuse(
+      'bad-request',
+      'the request target must be a path that starts with "/", or an http URL',
+    )
   const mark = url.indexOf('?')
   if (mark === -1) return { path: url, query: NO_QUERY }
   const query = new Map<string, Uint8Array>()
@@ -35,13 +38,14 @@ export function parseTarget(url: string): Target {
     if (pair === '') continue
     const equals = pair.indexOf('=')
     const name = nameOf(equals === -1 ? pair : pair.slice(0, equals))
-    if (query.has(name)) throw refuse('bad-request', `the parameter "${name}" is there twice`)
+    if (query.has(name))
+      throw refuse('bad-request', `the parameter "${name}" must be given only once`)
     query.set(name, decodePercent(equals === -1 ? '' : pair.slice(equals + 1), 'form'))
   }
   return { path: url.slice(0, mark), query }
 }
 
-/** All known names are ASCII, so other escapes stay as they are. */
+/** Decodes a parameter's name. All known names are ASCII, so other escapes stay as they are. */
 function nameOf(encoded: string): string {
   return encoded.replaceAll('+', ' ').replace(/%[0-7][0-9a-f]/gi, decodeURIComponent)
 }
@@ -54,7 +58,11 @@ export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array 
     let code = text.charCodeAt(at)
     if (code === 0x25) {
       const digits = text.slice(at + 1, at + 3)
-      if (!/^[0-9a-f]{2}$/i.test(digits)) throw refuse('bad-request', '"%" without two hex digits')
+      if (!/^[0-9a-f]{2}$/i.test(digits))
+        throw refuse(
+          'bad-request',
+          '"%" in a URL must be followed by two hex digits; write a literal "%" as %25',
+        )
       code = Number.parseInt(digits, 16)
       at += 2
     } else if (code === 0x2b && where === 'form') {
@@ -64,7 +72,7 @@ export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array 
     }
     bytes[length++] = code
   }
-  // The first view of a small array moves it out of the engine's heap, which costs more than all of the above.
+  // Avoid subarray(): the first view of a small array moves it off the engine's heap, which costs more than all of the above.
   return length === bytes.length ? bytes : bytes.slice(0, length)
 }
 
@@ -74,10 +82,10 @@ export function wordOf(target: Target, name: string): string | null {
   return bytes === undefined ? null : String.fromCharCode(...bytes.subarray(0, 64))
 }
 
-/** False when it is absent. Python writes `True`, and PHP `1`. Throws a Refusal. */
+/** Parses a boolean parameter, which is false when absent. It accepts Python's `True` and PHP's `1`. Throws a Refusal. */
 export function flagOf(target: Target, name: string): boolean {
   const word = wordOf(target, name)?.toLowerCase() ?? 'false'
   if (word === 'true' || word === '1') return true
   if (word === 'false' || word === '0') return false
-  throw refuse('bad-request', `${name} is true or false`)
+  throw invalidField(name, 'true or false', word)
 }

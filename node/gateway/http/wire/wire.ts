@@ -23,13 +23,13 @@ export interface Reply {
 
 export interface StreamSource {
   readonly headers: OutgoingHttpHeaders
-  /** Null: the stream ends with an empty part. */
+  /** The length of the body. When it is null, an empty part ends the stream. */
   readonly sizeBytes: number | null
   /** Gives the next part in a later turn; null when there is none because of a failure. */
   next(give: (bytes: Uint8Array | null) => void): void
   /**
-   * The node closes, or the caller's token has expired. A stream without this may go on: for a moment when the node closes, and to its end
-   * when the token has expired.
+   * Called when the node closes or the caller's token expires. A stream without this method continues: briefly when the node closes, and to its
+   * end when the token has expired.
    */
   interrupt?(error: ErrorBody): void
   /** Called once, when the answer has left or the client is gone. */
@@ -59,7 +59,7 @@ export class Wire {
     this.request = request
     this.#response = response
     this.#lingerMs = lingerMs
-    // A client may go in the middle of a request. Without a listener Bun would end the process.
+    // A client may disconnect in the middle of a request. Without a listener Bun would end the process.
     request.on('error', ignore)
     response.on('error', ignore)
     response.on('close', () => this.onClose())

@@ -20,7 +20,7 @@ import {
 import { Refusal, refuse } from '../refusal.ts'
 import { requireKey, requireSize, type SizeLimits } from '../request-checks.ts'
 
-/** Comparisons and steps at all levels together, unless one level may have more. */
+/** The most comparisons and steps of all nesting levels together. Three times `stepsMax` applies if that is more. */
 const NESTED_STEPS_MAX = 4096
 
 /** etcd's clients recognise its errors by these texts. */
@@ -62,14 +62,14 @@ export function requireKvRequest(request: KvRequest, limits: SizeLimits): void {
   writesOf(request.failure)
 }
 
-/** A bound may be the longest key and a zero byte, from which a client continues a list. */
+/** Checks a range. A bound may be one byte longer than a key, because a client continues a list from the last key plus a zero byte. */
 export function requireSpan({ key, rangeEnd }: Span, limits: SizeLimits): void {
   if (key.length === 0) throw refuseEtcd('empty-key')
   requireSize('a bound of a range', key, limits.keyBytesMax + 1)
   requireSize('a bound of a range', rangeEnd, limits.keyBytesMax + 1)
 }
 
-/** Returns how many comparisons and steps it holds. */
+/** Checks one request, and returns the number of comparisons and steps nested in it. */
 function requireStep(
   request: KvRequest,
   limits: SizeLimits,
@@ -95,7 +95,7 @@ function requireStep(
   throw refuseEtcd('invalid-sort')
 }
 
-/** A nested transaction may have as many steps as its parent's longest list leaves. */
+/** Checks a transaction. A nested one gets its parent's `stepsMax` minus the length of the parent's longest list. */
 function requireTxn(
   { compare, success, failure }: TxnRequest,
   limits: SizeLimits,
@@ -122,14 +122,14 @@ function isUpTo(code: number, last: number): boolean {
 }
 
 interface Writes {
-  /** By their bytes in a text. */
+  /** The keys that are put, indexed by their bytes joined into a string. */
   readonly puts: Map<string, Uint8Array>
   readonly deletes: KeyRange[]
 }
 
 /**
- * Refuses a put of a key that the list may also put or delete. As in etcd, this overlooks a delete to the end of all keys, and one in a later
- * nested transaction: such steps run in their order.
+ * Collects the writes of the steps, and refuses a put of a key that another step may put or delete. As in etcd, this overlooks a delete to the end
+ * of all keys, and one in a later nested transaction: such steps run in their order.
  */
 function writesOf(steps: readonly KvRequest[]): Writes {
   const all: Writes = { puts: new Map(), deletes: [] }

@@ -25,7 +25,7 @@ import { refuse } from '../refusal.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
 
-/** A transaction changes its way only when another write changes its comparisons in between. */
+/** The most attempts of one request. It switches between log and query again only when another write changes the compared keys in between. */
 const ROUTES_MAX = 32
 const MISROUTED = Symbol()
 
@@ -51,12 +51,12 @@ export class EtcdStore {
     this.#parts = parts
   }
 
-  /** What this node has applied. */
+  /** The revision that this node has applied. It is at least 1, as in etcd. */
   get revision(): number {
     return Math.max(1, this.#parts.service.revision())
   }
 
-  /** Range, Put, DeleteRange or Txn. `print` runs inside the read budget. */
+  /** Runs a Range, Put, DeleteRange or Txn. `print` runs inside the read budget. */
   async kv<Request extends KvRequest, Printed>(
     call: Call,
     request: Request,
@@ -106,8 +106,8 @@ export class EtcdStore {
   }
 
   /**
-   * A request that may write goes into the log. If it then only reads, and its answer is large, it is asked again as a query: so a failed
-   * compare-and-swap of a large value costs no member a kept reply. Whichever attempt answers is the only one with an effect.
+   * A request that may write goes into the log. If it then only reads, and its answer is large, it is asked again as a query: that way members
+   * need not keep the large reply of a failed compare-and-swap in their session tables. Whichever attempt answers is the only one with an effect.
    */
   async #run<Result, Printed>(
     call: Call,

@@ -30,13 +30,13 @@ import { refuseEtcd, requireSpan } from './etcd-checks.ts'
 const LOWEST_KEY = Uint8Array.of(0)
 
 export type EtcdWatchAnswer =
-  /** Whole revisions, up to `revision`. There may be no events. */
+  /** The events of complete revisions, up to `revision`. The list may be empty. */
   | { readonly events: readonly WatchEvent[]; readonly revision: number }
-  /** The watch has ended: a new one can begin at this revision. */
+  /** The watch has ended because its history was compacted. A new one can begin at this revision. */
   | { readonly compactRevision: number }
   | ErrorBody
 
-/** A copy, since a watch outlives its request. Throws a Refusal. */
+/** Returns a copy of the watched range, since a watch outlives its request. Throws a Refusal. */
 export function rangeOfWatch(request: WatchCreateRequest, limits: SizeLimits): KeyRange {
   const key = request.key.length === 0 ? LOWEST_KEY : request.key
   requireSpan({ key, rangeEnd: request.rangeEnd }, limits)
@@ -49,17 +49,17 @@ export function rangeOfWatch(request: WatchCreateRequest, limits: SizeLimits): K
 }
 
 export class EtcdWatch {
-  /** Of the store when the watch began. */
+  /** The store's revision when the watch began. */
   readonly revision: number
   readonly #parts: WatchParts
   readonly #range: KeyRange
   readonly #dropped: Readonly<Record<KvEvent['type'], boolean>>
-  /** Not 0: the watch was to begin below it. */
+  /** The compaction revision if the watch asked to start below it, and otherwise 0. */
   readonly #compactRevision: number
   #cursor: WatchCursor
-  /** The events so far of a revision that takes several reads. */
+  /** The events read so far of a revision that takes several reads. */
   #partial: WatchEvent[] = []
-  /** The first change under the prefix will wake it. */
+  /** Whether the watch has caught up and waits for the next change under its prefix. */
   #isWaiting = false
 
   constructor(
@@ -85,7 +85,7 @@ export class EtcdWatch {
     }
   }
 
-  /** Every event up to this revision was answered. While it is below the node's revision, `next` answers soon. */
+  /** The revision up to which every event was delivered. While it is below the node's revision, `next` answers soon. */
   get progress(): number {
     const { service } = this.#parts
     const quiet = this.#isWaiting ? (service.watched?.()?.revision ?? 0) : 0

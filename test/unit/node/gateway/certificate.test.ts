@@ -1,4 +1,4 @@
-/** What a node knows of its own certificate stays what it shows, whatever becomes of a renewal. */
+/** A node reports the certificate that it really serves, whether a renewal succeeds or fails. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'

@@ -1,4 +1,4 @@
-/** What EtcdStore adds to the state machine: the way that a request takes, and watches. */
+/** What EtcdStore adds to the state machine: routing between log and query, and watches. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../../../node/gateway/limits.ts'

@@ -87,13 +87,21 @@ admin('a malformed request is refused before anybody is asked', async () => {
     ['/v1/members/add', 'null', /one JSON object/],
     ['/v1/members/add', '{"id":', /not JSON/],
     ['/v1/members/add', '\u00ff{}', /not JSON/],
-    ['/v1/members/add', { id: '' }, /id is a member/],
-    ['/v1/members/add', { id: 'x'.repeat(129) }, /id is a member/],
-    ['/v1/members/add', { id: 1.5 }, /id is a member/],
-    ['/v1/members/add', { id: ['1'] }, /id is a member/],
+    ['/v1/members/add', { id: '' }, /"id" must be a member's id/],
+    ['/v1/members/add', { id: 'x'.repeat(129) }, /"id" must be a member's id/],
+    ['/v1/members/add', { id: 1.5 }, /"id" must be a member's id/],
+    ['/v1/members/add', { id: ['1'] }, /"id" must be a member's id/],
     ['/v1/members/remove', { id: '1', with: '2' }, /"with" is unknown here; this takes id, dryRun/],
-    ['/v1/members/remove', { id: '1', dryRun: 'yes' }, /dryRun is true or false/],
-    ['/v1/members/remove', { id: '1', ifConfig: 0 }, /ifConfig is the index/],
+    [
+      '/v1/members/remove',
+      { id: '1', dryRun: 'yes' },
+      /"dryRun" must be true or false, but is "yes"/,
+    ],
+    [
+      '/v1/members/remove',
+      { id: '1', ifConfig: 0 },
+      /"ifConfig" must be the index of a configuration, but is 0/,
+    ],
     ['/v1/members/remove', { id: '1', __proto__x: 1 }, /is unknown here/],
     ['/v1/leave', { id: '1' }, /this takes nothing/],
   ] as const) {
@@ -159,7 +167,10 @@ admin('settings are read by whoever may see the status, and set by the admin', a
   assert.is((await put({ settings, ifConfig: 1 })).status, 200)
   assert.equal(lab.service.admins.pop(), { name: 'config.set', args: { settings, ifConfig: 1 } })
   assert.match((await put({})).json.detail, /settings is missing/)
-  assert.match((await put({ settings: [1] })).json.detail, /settings is an object/)
+  assert.match(
+    (await put({ settings: [1] })).json.detail,
+    /"settings" must be an object .*, but is an array/,
+  )
   assert.match((await put({ maxVoters: 7 })).json.detail, /this takes settings/)
 })
 

@@ -95,7 +95,7 @@ ws('a session, a write, a read', async () => {
   assert.equal([got?.revision, got?.value], [1, bytes('one')])
 })
 
-/** As many as the cluster keeps. */
+/** The number of sessions that the cluster keeps. */
 const SESSIONS = 16_384
 
 /** One client writes; another one opens so many sessions; the first one repeats its write. */
@@ -309,7 +309,7 @@ ws('what a role may not do is refused, request by request', async () => {
   assert.is((await reader.errorOf(open)).code, 'unauthorised')
   assert.is((await reader.answerTo(read)).type, 'result')
   assert.is((await reader.errorOf(stop)).code, 'unauthorised')
-  // Loopback is no administrator.
+  // A loopback caller does not get the admin role.
   const local = await new TestClient(lab).open()
   const [localStop = 0] = local.send(admin)
   assert.is((await local.errorOf(localStop)).code, 'unauthorised')
@@ -483,7 +483,7 @@ ws(
 ws('a large answer that finds no room is in doubt when it is the answer of a write', async () => {
   const lab = await openLab({ limits: { queueBytesMax: 1024 } })
   const client = await new TestClient(lab).open()
-  // The result of a state machine of somebody's own.
+  // This stands for the result of a user's own state machine.
   lab.service.request = (_request, answer) => {
     setImmediate(() => answer({ ok: true, index: 7, body: new Uint8Array(2000) }))
     return () => {}

@@ -140,7 +140,7 @@ hostile('more clients than the limit are told so, and peers still get in', async
   assert.is((await http(lab, '/healthz')).status, 200)
   await new TestClient(lab, { path: '/v1/peer' }).closed()
   assert.is(peers, 1)
-  // A connection beyond the spares takes the place of the oldest one that has proved nothing.
+  // A connection beyond the spares evicts the oldest one that has proved nothing.
   const idle = Array.from({ length: 3 }, () => new Wire(lab.port))
   await eventually('all connections', () => lab.gateway.clientCount === 8)
   const newest = new Wire(lab.port)
@@ -227,7 +227,7 @@ hostile('1,500 reads of a megabyte, confirmed at once, leave each turn to other 
     await new Promise((resolve) => setImmediate(resolve))
     readsByTurn.push(lab.service.reads - before)
   }
-  // Between two looks one turn may end and the next one begin. Each may exceed its limit by its last answer.
+  // Between two samples one turn may end and the next one begin. Each may exceed its limit by its last answer.
   const readsMax = 2 * (Math.floor(READ_LIMITS.turnBytesMax / valueBytes) + 1)
   assert.ok(Math.max(...readsByTurn) <= readsMax, `reads by turn: ${readsByTurn}`)
   assert.ok(lab.service.reads >= clients.length, 'every client got an answer')

@@ -12,7 +12,7 @@ import {
 const multiKey = suite('operations on several keys over HTTP')
 multiKey.after.each(closeLabs)
 
-/** Linters take an object that has it for a promise. */
+/** The key `then` is a constant, because linters mistake an object with a literal `then` for a promise. */
 const THEN = 'then'
 
 function post(lab: Lab, path: string, body: unknown, headers = {}): Promise<HttpAnswer> {

@@ -1,4 +1,4 @@
-/** The gateway's own session: writes without one are exactly once, and every doubt is told. */
+/** The gateway's shared session: writes of callers without a session run exactly once, and every uncertain outcome is reported. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

@@ -26,7 +26,7 @@ encrypted('HTTP, with the rules for loopback and origins', async () => {
   assert.is(await status(port), 200)
   assert.is(await status(port, { origin: `https://localhost:${port}` }), 200)
   assert.is(await status(port, { origin: 'https://evil.example' }), 403)
-  // A port that is left out is that of https.
+  // An omitted port means 443, the default of https.
   assert.is(await status(port, { host: 'localhost', origin: 'https://localhost' }), 200)
 })
 

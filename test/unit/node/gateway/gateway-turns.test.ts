@@ -28,7 +28,7 @@ import {
 } from '../../../support/gateway-lab.ts'
 
 const STALL_MS_MAX = 50
-/** Near what small items cost on a slow machine. */
+/** This is close to what small items cost on a slow machine. */
 const READ_BYTES_PER_MS = 60_000
 const JSON_CHARS_PER_MS = 10_000
 const KEYS = 10_000

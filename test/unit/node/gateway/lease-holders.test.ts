@@ -19,12 +19,12 @@ const isLinux = process.platform === 'linux'
 const TTL_MS = 60_000
 const OTHER_PID = 4711
 
-/** Says what a test wants of the life of processes, and what the kernel says of their sockets. */
+/** Lets a test decide which processes are alive. Questions about sockets go to the real kernel. */
 class Table implements Processes {
   readonly gone = new Set<number>()
   readonly known = new Set<number>()
   looks = 0
-  /** The kernel answers no earlier. */
+  /** The kernel's answers are delayed until this promise resolves. */
   owning: Promise<void> = Promise.resolve()
 
   async owns(pid: number, inode: number): Promise<boolean> {
@@ -245,7 +245,7 @@ life('a running and a frozen process are there, a killed one is not', async () =
 
 life('a process that only waits for its parent is gone', async () => {
   if (!isLinux) return
-  // The parent becomes a program that asks for no exit code.
+  // The parent execs a program that never reaps its child, which therefore stays a zombie.
   const { pid } = await pidOf('sleep 0.1 & echo $!; exec sleep 600')
   const identity = await identityOf(pid)
   let isGone = false

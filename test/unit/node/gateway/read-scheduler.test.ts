@@ -1,4 +1,4 @@
-/** When reads may run: a budget for each turn, room for each client and for all, and turns that are fair. */
+/** The read budget: limits per event-loop turn, per client and for all clients, and round-robin fairness. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call } from '../../../../node/gateway/requests/call.ts'
@@ -98,7 +98,7 @@ budget('reads that wait have a limit, and a client that asks for little is not r
 })
 
 budget('a call gets its answer wherever the time of the turn runs out', async () => {
-  // Each look at the clock takes 1 ms, so the limits put the turn's end between any two looks.
+  // Each reading of the clock takes 1 ms, so these limits end the turn between every pair of readings.
   for (let turnMsMax = 1; turnMsMax <= 6; turnMsMax++) {
     let nowMs = 0
     const reads = new ReadScheduler({ ...LIMITS, turnMsMax }, () => nowMs++)

@@ -48,7 +48,7 @@ class Stream {
       }))
   }
 
-  /** Those that a page sees. */
+  /** The events that a web page would see. */
   async shows(count: number): Promise<SentEvent[]> {
     const seen = () => this.events.filter(({ data }) => data !== undefined)
     await eventually(`${count} events in ${this.text}`, () => seen().length >= count)

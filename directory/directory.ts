@@ -140,7 +140,7 @@ function makeDataDirectory(disk: HostDisk, path: string): void {
   try {
     disk.makeDirectory(path)
   } catch (failure) {
-    if (!(failure instanceof StorageError)) throw failure
+    if (!(failure instanceof StorageError) || failure.code === 'disk-full') throw failure
     const advice = 'Name a directory that this user may write to with --data DIR.'
     throw new StorageError(failure.code, `${failure.message}. ${advice}`, { path, cause: failure })
   }

@@ -295,12 +295,19 @@ export function pathsOf(nodes: readonly NodeDirectory[]): string {
   return nodes.map(({ path }) => path).join('\n  ')
 }
 
+/** Returns the error for a node that holds its directory, and has not recorded its address. */
+export function stillStarting(path: string): CommandError {
+  return new CommandError(
+    'unreachable',
+    `the node of ${path} is still starting, or its disk is too full to record its address`,
+    'Try again in a moment. If that does not help, read the log of the node and check the free space',
+  )
+}
+
 /** Returns the error for the case that none of `nodes` listens, because they are stopped or still starting. */
 function noneRuns(nodes: readonly NodeDirectory[], data: string | null): CommandError {
   const starting = nodes.find((node) => node.live)
-  if (starting !== undefined) {
-    return new CommandError('unreachable', `the node of ${starting.path} is still starting`)
-  }
+  if (starting !== undefined) return stillStarting(starting.path)
   if (data !== null) {
     return new CommandError(
       'unreachable',

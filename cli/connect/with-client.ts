@@ -3,6 +3,7 @@ import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { findCluster, localNodes, type Target } from '../../locate/find-cluster.ts'
+import { stillStarting } from '../../locate/known-cluster.ts'
 import { timeoutOf } from '../../locate/wanted.ts'
 import { CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
@@ -49,9 +50,7 @@ export async function openNode(
   { path, endpoint }: NodeDirectory,
   timeoutMs: number,
 ): Promise<Client> {
-  if (endpoint === null) {
-    throw new CommandError('unreachable', `the node of ${path} is still starting`)
-  }
+  if (endpoint === null) throw stillStarting(path)
   const { url, adminToken, nodeKey, fingerprint } = endpoint
   const client = await openClient({
     ...{ urls: [url], token: adminToken ?? null, role: 'admin', timeoutMs },

@@ -241,7 +241,7 @@ export class LocalService implements Service {
     this.admins.push({ name, args })
     if (this.onAdmin !== null) return this.onAdmin(name, args)
     if (name === 'stop') return { stopping: true }
-    throw Object.assign(new Error(`no such verb: ${name}`), {
+    throw Object.assign(new Error(`unknown admin operation: ${name}`), {
       code: 'bad-request',
       retriable: false,
       maybeApplied: false,

@@ -72,7 +72,10 @@ local('every command finds a node with --data DIR, which guards loopback too', a
   await stops(node, env)
   const stopped = await raft(['status'], { env })
   assert.is(stopped.code, 4)
-  assert.match(stopped.stderr, `These nodes are stopped. Start them with the same join or service as before:\n  ${data}`)
+  assert.match(
+    stopped.stderr,
+    `These nodes are stopped. Start them with the same join or service as before:\n  ${data}`,
+  )
   const archived = await raft(['rejoin'], { env })
   assert.match(
     archived.stdout,

@@ -331,7 +331,7 @@ ws('what a role may not do is refused, request by request', async () => {
   const answer = await boss.answerTo(done)
   assert.is(answer.type, 'json')
   assert.equal(lab.service.admins[0], { name: 'stop', args: { now: true } })
-  assert.is((await boss.errorOf(unknown)).message, 'no such verb: nonsense')
+  assert.is((await boss.errorOf(unknown)).message, 'unknown admin operation: nonsense')
   assert.is((await boss.errorOf(malformed)).code, 'bad-request')
 })
 

@@ -255,7 +255,7 @@ slots('--data names exactly one directory, locked or not', async () => {
   await again.lock.release()
 })
 
-slots('a place that cannot be made is refused with what to do', async () => {
+slots('a directory that cannot be made is refused with what to do', async () => {
   for (const wanted of [
     { data: '/proc/node' },
     { dataRoot: '/proc/root-of-all', discoveryKey: TOPIC_A },
@@ -267,6 +267,16 @@ slots('a place that cannot be made is refused with what to do', async () => {
       assert.match((failure as Error).message, /may write to with --data DIR/)
     }
   }
+})
+
+slots('a full disk is not blamed on permissions', async () => {
+  const makeDirectory = () => {
+    throw new StorageError('disk-full', 'No room on the disk.')
+  }
+  const failure = await takeDirectory({ ...nodeDisk, makeDirectory }, { data: '/full' }).catch(
+    (error) => error,
+  )
+  assert.equal([failure.code, failure.message], ['disk-full', 'No room on the disk.'])
 })
 
 slots('a slot whose node left is archived and used blank', async () => {

@@ -1,8 +1,8 @@
 /** One event, one line, in both formats; nothing a peer says can forge a line or break the log. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { LogFormat, LogLevel } from '../../../../options/config.ts'
-import { createLog, type Log } from '../../../../options/log.ts'
+import type { LogFormat, LogLevel } from '../../../options/config.ts'
+import { createLog, type Log } from '../../../options/log.ts'
 
 function recorded(format: LogFormat, level: LogLevel = 'info', color = false): [Log, string[]] {
   const lines: string[] = []

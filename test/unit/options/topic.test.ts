@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { nodeDisk } from '../../../../directory/node-disk.ts'
-import { openStretchCache } from '../../../../directory/topic-cache.ts'
+import { nodeDisk } from '../../../directory/node-disk.ts'
+import { openStretchCache } from '../../../directory/topic-cache.ts'
 import {
   deriveTopic,
   inviteOf,
@@ -14,7 +14,7 @@ import {
   randomTopic,
   type StretchCache,
   TopicError,
-} from '../../../../options/topic.ts'
+} from '../../../options/topic.ts'
 
 const KNOWN = 'rp1t6ib6gppeimmph5wrznui3i7uckuyyaekqo858k8xdfecewt3xijhausoo'
 const CLUSTER = '0123456789abcdef0123456789abcdef'

@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process'
 import crypto from 'hypercore-crypto'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { newKeyPair } from '../../../../options/key-pair.ts'
-import { TYPESCRIPT } from '../../../runner/run-file.ts'
+import { newKeyPair } from '../../../options/key-pair.ts'
+import { TYPESCRIPT } from '../../runner/run-file.ts'
 
 test('a key pair is the one that libsodium makes of its seed', () => {
   const { publicKey, secretKey } = newKeyPair()
@@ -12,7 +12,7 @@ test('a key pair is the one that libsodium makes of its seed', () => {
 })
 
 test('a garbage collection while a key pair is made does not hang the process', () => {
-  const source = new URL('../../../../options/key-pair.ts', import.meta.url)
+  const source = new URL('../../../options/key-pair.ts', import.meta.url)
   // Node sets this field of a JWK while it holds the key's lock, so the setter collects at the worst moment.
   const script = `
     const { newKeyPair } = await import('${source}')

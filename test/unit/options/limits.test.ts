@@ -1,20 +1,20 @@
 /** The limits stand together: whatever one part takes in, the next one can carry. Each test adds up the constants themselves. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { GATEWAY_LIMITS } from '../../../../node/gateway/limits.ts'
-import { RECORD_BYTES_MAX } from '../../../../node/raft/configuration.ts'
-import { ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX } from '../../../../node/raft/entry-codec.ts'
-import type { Entry } from '../../../../node/raft/types.ts'
-import * as machinePieces from '../../../../node/state/pieces.ts'
-import * as snapshotFormat from '../../../../node/storage/snapshots/snapshot-format.ts'
-import { RECORD_BODY_BYTES_MAX } from '../../../../node/storage/wal/segment.ts'
-import { TRANSPORT_LIMITS } from '../../../../node/transport/limits.ts'
+import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
+import { RECORD_BYTES_MAX } from '../../../node/raft/configuration.ts'
+import { ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX } from '../../../node/raft/entry-codec.ts'
+import type { Entry } from '../../../node/raft/types.ts'
+import * as machinePieces from '../../../node/state/pieces.ts'
+import * as snapshotFormat from '../../../node/storage/snapshots/snapshot-format.ts'
+import { RECORD_BODY_BYTES_MAX } from '../../../node/storage/wal/segment.ts'
+import { TRANSPORT_LIMITS } from '../../../node/transport/limits.ts'
 import {
   BATCH_HEADER_BYTES,
   FRAME_BYTES_MAX,
   frameBytes,
-} from '../../../../node/transport/links/codec.ts'
-import { LIMITS } from '../../../../options/limits.ts'
+} from '../../../node/transport/links/codec.ts'
+import { LIMITS } from '../../../options/limits.ts'
 import {
   COMMAND_HEADER_BYTES,
   encodeCommand,
@@ -23,7 +23,7 @@ import {
   KEYED_HEADER_BYTES,
   NO_SESSION_KEY,
   VALUE_BYTES_MAX,
-} from '../../../../protocol/protocol.ts'
+} from '../../../protocol/protocol.ts'
 
 /** Noise messages have a length of 24 bits, which counts a tag and a MAC too. */
 const NOISE_MESSAGE_BYTES_MAX = 2 ** 24 - 1 - 1 - 16

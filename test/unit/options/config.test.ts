@@ -3,8 +3,8 @@
 import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseDurationMs } from '../../../../base/duration.ts'
-import { parseJsonText } from '../../../../base/text/json-text.ts'
+import { parseDurationMs } from '../../../base/duration.ts'
+import { parseJsonText } from '../../../base/text/json-text.ts'
 import {
   envNameOf,
   gatherOptions,
@@ -20,8 +20,8 @@ import {
   seedSettings,
   tickMsFor,
   UsageError,
-} from '../../../../options/config.ts'
-import { projectFiles, read } from '../../../tidy/source.ts'
+} from '../../../options/config.ts'
+import { projectFiles, read } from '../../tidy/source.ts'
 
 interface Case {
   flags?: Record<string, unknown>
@@ -157,8 +157,8 @@ const OPTION_OF: Record<string, string> = {
 
 test('each flag is read by the node', () => {
   const code = projectFiles()
-    .filter((path) => /^(node|cli)\/.*\.ts$/.test(path))
-    .filter((path) => !/^node\/options\/(config|settings)\.ts$/.test(path))
+    .filter((path) => /^(node|cli|locate|options)\/.*\.ts$/.test(path))
+    .filter((path) => !/^options\/(config|settings)\.ts$/.test(path))
     .map((path) => read(path).replaceAll(/^\s*(\/?\*|\/\/).*$/gm, ''))
   for (const { flag } of JOIN_FLAGS) {
     const name = OPTION_OF[flag] ?? flag.replaceAll(/-(.)/g, (_, char) => char.toUpperCase())

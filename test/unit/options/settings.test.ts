@@ -1,8 +1,8 @@
 /** The replicated settings as they are changed while the cluster runs: the rules of the flags, and what is shown. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { UsageError } from '../../../../options/config.ts'
-import { readSettings, SETTING_FLAGS } from '../../../../options/settings.ts'
+import { UsageError } from '../../../options/config.ts'
+import { readSettings, SETTING_FLAGS } from '../../../options/settings.ts'
 
 const settings = suite('replicated settings')
 

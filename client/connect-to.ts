@@ -137,7 +137,8 @@ function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) =
   return (request) => {
     const decide = async (): Promise<void> => {
       if (await isWanted()) request.end()
-      else request.destroy(new Error('no node of this user listens there'))
+      else
+        request.destroy(new Error('no node of this user listens there, so its token was not sent'))
     }
     request.once('socket', (socket) => socket.once('connect', decide))
   }

@@ -86,7 +86,8 @@ export class DatagramSocket extends EventEmitter {
   /** Takes the next socket that was bound beforehand. Ignores the port that dht-rpc asks for. */
   bind(): void {
     const socket = this.#ready.shift()
-    if (socket === undefined) throw new Error('no socket left: two were bound beforehand')
+    if (socket === undefined)
+      throw new Error('bug: the DHT asks for a third UDP socket, but only two were bound for it')
     this.#socket = socket
     socket.on('error', () => {})
     socket.on('message', (message, { address, port }) => {

@@ -5,10 +5,20 @@
  */
 
 import { UsageError } from '../base/command-error.ts'
-import { parseDurationMs } from '../base/duration.ts'
-import { URL_CHARS_MAX } from '../base/pure/shapes.ts'
-import { parseBytes, parseWholeNumber } from '../base/text/numbers.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
+import { parseHostPort, parseNodeUrl } from './addresses.ts'
+import {
+  choice,
+  duration,
+  type Kind,
+  list,
+  readSwitch,
+  SWITCH,
+  SWITCH_OFF,
+  size,
+  text,
+  wholeNumber,
+} from './kinds.ts'
 import { LIMITS } from './limits.ts'
 
 export { UsageError } from '../base/command-error.ts'
@@ -34,83 +44,6 @@ const KIB = 1024
 export const VALUE_BYTES_CEILING = 4 * KIB * KIB
 const GIB = 1024 ** 3
 const HOUR_MS = 3_600_000
-
-// --- kinds of options -----------------------------------------------------------------------------------------
-
-/** How the text of an option is read. */
-interface Kind<T> {
-  readonly takes: string | null
-  /** Describes the valid values in error messages. */
-  readonly wanted: string
-  /** Parses the text, or returns null if it is invalid. */
-  readonly read: (text: string) => NonNullable<T> | null
-  /** The value of an option that is not given and has no default. */
-  readonly absent: T
-}
-
-function within(value: number | null, [min, max]: readonly [number, number]): number | null {
-  return value !== null && value >= min && value <= max ? value : null
-}
-
-function wholeNumber(min: number, max: number): Kind<number> {
-  const read = (text: string) => within(parseWholeNumber(text), [min, max])
-  return { takes: 'N', wanted: `a whole number from ${min} to ${max}`, read, absent: min }
-}
-
-function duration(min: number, max: number): Kind<number> {
-  const wanted = `a duration such as 250ms, 2s or 10m, from ${min} ms to ${max} ms`
-  const read = (text: string) => within(parseDurationMs(text), [min, max])
-  return { takes: 'D', wanted, read, absent: min }
-}
-
-function size(min: number, max: number): Kind<number> {
-  const wanted = `a size in bytes such as 1048576 or 64MiB, from ${min} to ${max}`
-  const read = (text: string) => within(parseBytes(text), [min, max])
-  return { takes: 'BYTES', wanted, read, absent: min }
-}
-
-function choice<T extends string>(first: T, ...others: readonly T[]): Kind<T> {
-  const choices = [first, ...others]
-  const read = (text: string) => choices.find((one) => one === text.trim().toLowerCase()) ?? null
-  return { takes: choices.join('|'), wanted: choices.join(', '), read, absent: first }
-}
-
-function text(takes: string): Kind<string | null> {
-  return { takes, wanted: 'a non-empty string', read: (given) => given || null, absent: null }
-}
-
-function list<T>(
-  item: string,
-  wanted: string,
-  read: (text: string) => T | null,
-): Kind<readonly T[]> {
-  const readAll = (given: string): readonly T[] | null => {
-    if (given.trim() === '') return []
-    const items = given.split(',').map((one) => read(one.trim()))
-    return items.includes(null) ? null : (items as T[])
-  }
-  return { takes: `${item},...`, wanted: `a list of ${wanted}`, read: readAll, absent: [] }
-}
-
-function readSwitch(given: string): boolean | null {
-  if (/^(true|1|yes|on)$/i.test(given.trim())) return true
-  return /^(false|0|no|off)$/i.test(given.trim()) ? false : null
-}
-const SWITCH: Kind<boolean> = {
-  takes: null,
-  wanted: 'true or false',
-  read: readSwitch,
-  absent: false,
-}
-/** `--no-lan` turns `lan` off. */
-const SWITCH_OFF: Kind<boolean> = {
-  ...SWITCH,
-  read: (given) => {
-    const isOff = readSwitch(given)
-    return isOff === null ? null : !isOff
-  },
-  absent: true,
-}
 
 // --- the options ----------------------------------------------------------------------------------------------
 
@@ -531,39 +464,6 @@ function suggestion(word: string, known: readonly (readonly string[])[]): string
   const plain = (name: string): string => name.replaceAll(/[-_]/g, '').toLowerCase()
   const near = known.find((names) => names.some((name) => plain(name) === plain(word)))
   return near === undefined ? '' : `; did you mean "${near[0]}"?`
-}
-
-// --- reading one value ----------------------------------------------------------------------------------------
-
-/** `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`; the missing host is `anyHost`. Null when malformed. */
-export function parseHostPort(text: string, anyHost: string | null): Endpoint | null {
-  const match = /^(?:(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]*)):)?(\d{1,5})$/.exec(text.trim())
-  if (match === null) return null
-  const host = match[1] ?? (match[2] || anyHost)
-  const port = Number(match[3])
-  return host === null || host === undefined || port > 65_535 ? null : { host, port }
-}
-
-/**
- * Returns the normalised ws:// or wss:// URL, without a trailing slash. It also accepts http(s) and a missing scheme. Returns null if the URL is
- * malformed, or longer than peers accept.
- */
-export function parseNodeUrl(text: string): string | null {
-  const trimmed = text.trim()
-  if (trimmed.length > URL_CHARS_MAX) return null
-  const full = /^[a-z]+:\/\//i.test(trimmed) ? trimmed : `ws://${trimmed}`
-  if (!URL.canParse(full)) return null
-  const url = new URL(full)
-  const scheme = { 'ws:': 'ws:', 'http:': 'ws:', 'wss:': 'wss:', 'https:': 'wss:' }[url.protocol]
-  const extras = url.username + url.password + url.search + url.hash
-  if (scheme === undefined || url.hostname === '' || url.port === '0' || extras !== '') return null
-  const normal = `${scheme}//${url.host}${url.pathname.replace(/\/+$/, '')}`
-  return normal.length > URL_CHARS_MAX ? null : normal
-}
-
-/** Like `parseNodeUrl`, for untrusted addresses from peers and discovery. The scheme must be an explicit ws:// or wss://. */
-export function parsePeerUrl(text: string): string | null {
-  return /^wss?:\/\//i.test(text) ? parseNodeUrl(text) : null
 }
 
 // --- the result -----------------------------------------------------------------------------------------------

@@ -242,7 +242,10 @@ export class ByteReader {
   u64(): number {
     const at = this.#take(8)
     const high = this.#u32At(at)
-    if (high > 0x1f_ffff) throw new MalformedError('an integer is larger than 2^53 - 1')
+    if (high > 0x1f_ffff)
+      throw new MalformedError(
+        `the input is malformed: the 64-bit field at byte ${at} is larger than 2^53 - 1`,
+      )
     const low = this.#u32At(at + 4)
     // The branch keeps small values as V8 small integers (Smi). `0 * TWO_32 + low` would be a double.
     return high === 0 ? low : high * TWO_32 + low

@@ -314,7 +314,7 @@ function readRequest(reader: ByteReader) {
     case 'admin':
       return { type, requestId, name: reader.bytes(), json: reader.rest() }
     case undefined:
-      throw new MalformedError(`unknown request type ${code}`)
+      throw new MalformedError(`unknown request type ${code} in a client's WebSocket message`)
   }
 }
 
@@ -335,7 +335,7 @@ function readAnswer(reader: ByteReader) {
         throw new MalformedError(`a leader message must have request id 0, but has ${requestId}`)
       return { type, requestId, json: reader.rest() }
     case undefined:
-      throw new MalformedError(`unknown answer type ${code}`)
+      throw new MalformedError(`unknown answer type ${code} in a node's WebSocket message`)
   }
 }
 
@@ -405,9 +405,13 @@ export function decodeCommand(bytes: Uint8Array): Command {
 /** Like `decodeCommand`, for the remaining bytes of a reader. */
 export function commandFrom(reader: ByteReader): Command {
   const version = reader.u8()
-  if (version !== PROTOCOL_VERSION) throw new MalformedError(`unknown command version ${version}`)
+  if (version !== PROTOCOL_VERSION)
+    throw new MalformedError(
+      `unknown command version ${version}: an encoded command must have version ${PROTOCOL_VERSION}`,
+    )
   const kind = COMMAND_KINDS.get(reader.u8())
-  if (kind === undefined) throw new MalformedError('unknown command kind')
+  if (kind === undefined)
+    throw new MalformedError('unknown command kind in the second byte of an encoded command')
   const session = reader.u64()
   const sessionKey = reader.raw(SESSION_KEY_BYTES)
   const sequence = reader.u64()
@@ -415,14 +419,18 @@ export function commandFrom(reader: ByteReader): Command {
   const firstOutstanding = reader.u64()
   const operation = reader.rest()
   if (!isWhole(kind, operation.length)) {
-    throw new MalformedError(`${operation.length} bytes of operation in a command of kind ${kind}`)
+    throw new MalformedError(
+      `an encoded command of kind ${kind} cannot have an operation of ${operation.length} bytes`,
+    )
   }
   return { kind, session, sessionKey, sequence, firstOutstanding, operation }
 }
 
+const SEQUENCE_TOO_HIGH = `the sequence number of a write must be at most ${SEQUENCE_MAX}, but is larger`
+
 /** Gateway and members refuse the same sequences, because both decode commands here. */
 function checkSequence(sequence: number): void {
-  if (sequence > SEQUENCE_MAX) throw new MalformedError(`a sequence is larger than ${SEQUENCE_MAX}`)
+  if (sequence > SEQUENCE_MAX) throw new MalformedError(SEQUENCE_TOO_HIGH)
 }
 
 function isWhole(kind: Command['kind'], operationBytes: number): boolean {

@@ -15,7 +15,8 @@ function asNodeHash(
   algorithm: string,
   inner: { update(bytes: Uint8Array): unknown; digest(): Uint8Array },
 ) {
-  if (algorithm !== 'sha256') throw new Error(`a page has no ${algorithm}`)
+  if (algorithm !== 'sha256')
+    throw new Error(`the browser build has only the hash sha256, not ${algorithm}`)
   return {
     update(input: Input) {
       inner.update(inputBytes(input))
@@ -37,7 +38,9 @@ export function createHmac(algorithm: string, key: Input) {
 }
 
 export function randomBytes(): never {
-  throw new Error('a simulated node takes all chance from its seed')
+  throw new Error(
+    'bug: a simulated node must take random numbers from its seed, not from randomBytes',
+  )
 }
 
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {

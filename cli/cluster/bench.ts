@@ -64,14 +64,19 @@ function planOf(invocation: Invocation): Plan {
   const clients = wholeNumber(textFlag(invocation, 'clients') ?? '64', '--clients')
   const valueBytes = parseBytes(textFlag(invocation, 'value-size') ?? '256')
   const durationMs = durationOf(invocation, 'duration') ?? 5000
-  if (op === undefined) throw new UsageError(`--op takes ${OPERATIONS.join(', ')}`)
-  if (clients > CLIENTS_MAX) throw new UsageError(`--clients takes at most ${CLIENTS_MAX}`)
-  if (valueBytes === null) throw new UsageError('--value-size takes a size such as 256 or 4KiB')
+  if (op === undefined)
+    throw new UsageError(`--op takes ${OPERATIONS.join(', ')}, not "${textFlag(invocation, 'op')}"`)
+  if (clients > CLIENTS_MAX)
+    throw new UsageError(`--clients takes at most ${CLIENTS_MAX}, not ${clients}`)
+  if (valueBytes === null)
+    throw new UsageError(
+      `--value-size takes a size such as 256 or 4KiB, not "${textFlag(invocation, 'value-size')}"`,
+    )
   if (clients * valueBytes > MIB_MAX * 2 ** 20) {
     throw new UsageError(`--clients times --value-size must be at most ${MIB_MAX}MiB`)
   }
   if (durationMs < 1 || durationMs > DURATION_MS_MAX) {
-    throw new UsageError('--duration takes 1ms to 10m')
+    throw new UsageError(`--duration takes 1ms to 10m, not ${durationMs} ms`)
   }
   return { op, clients, connections: Math.min(clients, CONNECTIONS_MAX), valueBytes, durationMs }
 }

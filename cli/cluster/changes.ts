@@ -93,7 +93,8 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
     ...planned.changes,
     'A removed member stops for good and loses its vote. It can return only as a new member: raft-p2p rejoin',
   ])
-  if (!isAgreed) throw new CommandError('not-confirmed', 'nothing was changed')
+  if (!isAgreed)
+    throw new CommandError('not-confirmed', 'the removal was not confirmed, so nothing was changed')
   return printChange(await make({ ifConfig: planned.configIndex }), view)
 }
 

@@ -69,7 +69,7 @@ async function repeat(
 function paceOf(invocation: Invocation): { intervalMs: number; limit: number | null } {
   const intervalMs = durationOf(invocation, 'interval') ?? INTERVAL_MS.usual
   if (intervalMs < INTERVAL_MS.min || intervalMs > INTERVAL_MS.max) {
-    throw new UsageError('--interval takes 100ms to 1h')
+    throw new UsageError(`--interval takes 100ms to 1h, not ${intervalMs} ms`)
   }
   const text = textFlag(invocation, 'limit')
   const limit = text === null ? null : wholeNumber(text, '--limit')

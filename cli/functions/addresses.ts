@@ -36,6 +36,6 @@ export async function checkAddressesAreFree(
     const other = otherName === name ? null : await recordAt(access, otherName)
     const host = other?.hosts.find((one) => hosts.includes(one))
     const taken = port !== null && other?.port === port ? `port ${port}` : host
-    if (taken) throw new UsageError(`${taken} belongs to the function ${otherName}`)
+    if (taken) throw new UsageError(`${taken} belongs to the function ${otherName}: choose another`)
   }
 }

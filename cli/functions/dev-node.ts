@@ -46,7 +46,7 @@ export async function startDevNode(): Promise<DevNode> {
     })
   })
   const ended = once(child, 'close').then(() => {
-    throw new CommandError('dev', `the node has ended:\n${log.join('\n')}`)
+    throw new CommandError('dev', `the node that dev started has ended:\n${log.join('\n')}`)
   })
   const closed = ended.catch(() => {})
   const close = async (): Promise<void> => {

@@ -3,7 +3,7 @@
 import { parseDurationMs } from '../../base/duration.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
-import { parseHostPort } from '../../options/config.ts'
+import { parseHostPort } from '../../options/addresses.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'

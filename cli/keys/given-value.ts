@@ -8,7 +8,9 @@ export async function givenValue(invocation: Invocation): Promise<string | Uint8
   const [, ...words] = invocation.args
   const file = textFlag(invocation, 'file')
   if ((file === null) === (words.length === 0)) {
-    throw new UsageError('give the value in one way: as words, as - for stdin, or by --file FILE')
+    throw new UsageError(
+      `give the value in one way: as words, as - for stdin, or by --file FILE; found ${file === null ? 'no value' : 'both words and --file'}`,
+    )
   }
   const text = words.join(' ')
   if ((file ?? text) === '-') return bytesIn(invocation.io.stdin, 'stdin')

@@ -73,7 +73,7 @@ export const elect: Run = async (invocation) => {
 function optionsOf(invocation: Invocation): LockOptions & { ttlMs: number; signal: AbortSignal } {
   const ttlMs = durationOf(invocation, 'ttl') ?? LEASE_MS_DEFAULT
   if (ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) {
-    throw new UsageError('--ttl takes 1s to 24h')
+    throw new UsageError(`--ttl takes 1s to 24h, not ${ttlMs} ms`)
   }
   const stop = new AbortController()
   onEndingSignal(() => stop.abort())

@@ -63,7 +63,10 @@ async function breakLock(
   }
   await client.revokeLease(claimant.lease, { signal }).catch((error) => {
     if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
-    throw new CommandError('not-found', `the holder of ${shown} has left by itself`)
+    throw new CommandError(
+      'not-found',
+      `the holder of ${shown} has left by itself, so there is nothing to break`,
+    )
   })
   const sentence = `The caller with the token ${claimant.token} has lost ${shown}`
   if (view.json) await view.print(jsonLine({ name, ...claimant }))

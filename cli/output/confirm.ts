@@ -15,7 +15,7 @@ export async function confirm(
   throw new CommandError(
     'not-confirmed',
     given === null
-      ? 'this needs a confirmation'
+      ? 'this needs a confirmation, which --json cannot ask for'
       : `${given} is not the expected value of --confirm`,
     [...what, `Confirm with: --confirm ${word}`].join('\n'),
   )
@@ -55,5 +55,5 @@ async function ask(io: Io, word: string, what: readonly string[]): Promise<void>
   } finally {
     terminal.close()
   }
-  throw new CommandError('not-confirmed', 'nothing was changed')
+  throw new CommandError('not-confirmed', `"${word}" was not typed, so nothing was changed`)
 }

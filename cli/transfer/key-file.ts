@@ -32,11 +32,15 @@ export async function* keysIn(chunks: Chunks, name: string): AsyncGenerator<Numb
         yield Object.assign(parsed, { line })
       } else if (parsed?.kind === 'header') {
         if (open !== null)
-          throw new MalformedError(`the export of line ${open.line} has no trailer`)
+          throw new MalformedError(
+            `the export of line ${open.line} has no trailer, so its end is missing: export it again`,
+          )
         open = { line, tally: new Tally() }
       } else if (parsed?.kind === 'trailer') {
         if (open === null)
-          throw new MalformedError('a trailer has no header: the beginning is missing')
+          throw new MalformedError(
+            'a trailer has no header: the beginning is missing from this export file',
+          )
         const change = changeOf(open.tally.finish(), parsed, open.line)
         if (change !== null) throw refusal(name, line, change, EDIT_HINT)
         open = null

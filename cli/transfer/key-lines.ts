@@ -48,7 +48,7 @@ export function parseKeyLine(text: string): KeyLine {
       const version = fields.number('version')
       if (version === VERSION) return { kind: 'header' }
       throw new MalformedError(
-        `the format has version ${version}, and this program reads ${VERSION}`,
+        `the export file has version ${version}, and this program reads ${VERSION}: import it with the raft-p2p that wrote it`,
       )
     }
     if (fields.has('sha256')) {
@@ -79,7 +79,7 @@ function jsonOf(text: string): unknown {
     return JSON.parse(text)
   } catch {
     throw new MalformedError(
-      'a JSON object such as {"key":"a","value":"1"} is required, but this is not valid JSON',
+      'a JSON object such as {"key":"a","value":"1"} is required for each imported key, but this is not valid JSON',
     )
   }
 }

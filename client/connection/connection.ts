@@ -479,7 +479,7 @@ export class Connection {
 function bytesIn(data: unknown): Uint8Array {
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
   if (data instanceof ArrayBuffer) return new Uint8Array(data)
-  throw new MalformedError('messages must be binary, but one is text')
+  throw new MalformedError("a node's WebSocket messages must be binary, but one is text")
 }
 
 /** Writes a status request. It has the signature that `post` and `ask` take. */

@@ -100,7 +100,9 @@ export class DeployedFunction {
         this.#starting ??= this.#awaited(this.#restart(this.#served))
       }
       if (this.#starting === null || starts === 2) {
-        throw new Error(`the function ${this.record.name} does not run`)
+        throw new Error(
+          `the function ${this.record.name} does not run: its process could not be started, or has ended again`,
+        )
       }
       await this.#starting
     }

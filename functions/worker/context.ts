@@ -55,7 +55,7 @@ export function workersModule(env: object): Exports {
     name,
     class {
       constructor() {
-        throw new Error(`${name} is not supported`)
+        throw new Error(`${name} is not supported by raft-p2p's functions`)
       }
     },
   ])

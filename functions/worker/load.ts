@@ -15,7 +15,10 @@ export async function linked(
   const imported = async (specifier: string): Promise<vm.Module> => {
     const isNative = isBuiltin(specifier) || specifier.startsWith('data:')
     const exports: Exports | undefined = isNative ? await import(specifier) : modules[specifier]
-    if (exports === undefined) throw new Error(`the module "${specifier}" is not available`)
+    if (exports === undefined)
+      throw new Error(
+        `the module "${specifier}" is not available: a function can import only built-in modules and what was bundled at its deploy`,
+      )
     const names = Object.keys(exports)
     const module = new vm.SyntheticModule(names, () => {
       for (const name of names) module.setExport(name, exports[name])

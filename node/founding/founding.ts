@@ -232,7 +232,8 @@ export class Founding {
 
   /** The log of the `found` outcome is durable. */
   logWritten(): void {
-    if (this.#log !== 'asked') throw new Error('no log was asked for')
+    if (this.#log !== 'asked')
+      throw new Error('bug: the founding log was written, but nothing had asked for it')
     this.#log = 'written'
     this.#changed = true
   }
@@ -240,7 +241,10 @@ export class Founding {
   /** The record of the last drain is durable. */
   recordSaved(seq: number): void {
     const saved = this.#saving
-    if (saved === null || saved.seq !== seq) throw new Error(`record ${seq} is not being saved`)
+    if (saved === null || saved.seq !== seq)
+      throw new Error(
+        `bug: the founding record ${seq} is reported as saved, but is not being saved`,
+      )
     const before = this.#record
     this.#record = saved
     this.#saving = null

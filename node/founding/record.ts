@@ -184,7 +184,8 @@ export function foundersOf(offer: Offer): readonly Member[] {
   const known = decoded.get(offer)
   if (known !== undefined) return known
   const founders = readFounders(offer)
-  if (founders === null) throw new Error('an offer that was never validated reached the rules')
+  if (founders === null)
+    throw new Error('bug: a founding offer must be validated before it is used')
   decoded.set(offer, founders)
   return founders
 }

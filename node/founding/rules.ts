@@ -85,7 +85,8 @@ export function decide(own: FoundingRecord, view: View): Decision {
 
 /** F6, last step: the record to save when the log with entry 1 is durable. */
 export function boundRecord(own: FoundingRecord): FoundingRecord {
-  if (own.pledge === null || own.bound !== null) throw new Error('only a pledge can be founded')
+  if (own.pledge === null || own.bound !== null)
+    throw new Error('bug: only a node that has pledged, and has no cluster yet, can found one')
   const bound: Bound = {
     clusterId: own.pledge.clusterId,
     foundingSet: foundersOf(own.pledge).map((founder) => founder.nodeKey),

@@ -478,7 +478,8 @@ export class Gateway {
 
   async #admit(request: IncomingMessage, path: string | undefined): Promise<Caller | Refusal> {
     if (this.#closing !== null) return refuse('closing', 'the node is stopping')
-    if (path !== CLIENT_PATH) return refuse('not-found', 'no WebSocket is served at this path')
+    if (path !== CLIENT_PATH)
+      return refuse('not-found', `no WebSocket is served at this path; clients use ${CLIENT_PATH}`)
     const caller = await this.#access(request)
     if (caller instanceof Refusal) return caller
     const { service } = this.#options

@@ -97,7 +97,10 @@ export class Program {
     try {
       const twin = new Program(this.#parts)
       this.#twin = twin
-      if (twin.name !== this.name) throw new Error(`it calls itself "${twin.name}"`)
+      if (twin.name !== this.name)
+        throw new Error(
+          `a second process of the program calls itself "${twin.name}", not "${this.name}"`,
+        )
     } catch (error) {
       this.#twin?.close()
       this.#twin = null
@@ -151,7 +154,10 @@ export class Program {
     if (process === null) {
       process = this.#start()
       const name = nameOf(process)
-      if (name !== this.name) throw new Error(`it calls itself "${name}" after a restart`)
+      if (name !== this.name)
+        throw new Error(
+          `it calls itself "${name}" after a restart, but must keep the name "${this.name}"`,
+        )
     }
     if (this.#loaded !== journal) restore(process, journal)
     this.#loaded = journal

@@ -136,6 +136,10 @@ export function decodeChangeAnswer(bytes: Uint8Array): ChangeAnswer {
   const { ok, report, error: reason } = isObject(value) ? value : {}
   if (ok === true && isReport(report)) return { ok, report: isReport.pick(report) }
   if (ok === false && isError(reason)) return { ok, error: isError.pick(reason) }
-  const error = errorBody('internal', 'the answer of the leader cannot be read', true)
+  const error = errorBody(
+    'internal',
+    'the answer of the leader cannot be read; `raft-p2p members` shows whether the change was made',
+    true,
+  )
   return { ok: false, error }
 }

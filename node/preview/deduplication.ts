@@ -51,7 +51,10 @@ export class Deduplication {
   /** Payload: u8 version, u8 kind, u64 session, u64 sequence, u64 first outstanding sequence, operation. Throws MalformedError. */
   command(payload: Uint8Array, index: number, run: RunOperation): void {
     const reader = new ByteReader(payload)
-    if (reader.u8() !== COMMAND_VERSION) throw new MalformedError('unknown command version')
+    if (reader.u8() !== COMMAND_VERSION)
+      throw new MalformedError(
+        `a command of the preview must have version ${COMMAND_VERSION}, but has ${payload[0]}`,
+      )
     const kind = reader.u8()
     const [id, sequence, firstOutstanding] = [reader.u64(), reader.u64(), reader.u64()]
     if (kind === COMMAND.keyed) return this.#keyed(reader, sequence, run)
@@ -62,7 +65,7 @@ export class Deduplication {
     reader.end()
     if (kind === COMMAND.open) this.#open(index)
     else if (kind === COMMAND.close) this.#sessions.delete(id)
-    else throw new MalformedError(`unknown command kind ${kind}`)
+    else throw new MalformedError(`a command in the preview's log has the unknown kind ${kind}`)
   }
 
   /** Applies a time entry: advances log time, and expires sessions and idempotency keys. */
@@ -141,7 +144,10 @@ export class Deduplication {
       } else if (type === RECORD.reply && this.#restoring !== null) {
         this.#restoring.ran.add(reader.u64())
         reader.bytes()
-      } else throw new MalformedError(`record type ${type} is neither a session nor a reply of one`)
+      } else
+        throw new MalformedError(
+          `the preview's snapshot must have a session or one of its replies here, but has a record of type ${type}`,
+        )
     }
   }
 

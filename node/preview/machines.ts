@@ -60,7 +60,7 @@ function decodeOperation(bytes: Uint8Array): KvOperation {
   const type = reader.u8()
   const condition = readCondition(reader)
   const key = reader.bytes()
-  if (key.length === 0) throw new MalformedError('an operation has no key')
+  if (key.length === 0) throw new MalformedError("an operation in the preview's log has no key")
   if (type === OPERATION.put) return { type: 'put', key, value: reader.rest(), condition }
   if (type !== OPERATION.delete) throw new MalformedError(`unknown operation ${type}`)
   reader.end()

@@ -33,7 +33,10 @@ export class Body {
   /** Returns the offset of the next `count` bytes, and advances past them. */
   take(count: number): number {
     const at = this.at
-    if (count > this.end - at) throw new MalformedFrame('a frame is too short')
+    if (count > this.end - at)
+      throw new MalformedFrame(
+        `a peer's frame is too short: a field needs ${count} bytes, but ${this.end - at} are left`,
+      )
     this.at = at + count
     return at
   }
@@ -62,7 +65,8 @@ export const u64: Field<number> = {
   write: (body, value) => writeU64(body.view, body.take(8), value),
   read: (body) => {
     const value = readU64(body.view, body.take(8))
-    if (value === null) throw new MalformedFrame('an integer is larger than 2^53 - 1')
+    if (value === null)
+      throw new MalformedFrame("a 64-bit field in a peer's frame is larger than 2^53 - 1")
     return value
   },
 }
@@ -74,7 +78,10 @@ export function oneOf<const T>(values: readonly T[]): Field<T> {
     write: (body, value) => body.view.setUint8(body.take(1), values.indexOf(value)),
     read: (body) => {
       const value = values[body.view.getUint8(body.take(1))]
-      if (value === undefined) throw new MalformedFrame('a choice is out of range')
+      if (value === undefined)
+        throw new MalformedFrame(
+          `an enum in a peer's frame is out of range: it must be below ${values.length}`,
+        )
       return value
     },
   }

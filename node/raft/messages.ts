@@ -38,7 +38,10 @@ const leaderAlive: Field<boolean> = {
   },
   read: (body) => {
     const answer = body.view.getUint8(body.take(1))
-    if (answer > 2) throw new MalformedFrame('a choice is out of range')
+    if (answer > 2)
+      throw new MalformedFrame(
+        `an enum in a peer's frame is out of range: it must be 0 to 2, but is ${answer}`,
+      )
     return answer === 2
   },
 }
@@ -54,20 +57,27 @@ const entries: Field<readonly Entry[]> = {
     const { term, prevIndex, prevTerm } = append as Pick<Append, 'term' | 'prevIndex' | 'prevTerm'>
     const count = u32.read(body, append)
     if (count > (body.end - body.at) / ENTRY_HEADER_BYTES) {
-      throw new MalformedFrame('more entries announced than fit')
+      throw new MalformedFrame(
+        `a peer's Append announces ${count} entries, more than fit into its frame`,
+      )
     }
     const all: Entry[] = []
     let last: EntryId = { term: prevTerm, index: prevIndex }
     for (let i = 0; i < count; i++) {
       const read = readEntry(body.view, body.bytes, body.at, body.end)
-      if (read === null) throw new MalformedFrame('an entry is malformed')
+      if (read === null)
+        throw new MalformedFrame(`the entry after ${last.index} in a peer's Append is malformed`)
       const { entry } = read
       if (entry.index !== last.index + 1 || entry.term < last.term || entry.term > term) {
-        throw new MalformedFrame('an entry is out of order')
+        throw new MalformedFrame(
+          `entry ${entry.index} of term ${entry.term} in a peer's Append is out of order`,
+        )
       }
       // Validate it here: a configuration takes effect when it is appended, so a malformed one would crash the core.
       if (entry.kind === 'configuration' && decodeConfigurationRecord(entry.payload) === null) {
-        throw new MalformedFrame('a configuration is malformed')
+        throw new MalformedFrame(
+          `the configuration in entry ${entry.index} of a peer's Append is malformed`,
+        )
       }
       all.push(entry)
       last = entry

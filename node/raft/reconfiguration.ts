@@ -104,7 +104,10 @@ export class Reconfiguration {
     if (this.underWay || present === null) return busy('another change is under way')
     const { ifIndex } = options
     if (ifIndex !== null && ifIndex !== present.index) {
-      return refuse('compare-failed', `the configuration is ${present.index}, not ${ifIndex}`)
+      return refuse(
+        'compare-failed',
+        `the configuration is ${present.index}, not ${ifIndex} as the condition requires: look at the members again`,
+      )
     }
     const next = nextRecord(present.record, changes, options.reason)
     if (!next.ok) return next

@@ -39,7 +39,8 @@ export interface ReseedParts {
 /** Rejects with StorageError. The caller has finished any earlier attempt (`isReseedOpen`, `finishReseed`). */
 export async function reseed(parts: ReseedParts, old: OldState): Promise<NewCluster> {
   const { disk, directory, identity, clusterId, urls, reason, floor } = parts
-  if (isReseedOpen(disk, directory)) throw new Error('bug: another new cluster is moving in')
+  if (isReseedOpen(disk, directory))
+    throw new Error('bug: an earlier recovery or restore in this directory must be finished first')
   const work = `${directory}/${WRITING}`
   disk.remove(`${directory}/${MOVING}`)
   disk.remove(work)

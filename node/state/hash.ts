@@ -89,10 +89,6 @@ export function hashViewed(view: DataView, from: number, to: number): Lanes {
   return mixer.finish()
 }
 
-export function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-}
-
 /**
  * Two lanes of 32 bits. Each step takes one word into each lane and then swaps them, so that every word reaches both. Each step is invertible, so
  * two inputs that differ in one step alone never have the same hash. The constants are those of MurmurHash3.

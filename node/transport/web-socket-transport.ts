@@ -9,7 +9,7 @@ import type { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
 import { sourceAddressTowards, type WorkingAddresses } from '../../discovery/addresses.ts'
 import { isAddressHere } from '../../discovery/hint-rules.ts'
-import { parsePeerUrl } from '../../options/config.ts'
+import { parsePeerUrl } from '../../options/addresses.ts'
 import { PEER_PATH } from '../../protocol/protocol.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import { type ByteStream, type KeyPair, NoiseChannel } from '../../protocol/secure/noise-channel.ts'
@@ -227,7 +227,9 @@ export const lookupElsewhere: LookupFunction = (hostname, options, done) => {
   lookup(hostname, options, (error, found: string | LookupAddress[], family?: number) => {
     const addresses = typeof found === 'string' ? [found] : (found ?? []).map((one) => one.address)
     if (error === null && addresses.some(isAddressHere)) {
-      const refusal = new Error(`${hostname} leads to this machine, and a stranger has named it`)
+      const refusal = new Error(
+        `${hostname} is not dialled: it leads to this machine, and came from another node or from discovery, not from --peer`,
+      )
       return done(Object.assign(refusal, { code: 'EACCES' }), '', 0)
     }
     done(error, found, family)

@@ -146,7 +146,10 @@ function readKvRequest(reader: ByteReader, type: string | undefined, depth: numb
     case 'deleteRange':
       return { type, key: readKey(reader), rangeEnd: reader.bytes(), prevKv: reader.flag() }
     case 'txn': {
-      if (depth > TXN_DEPTH_MAX) throw new MalformedError('transactions are nested too deeply')
+      if (depth > TXN_DEPTH_MAX)
+        throw new MalformedError(
+          `transactions are nested too deeply: the limit is ${TXN_DEPTH_MAX} levels`,
+        )
       const readStep = (): KvRequest =>
         readKvRequest(reader, KIND_BY_CODE.get(reader.u8()), depth + 1)
       const compare = readList(reader, readCompare)
@@ -154,7 +157,7 @@ function readKvRequest(reader: ByteReader, type: string | undefined, depth: numb
       return { type, compare, success, failure: readList(reader, readStep) }
     }
     default:
-      throw new MalformedError('unknown request of etcd')
+      throw new MalformedError('an encoded etcd request has an unknown type')
   }
 }
 

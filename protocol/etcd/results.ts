@@ -133,13 +133,14 @@ function readResponse(
     case 'deleteRange':
       return { type, revision, deleted: reader.u64(), prevKvs: readList(reader, readKeyValue) }
     case 'txn': {
-      if (depth > TXN_DEPTH_MAX) throw new MalformedError('transactions are nested too deeply')
+      if (depth > TXN_DEPTH_MAX)
+        throw new MalformedError('the transactions in an encoded etcd result are nested too deeply')
       const readStep = (): KvResponse =>
         readResponse(reader, KINDS[reader.u8() - 1], reader.u64(), depth + 1)
       return { type, revision, succeeded: reader.flag(), responses: readList(reader, readStep) }
     }
     default:
-      throw new MalformedError('unknown result of etcd')
+      throw new MalformedError('an encoded etcd result has an unknown type')
   }
 }
 

@@ -113,7 +113,8 @@ export function encodeClaimStatus(status: ClaimStatus): Uint8Array {
 
 export function decodeClaimStatus(bytes: Uint8Array): ClaimStatus {
   const status = bytes.length === 1 ? CLAIM_STATUSES[bytes[0] as number] : undefined
-  if (status === undefined) throw new MalformedError('unknown claim status')
+  if (status === undefined)
+    throw new MalformedError("the node's answer to a lock's poll has an unknown claim status")
   return status
 }
 

@@ -264,7 +264,9 @@ function readStep(reader: ByteReader): TransactionStep {
   // The type is checked before the step is decoded, or nested transactions could overflow the stack.
   const type = (kind === QUERY_STEP ? QUERY_BY_CODE : OPERATION_BY_CODE).get(bytes[0] ?? 0)
   if (type === undefined || !isStepType(type) || kind > QUERY_STEP) {
-    throw new MalformedError('unknown step of a transaction')
+    throw new MalformedError(
+      'unknown step of a transaction: its code is neither an operation nor a query that a transaction may have',
+    )
   }
   if (kind === QUERY_STEP) return decodeKvQuery(bytes) as TransactionStep
   if (kind === MULTI_KEY_STEP) return decodeMultiKeyOperation(bytes) as TransactionStep
@@ -290,7 +292,9 @@ function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
   for (const [at, { to }] of written.entries()) {
     const next = written[at + 1]
     if (next !== undefined && (to === null || compareBytes(next.from, to) < 0)) {
-      throw new MalformedError('a transaction writes a key twice')
+      throw new MalformedError(
+        'a transaction writes a key twice; each key may be written or deleted by only one step of a branch',
+      )
     }
   }
   return steps

@@ -35,7 +35,13 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
     })
     const failed = (error: Error): void => done(explained(error, host))
     socket.once('error', failed)
-    socket.setTimeout(HANDSHAKE_MS_MAX, () => socket.destroy(new Error('no TLS handshake in time')))
+    socket.setTimeout(HANDSHAKE_MS_MAX, () =>
+      socket.destroy(
+        new Error(
+          `no TLS handshake in time: the server has not finished it within ${HANDSHAKE_MS_MAX} ms`,
+        ),
+      ),
+    )
     socket.once('secureConnect', () => {
       const refusal = refusalOf(socket, host, known)
       if (refusal === null) {

@@ -14,7 +14,8 @@ export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
   let stopWaiting = (): void => {}
   const createConnection = (_: unknown, made: (error: Error | null, socket?: Duplex) => void) => {
     stopWaiting = punch(nodeKey, (stream) => {
-      if (stream === null) return made(new Error('no hole could be punched'))
+      if (stream === null)
+        return made(new Error('no hole could be punched through the NAT routers to this node'))
       if (socket.readyState !== WebSocket.CONNECTING) return void stream.destroy()
       const timer = setTimeout(() => socket.terminate(), UPGRADE_MS)
       stopWaiting = () => clearTimeout(timer)

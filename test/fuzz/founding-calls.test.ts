@@ -304,7 +304,8 @@ class Lab {
   #wrong(): void {
     const { saving, log } = this.judge
     assert.throws(() => this.#founding.recordSaved((saving?.seq ?? 0) + 1), /is not being saved/)
-    if (log !== 'asked') assert.throws(() => this.#founding.logWritten(), /no log was asked for/)
+    if (log !== 'asked')
+      assert.throws(() => this.#founding.logWritten(), /nothing had asked for it/)
   }
 }
 

@@ -21,10 +21,10 @@ import {
 import { wrong } from './failure.ts'
 import type { Operation } from './history.ts'
 import type { ModelLives } from './model.ts'
+import { MultiKeyWork, unary, type Work } from './multi-key-work.ts'
 import { encodeOperation, keyedCommand } from './operations.ts'
 import type { ClientOptions } from './options.ts'
 import type { Oracle } from './oracle.ts'
-import { unary, WideWork, type Work } from './wide-work.ts'
 
 export interface ClientWorld {
   readonly timeline: Timeline
@@ -53,7 +53,7 @@ interface What {
 }
 
 const NO_KEY: Omit<What, 'kind'> = { key: '', value: null, expected: null, work: null }
-/** Keys that only such work writes (wide-work.ts), for the reads of all clients. */
+/** Keys that only such work writes (multi-key-work.ts), for the reads of all clients. */
 const WIDE_KEYS = ['n0', 'n1', 'p0a', 'p0b', 'p1a', 'l0', 'l1']
 
 interface Call extends What {
@@ -127,7 +127,7 @@ export class Client {
   #session: number | null = null
   /** Of this client alone, and made from its number, so that it costs the world no dice. */
   readonly #sessionKey: Uint8Array
-  readonly #wide: WideWork
+  readonly #wide: MultiKeyWork
   #opening = false
   #nextSequence = 1
   #tokens = 0
@@ -145,7 +145,7 @@ export class Client {
     this.#sessionKey = new Uint8Array(SESSION_KEY_BYTES).fill(id + 1)
     this.#world = world
     this.#clients = clients
-    this.#wide = new WideWork(id, world.dice)
+    this.#wide = new MultiKeyWork(id, world.dice)
   }
 
   get outstanding(): number {

@@ -80,7 +80,7 @@ export interface ClientOptions {
   readonly deletePpt: number
   /** Of the writes, those that go without a session and under a name of their own. */
   readonly keyedPpt: number
-  /** Of all operations, those beyond one key: transactions, counters, leases (wide-work.ts). */
+  /** Of all operations, those beyond one key: transactions, counters, leases (multi-key-work.ts). */
   readonly widePpt: number
 }
 

@@ -20,7 +20,9 @@ export function redirectRules(text: string, file: string, warnings: string[]): R
       throw new Error(`the status must be one of ${STATUSES.join(', ')}`)
     if (status === 200 && to[0] !== '/') throw new Error('status 200 needs a path, not a URL')
     if (/\/\*$/.test(from) && /^(\/.*)?\/index(\.html)?$/.test(to)) {
-      throw new Error('it would redirect without end; see "not_found_handling"')
+      throw new Error(
+        'a rule from /* to an index page would redirect without end; set "not_found_handling" instead',
+      )
     }
     rules.push({ pattern: patternOf(from), to, status })
   })

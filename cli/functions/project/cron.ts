@@ -27,7 +27,8 @@ const FIELDS: readonly Field[] = [
 export function cloudflareCron(text: string): Cron {
   const fields = text.trim().toUpperCase().split(/\s+/)
   try {
-    if (fields.length !== FIELDS.length) throw new Error('it must have five fields')
+    if (fields.length !== FIELDS.length)
+      throw new Error(`it must have five fields, but has ${fields.length}`)
     const translated = FIELDS.map((field, at) =>
       `${fields[at]}`.replaceAll(/[^,]+/g, (item) => translate(item, field)),
     )

@@ -91,7 +91,11 @@ export function createClaims(options: AccessOptions): (request: Asking) => Claim
     const token = tokenOf(request)
     if (token !== null) {
       const found = find(token)
-      if (found === null) return refuse('unauthorised', 'this token is not valid here')
+      if (found === null)
+        return refuse(
+          'unauthorised',
+          'this token is not valid here: it is mistyped, from another cluster, or was rotated',
+        )
       const { role, epoch } = found
       return { caller: { role, origin, ...(epoch === undefined ? {} : { epoch }) }, proved: true }
     }

@@ -39,7 +39,11 @@ export function holderOfTicket(
 ): Caller | Refusal {
   const { ticket, lastEventId, origin } = shown
   const signer = signersOf(valid).find((one) => endOf(one, FIRST, ticket) > 0)
-  if (signer === undefined) return refuse('unauthorised', 'this ticket is not valid here')
+  if (signer === undefined)
+    return refuse(
+      'unauthorised',
+      'this ticket is not valid here: it is mistyped, from another cluster, or its token was rotated. POST /v1/watch/ticket gives a new one',
+    )
   const [, renewal = ''] = lastEventId.split(RENEWAL_MARK)
   if (Math.max(endOf(signer, FIRST, ticket), endOf(signer, ticket, renewal)) <= now()) {
     return refuse('unauthorised', 'this ticket has expired: POST /v1/watch/ticket gives a new one')

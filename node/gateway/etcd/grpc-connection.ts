@@ -20,7 +20,10 @@ const SPARE_STREAMS = 256
 const STRANGERS_MAX = 64
 const TIMEOUT = 'grpc-timeout'
 const NOT_GRPC = encodeHeaders({ ':status': '415' })
-const LATE = new Status('deadlineExceeded', 'the request did not arrive in time')
+const LATE = new Status(
+  'deadlineExceeded',
+  'the request did not arrive in time: the client opened the gRPC call, but has not sent its whole message',
+)
 
 type Kind = 'unary' | 'streaming' | 'stranger'
 

@@ -215,7 +215,8 @@ async function serveWrite(route: DeclaredRoute, exchange: Exchange): Promise<voi
 
 function answerUnrouted(find: FindRoute, exchange: Exchange): void {
   const allowed = METHODS.filter((one) => find(one, exchange.target.path) !== null)
-  if (allowed.length === 0) throw refuse('not-found', 'there is nothing at this path')
+  if (allowed.length === 0)
+    throw refuse('not-found', 'there is nothing at this path; /v1/openapi.json lists the routes')
   const refusal = refuse(
     'bad-request',
     `${exchange.request.method} is not allowed at this path; use ${allowed.join(', ')}`,

@@ -67,12 +67,15 @@ export async function writeKeyed(
       throw new Refusal(errorBody('timeout', message, true))
     }
     case 'forgotten':
-      throw refuse('internal', `a write without a session was answered ${status}`)
+      throw refuse('internal', `bug: a write without a session got the outcome ${status}`)
   }
 }
 
 function tooManyKeys(): ErrorBody {
-  return errorBody('overloaded', 'too many idempotency keys are remembered; nothing was written')
+  return errorBody(
+    'overloaded',
+    'too many idempotency keys are remembered; nothing was written. Try again when older keys have expired',
+  )
 }
 
 function sha256(what: string | Uint8Array): Uint8Array {

@@ -70,7 +70,10 @@ export function answerWatch(
       const waiting = service.awaitChange(idle, (from) => {
         read(cursorAt(at, { from, skip: from === at.from ? at.skip : 0 }), false)
       })
-      if (waiting === null) settle(errorBody('overloaded', 'too many watches on this node'))
+      if (waiting === null)
+        settle(
+          errorBody('overloaded', 'too many watches on this node; close some, or use another node'),
+        )
       else cancel = waiting
       return bytes
     })

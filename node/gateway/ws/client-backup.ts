@@ -61,7 +61,10 @@ export class ClientBackup {
     this.#isReading = true
     open.read(offset as number, length, (bytes) => {
       this.#isReading = false
-      answer(bytes ?? errorBody('internal', 'the snapshot cannot be read any more'))
+      answer(
+        bytes ??
+          errorBody('internal', 'the snapshot cannot be read any more: start the download again'),
+      )
     })
   }
 

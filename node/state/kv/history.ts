@@ -13,6 +13,8 @@
  *
  * The last put drops the block with b@2. So revision 2 is incomplete and cannot be watched, although c@2 is still stored.
  */
+
+import { viewOf } from '../../../base/pure/data-view.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import {
   decodeKvEvent,
@@ -27,7 +29,7 @@ import {
   writeEventHead,
   writeItem,
 } from '../../../protocol/protocol.ts'
-import { hashViewed, type Lanes, MultisetHash, viewOf } from '../hash.ts'
+import { hashViewed, type Lanes, MultisetHash } from '../hash.ts'
 import { Clones } from './clones.ts'
 import type { Encoded, PackedItem } from './packed-item.ts'
 

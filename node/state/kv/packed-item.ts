@@ -6,9 +6,11 @@
  *   after LARGE: u32 length of the key, i32 lane a, i32 lane b
  *   the words that are not zero, key, media type, value
  */
+
+import { viewOf } from '../../../base/pure/data-view.ts'
 import { ByteWriter, setU32 } from '../../../protocol/bytes.ts'
 import { ITEM_HEADER_BYTES, type KvItem } from '../../../protocol/protocol.ts'
-import { hashViewed, type Lanes, viewOf } from '../hash.ts'
+import { hashViewed, type Lanes } from '../hash.ts'
 
 /** An item in its wire encoding, as a range of a larger array, with its hash. Allocating a view per item would cost as much as hashing it. */
 export interface Encoded {

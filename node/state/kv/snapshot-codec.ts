@@ -4,9 +4,11 @@
  *   3 the end: u64 number of items, u64 last revision, u64 limit on the history, u64 its first revision;
  *   4 only once etcd clients have compacted or been granted a lease: u64 compacted revision, lease ids (etcd/lease-ids.ts)
  */
+
+import { viewOf } from '../../../base/pure/data-view.ts'
 import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
 import { isSharedLease, itemFrom, type KvItem, skipItem } from '../../../protocol/protocol.ts'
-import { hashViewed, viewOf } from '../hash.ts'
+import { hashViewed } from '../hash.ts'
 import type { Keyspace } from './keyspace.ts'
 import { Leases } from './leases.ts'
 import { compareEncoded, keyOfEncoded } from './packed-item.ts'

@@ -2,7 +2,9 @@
  * Encodes and decodes a snapshot file: header, pieces, trailer (docs/internals/snapshots.md draws them). It does no I/O. The decoders accept
  * arbitrary bytes: they check magic, version, lengths and checksums one by one, and bound every allocation.
  */
+
 import { crc32 } from 'node:zlib'
+import { viewOf } from '../../../base/pure/data-view.ts'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
 import { FEATURE_LEVEL } from '../../members/feature-level.ts'
 import { readU64, writeU64 } from '../../raft/entry-codec.ts'
@@ -271,8 +273,4 @@ export class SnapshotReading {
     this.#isWhole = true
     return left
   }
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

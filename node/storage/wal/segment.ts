@@ -2,7 +2,9 @@
  * Encodes and decodes a log segment: its header and its records (docs/internals/wal.md draws them). It does no I/O. The decoder accepts arbitrary
  * bytes: it checks magic, version, lengths and checksums one by one, and bounds every allocation.
  */
+
 import { crc32 } from 'node:zlib'
+import { viewOf } from '../../../base/pure/data-view.ts'
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
 import { entryBytes, readEntry, readU64, writeEntry, writeU64 } from '../../raft/entry-codec.ts'
 import type { Entry, EntryId, HardState } from '../../raft/types.ts'
@@ -363,8 +365,4 @@ const ZEROS_MIN = 256
 /** The range must not be longer than ZEROS. */
 function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   return Buffer.compare(bytes.subarray(from, to), ZEROS.subarray(0, to - from)) === 0
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

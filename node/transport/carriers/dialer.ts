@@ -5,7 +5,7 @@
  * A target is an address *and* the node expected there. Example: one source says that n1 has an address, a newer one says n2. Both are
  * tried.
  */
-import { parsePeerUrl } from '../../../options/config.ts'
+import { parsePeerUrl } from '../../../options/addresses.ts'
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'
 import type { DialResult } from '../links/peer-link.ts'

@@ -122,19 +122,28 @@ export interface Batch {
  * the whole batch in memory. Throws MalformedFrame and nothing else.
  */
 export function decodeBatch(bytes: Uint8Array): Batch {
-  if (bytes.length < BATCH_HEADER_BYTES) throw new MalformedFrame('a batch is too short')
+  if (bytes.length < BATCH_HEADER_BYTES)
+    throw new MalformedFrame(
+      `a peer's batch is too short: its header needs ${BATCH_HEADER_BYTES} bytes, but it has ${bytes.length}`,
+    )
   if (bytes[0] !== WIRE_VERSION) {
-    throw new MalformedFrame(`unknown wire version ${bytes[0]}`, 'version')
+    throw new MalformedFrame(
+      `a peer uses the unknown wire version ${bytes[0]}; this node has ${WIRE_VERSION}`,
+      'version',
+    )
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const frames: WireFrame[] = []
   let at = BATCH_HEADER_BYTES
   while (at < bytes.length) {
-    if (frames.length === FRAMES_MAX) throw new MalformedFrame('too many frames in a batch')
-    if (bytes.length - at < FRAME_HEADER_BYTES) throw new MalformedFrame('a frame is cut off')
+    if (frames.length === FRAMES_MAX)
+      throw new MalformedFrame(`too many frames in a peer's batch: the limit is ${FRAMES_MAX}`)
+    if (bytes.length - at < FRAME_HEADER_BYTES)
+      throw new MalformedFrame("a peer's frame is cut off inside its header")
     const length = view.getUint32(at + 1)
     const start = at + FRAME_HEADER_BYTES
-    if (length > bytes.length - start) throw new MalformedFrame('a frame is longer than its batch')
+    if (length > bytes.length - start)
+      throw new MalformedFrame(`a peer's frame of ${length} bytes is longer than its batch`)
     const body = new Body(view, bytes, start, start + length)
     frames.push(readFrame(view.getUint8(at), body))
     at = start + length
@@ -157,9 +166,12 @@ function readClusterId(bytes: Uint8Array): string | null {
 
 function readFrame(code: number, body: Body): WireFrame {
   const layout = LAYOUT_BY_CODE.get(code)
-  if (layout === undefined) throw new MalformedFrame(`unknown frame type ${code}`)
+  if (layout === undefined) throw new MalformedFrame(`a peer sent the unknown frame type ${code}`)
   const value = read(layout, body)
-  if (body.at < body.end) throw new MalformedFrame(`bytes left over in a frame of type ${code}`)
+  if (body.at < body.end)
+    throw new MalformedFrame(
+      `a peer's frame of type ${code} has bytes left over after its last field`,
+    )
   if (Object.hasOwn(LAYOUTS, layout.type)) return value as WireFrame
   return { type: 'raft', message: value as RaftMessage }
 }

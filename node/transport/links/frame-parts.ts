@@ -38,11 +38,15 @@ export class PartJoiner {
   /** Returns the reassembled batch, or null until the last part has arrived. Throws MalformedFrame. */
   add({ isChunk, sizeBytes, body }: Part): Batch | null {
     if (sizeBytes > BATCH_HEADER_BYTES + FRAME_BYTES_MAX) {
-      throw new MalformedFrame('a frame in parts is too large')
+      throw new MalformedFrame(
+        `a peer's split frame is too large: it may have ${BATCH_HEADER_BYTES + FRAME_BYTES_MAX} bytes, but announces ${sizeBytes}`,
+      )
     }
     const open = this.#open.get(isChunk) ?? { bytes: new Uint8Array(sizeBytes), filled: 0 }
     if (open.bytes.length !== sizeBytes || open.filled + body.length > sizeBytes) {
-      throw new MalformedFrame('a part does not fit its frame')
+      throw new MalformedFrame(
+        `a part from a peer does not fit its split frame of ${open.bytes.length} bytes`,
+      )
     }
     open.bytes.set(body, open.filled)
     open.filled += body.length
@@ -51,7 +55,7 @@ export class PartJoiner {
     this.#open.delete(isChunk)
     const batch = decodeBatch(open.bytes)
     if (batch.frames.some(({ type }) => type === 'part')) {
-      throw new MalformedFrame('a reassembled frame must not contain further parts')
+      throw new MalformedFrame('a frame that a peer sent in parts must not contain further parts')
     }
     return batch
   }

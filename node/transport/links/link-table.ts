@@ -171,7 +171,10 @@ export class LinkTable implements LinkEvents {
     }
     if (this.#isCopy) return link.refuse('clone', 'this node runs on a copy of a data directory')
     if (nodeKey === this.#options.nodeKey && bootCounter !== COPY_BOOT_COUNTER) {
-      return link.refuse('clone', `a second process${at(link)} showed the key of this node`)
+      return link.refuse(
+        'clone',
+        `a second process${at(link)} showed the key of this node, so it runs on a copy of this data directory`,
+      )
     }
     if (this.checkCluster(link) && this.#checkLevel(link) && this.#checkBoot(link)) {
       this.#register(link)

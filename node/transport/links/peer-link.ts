@@ -420,16 +420,24 @@ export class PeerLink implements Link {
       )
     }
     if (this.#stage === 'up') return this.#onFrame(frame, clusterId)
-    if (frame.type !== 'hello') return this.refuse('malformed', 'a frame before the hello')
+    if (frame.type !== 'hello')
+      return this.refuse(
+        'malformed',
+        `a peer's first frame must be its hello, but is ${frame.type}`,
+      )
     this.#onHello(frame.body)
   }
 
   #onHello(body: Uint8Array): void {
     const hello = decodeHello(body, this.#nodeKey as string)
-    if (hello === null) return this.refuse('malformed', 'the hello is malformed')
+    if (hello === null)
+      return this.refuse('malformed', 'the hello, in which a peer introduces itself, is malformed')
     const before = this.#hello
     if (before !== null && !mayFollow(before, hello)) {
-      return this.refuse('malformed', 'the hello names another node than the one before')
+      return this.refuse(
+        'malformed',
+        "a peer's new hello names another process or cluster than its first one on this link",
+      )
     }
     this.#hello = hello
     this.#queue.maySplit = hello.featureLevel >= PARTS_LEVEL

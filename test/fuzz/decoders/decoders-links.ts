@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { decodeHello, encodeHello } from '../../../node/transport/links/hello.ts'
 import type { Hello } from '../../../node/transport/transport.ts'
-import { parsePeerUrl } from '../../../options/config.ts'
+import { parsePeerUrl } from '../../../options/addresses.ts'
 import {
   type ClientHello,
   decodeClientHello,
@@ -48,7 +48,7 @@ export const LINK_DECODERS: readonly AnyRow[] = [
   }),
   row<string, string>({
     name: 'address of a peer',
-    covers: ['options/config.ts#parsePeerUrl'],
+    covers: ['options/addresses.ts#parsePeerUrl'],
     kind: 'text',
     values: url.map((text) => parsePeerUrl(text) as string),
     encode: (text) => text,

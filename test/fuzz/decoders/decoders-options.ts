@@ -6,13 +6,12 @@ import { parseDurationMs } from '../../../base/duration.ts'
 import { parseJsonText } from '../../../base/text/json-text.ts'
 import { parseWholeNumber } from '../../../base/text/numbers.ts'
 import type { Endpoint } from '../../../discovery/addresses.ts'
+import { parseHostPort, parseNodeUrl } from '../../../options/addresses.ts'
 import {
   gatherOptions,
   JOIN_FLAGS,
   type NodeOptions,
   parseBytes,
-  parseHostPort,
-  parseNodeUrl,
   printableConfig,
   resolveOptions,
   UsageError,
@@ -75,7 +74,7 @@ const VALUES: readonly AnyRow[] = [
   }),
   row<string, Endpoint>({
     name: 'host and port',
-    covers: [`${CONFIG}#parseHostPort`],
+    covers: ['options/addresses.ts#parseHostPort'],
     kind: 'text',
     values: fc.record({
       host: fc.oneof(
@@ -113,7 +112,7 @@ const VALUES: readonly AnyRow[] = [
   }),
   row<string, string>({
     name: 'address of a node',
-    covers: [`${CONFIG}#parseNodeUrl`],
+    covers: ['options/addresses.ts#parseNodeUrl'],
     kind: 'text',
     values: url.map((text) => parseNodeUrl(text) as string),
     encode: (text) => text,

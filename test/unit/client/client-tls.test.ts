@@ -107,7 +107,7 @@ trust('a server that never ends the handshake is given up', async () => {
     openTls({})({ host: '127.0.0.1', port }, resolve)
   })
   server.close()
-  assert.is(error?.message, 'no TLS handshake in time')
+  assert.match(error?.message ?? '', /^no TLS handshake in time: /)
 })
 
 trust.run()

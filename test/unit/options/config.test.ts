@@ -5,6 +5,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseDurationMs } from '../../../base/duration.ts'
 import { parseJsonText } from '../../../base/text/json-text.ts'
+import { parseHostPort, parseNodeUrl } from '../../../options/addresses.ts'
 import {
   envNameOf,
   gatherOptions,
@@ -13,8 +14,6 @@ import {
   type NodeOptions,
   overruledFlags,
   parseBytes,
-  parseHostPort,
-  parseNodeUrl,
   printableConfig,
   resolveOptions,
   seedSettings,

@@ -70,7 +70,10 @@ export class FrameReader {
   #readPreface(): boolean {
     const given = this.#rest.subarray(0, PREFACE.length)
     if (!given.equals(PREFACE.subarray(0, given.length)))
-      throw new ConnectionError('protocol', 'not the preface of HTTP/2')
+      throw new ConnectionError(
+        'protocol',
+        'the connection must begin with the HTTP/2 preface, but does not',
+      )
     this.#hasPreface = given.length === PREFACE.length
     if (this.#hasPreface) this.#rest = this.#rest.subarray(PREFACE.length)
     return this.#hasPreface
@@ -82,7 +85,11 @@ export class FrameReader {
     while (bytes.length - at >= FRAME_HEAD_BYTES && this.#mayRead()) {
       const lengthAndType = bytes.readUInt32BE(at)
       const length = lengthAndType >>> 8
-      if (length > PAYLOAD_BYTES_MAX) throw new ConnectionError('frameSize', 'a frame is too large')
+      if (length > PAYLOAD_BYTES_MAX)
+        throw new ConnectionError(
+          'frameSize',
+          `an HTTP/2 frame may have at most ${PAYLOAD_BYTES_MAX} bytes, but has ${length}`,
+        )
       const end = at + FRAME_HEAD_BYTES + length
       if (end > bytes.length) break
       this.#turnBytes += FRAME_COST_BYTES + length

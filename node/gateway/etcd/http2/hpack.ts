@@ -100,7 +100,10 @@ export class HeaderDecoder {
         ? this.#table[index - STATIC_TABLE.length - 1]
         : STATIC_TABLE[index - 1]
     if (field === undefined)
-      throw new ConnectionError('compression', `no header has index ${index}`)
+      throw new ConnectionError(
+        'compression',
+        `the HPACK tables have no header with the index ${index}`,
+      )
     return field
   }
 
@@ -108,7 +111,7 @@ export class HeaderDecoder {
     if (!isAtStart || bytes > TABLE_BYTES_MAX)
       throw new ConnectionError(
         'compression',
-        `a table size update must start the block and be at most ${TABLE_BYTES_MAX}`,
+        `an HPACK table size update must start the block and be at most ${TABLE_BYTES_MAX}`,
       )
     this.#tableBytesMax = bytes
     this.#evict()
@@ -137,14 +140,14 @@ export class HeaderDecoder {
       value += (byte & 0x7f) << shift
       if (byte < 0x80) return value
     }
-    throw new ConnectionError('compression', 'a number is too large')
+    throw new ConnectionError('compression', 'an HPACK integer in the headers has too many bytes')
   }
 
   /** Advances by `bytes`, and returns the offset at which they begin. */
   #skip(bytes: number): number {
     this.#at += bytes
     if (this.#at > this.#block.length)
-      throw new ConnectionError('compression', 'the headers end inside a field')
+      throw new ConnectionError('compression', 'the HPACK header block ends inside a field')
     return this.#at - bytes
   }
 }

@@ -42,6 +42,9 @@ export function decodeHuffman(bytes: Uint8Array): string {
   }
   const padding = 2 ** bits - 1
   if (bits > PADDING_BITS_MAX || ((bytes.at(-1) ?? 0) & padding) !== padding)
-    throw new ConnectionError('compression', 'a string has wrong padding')
+    throw new ConnectionError(
+      'compression',
+      `a Huffman string in the headers must be padded with at most ${PADDING_BITS_MAX} one-bits, but is not`,
+    )
   return text.toString('latin1', 0, length)
 }

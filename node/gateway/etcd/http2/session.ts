@@ -278,7 +278,11 @@ function violation(message: string): ConnectionError {
 }
 
 function requireSize(isRight: boolean): void {
-  if (!isRight) throw new ConnectionError('frameSize', 'a frame has the wrong size')
+  if (!isRight)
+    throw new ConnectionError(
+      'frameSize',
+      'an HTTP/2 frame does not have the size that its type requires',
+    )
 }
 
 function requireNoStream({ type, streamId }: Frame): void {
@@ -287,6 +291,10 @@ function requireNoStream({ type, streamId }: Frame): void {
 }
 
 function requireWindow(bytes: number): number {
-  if (bytes > WINDOW_MAX) throw new ConnectionError('flowControl', 'a window is too large')
+  if (bytes > WINDOW_MAX)
+    throw new ConnectionError(
+      'flowControl',
+      `an HTTP/2 flow-control window may have at most ${WINDOW_MAX} bytes, but would have ${bytes}`,
+    )
   return bytes
 }

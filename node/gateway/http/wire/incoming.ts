@@ -51,7 +51,13 @@ export function refusalOfUnparsed(
     return { refusal: refuse('too-large', message), status: 431 }
   }
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
-    return { refusal: refuse('timeout', 'the request did not arrive in time'), status: 408 }
+    return {
+      refusal: refuse(
+        'timeout',
+        'the request did not arrive in time: the client has not sent all of its headers and body',
+      ),
+      status: 408,
+    }
   }
   const message =
     code === 'HPE_INVALID_URL'

@@ -141,7 +141,10 @@ export class EtcdStore {
       }
       if (printed !== MISROUTED) return printed
     }
-    throw refuse('overloaded', 'the compared keys change too often; nothing was changed')
+    throw refuse(
+      'overloaded',
+      'the keys that this transaction compares change too often; nothing was changed, try again',
+    )
   }
 
   /** As in etcd, a serializable read sees every write that this node has answered. */

@@ -114,7 +114,10 @@ export class EtcdWatch {
         read()
       })
       this.#isWaiting = cancel !== null
-      if (cancel === null) later(() => errorBody('overloaded', 'too many watches on this node'))
+      if (cancel === null)
+        later(() =>
+          errorBody('overloaded', 'too many watches on this node; close some, or use another node'),
+        )
     }
     return () => {
       isWanted = false

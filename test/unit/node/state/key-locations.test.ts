@@ -1,7 +1,8 @@
 /** The table of hints: a key that it forgets costs time and nothing else, so only this test notices. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { hashBytes, hashViewed, viewOf } from '../../../../node/state/hash.ts'
+import { viewOf } from '../../../../base/pure/data-view.ts'
+import { hashBytes, hashViewed } from '../../../../node/state/hash.ts'
 import { KeyLocations } from '../../../../node/state/kv/key-locations.ts'
 
 function hashOf(number: number): number {

@@ -362,7 +362,7 @@ codec('announced counts and lengths allocate nothing', () => {
   const countAt = BATCH_HEADER_BYTES + 5 + 32
   assert.is(view.getUint32(countAt), 1)
   view.setUint32(countAt, 0xffff_ffff)
-  assert.throws(() => decodeBatch(bytes), /more entries announced than fit/)
+  assert.throws(() => decodeBatch(bytes), /entries, more than fit into its frame/)
   const long = encodeBatch(null, [{ type: 'ping', nonce: 1 }])
   new DataView(long.buffer).setUint32(BATCH_HEADER_BYTES + 1, 0xffff_ffff)
   assert.throws(() => decodeBatch(long), /longer than its batch/)

@@ -74,7 +74,7 @@ interface Lease {
   readonly keptUs: number
 }
 
-export class WideWork {
+export class MultiKeyWork {
   readonly #client: number
   readonly #dice: Dice
   #lease: Lease | null = null

@@ -1,8 +1,9 @@
 /**
  * Log time is a replicated clock: a number of milliseconds that only `time` entries advance. So every member expires the same sessions, keys and
  * leases at the same index, whatever its own clock says (rule 11). The leader appends a time entry when something is due, when a command needs the
- * current time, and as a checkpoint. Each node estimates log time by counting on its monotonic clock from the last time entry, so log time never
- * runs ahead of that clock (rule 49). After a long stall or a restart log time lags, and sessions and leases live longer. Pure.
+ * current time, and as a checkpoint, so that a restart loses little of the counted time. Each node estimates log time by counting on its monotonic
+ * clock from the last time entry, so log time never runs ahead of that clock (rule 49). After a long stall or a restart log time lags, and sessions
+ * and leases live longer. Pure.
  *
  * Example, with n1 as the leader. Each row shows the values after the event:
  *

@@ -31,8 +31,9 @@ export interface StateMachine {
   /** @internal Like `prefetch`, for queries. */
   prefetchQueries?(queries: readonly Uint8Array[]): void
   /**
-   * Skips the next `count` numbers that the machine would issue, such as revisions, because another copy of this state may have issued them
-   * already (reseed.ts). A counter below `floor` may jump to `floor` instead: the floor rises with the wall clock.
+   * Skips the next `count` numbers that the machine would issue, such as revisions, because another copy of this state may have issued them already,
+   * as after a restore from a backup (reseed.ts). A counter below `floor` may jump to `floor` instead. The floor is derived from the wall clock, so a
+   * later restore gets a higher one.
    */
   skip?(count: number, floor?: number): void
   /**
@@ -105,7 +106,7 @@ export interface StateMachine {
 export interface Restorer {
   /** @internal True if the restorer is known to retain no piece. Any other restorer gets copies, in case it does. */
   readonly borrows?: boolean
-  /** The piece is not kept: its buffer may be used again. */
+  /** Takes the next piece. It should copy what it keeps, because the piece's buffer may be used again. */
   write(piece: Uint8Array): void
   /** The machine, with the state, hash and behaviour of the one that the pieces were made from. */
   finish(): StateMachine

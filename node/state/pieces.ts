@@ -57,8 +57,8 @@ export function* cutIntoPieces(part: number, records: Iterable<Uint8Array>): Gen
 }
 
 /**
- * Joins pieces to records again. It allocates memory as bytes arrive, never for a claimed length. Pieces that `cutIntoPieces` would not write are
- * malformed.
+ * Joins pieces to records again. It allocates memory as bytes arrive, never for a claimed length. A piece that is too large, empty or of an
+ * unexpected kind is malformed.
  */
 export class PieceJoiner {
   readonly #record: (record: Uint8Array) => void
@@ -70,7 +70,7 @@ export class PieceJoiner {
     this.#record = record
   }
 
-  /** Throws MalformedError. */
+  /** Takes the next piece, and passes each record that it completes to the callback. Throws MalformedError. */
   write(piece: Uint8Array): void {
     if (piece.length > PIECE_BYTES_MAX) {
       throw new MalformedError(

@@ -31,7 +31,7 @@ interface StateQuotaParts {
 export class StateQuota {
   readonly #parts: StateQuotaParts
   #isFull = false
-  /** Entries up to this index may hold operations whose growth is `dense` (see GROWTH_PER_BYTE). */
+  /** Entries up to this index may hold operations of the kind `dense`, which may grow the state by several times their own size (GROWTH_PER_BYTE). */
   #denseIndex = 0
 
   constructor(parts: StateQuotaParts) {
@@ -79,8 +79,8 @@ export class StateQuota {
   }
 
   /**
-   * Returns the text of the alarm while a write of an allowed size may be refused, or else null. Every member raises the alarm. It clears only
-   * when twice that much room is free, so that it does not flap with each delete.
+   * Returns the text of the alarm while the state is nearly full, or else null. Every member raises it when the free room is less than the largest
+   * write, and less than 1/8 of the limit. It clears only when twice that margin is free, so that it does not flap with each delete.
    */
   takeAlarm(): string | null {
     const { bytes, bytesMax } = this.size

@@ -35,7 +35,7 @@ import { refuseNewerData } from './data-level.ts'
 const ENCODER = new TextEncoder()
 
 const FIELDS = {
-  /** The Ed25519 public key, which is the nodeKey. */
+  /** The Ed25519 public key, which identifies the node (`nodeKey` in the code, nodeId for users). */
   publicKey: hex(64),
   /** libsodium's layout: the seed, then the public key. */
   secretKey: hex(128),
@@ -57,7 +57,7 @@ const FIELDS = {
   removed: flag,
   /** This node has asked to leave. Once it is removed, its next start is blank. */
   leaving: flag,
-  /** A majority of the voters has refused this directory as a copy (own-copy.ts). */
+  /** A majority of the voters has refused this directory as a copy of another data directory (own-copy.ts). */
   isCopy: optional(flag),
   /** The highest feature level that log and snapshots may hold; 1 when absent. The file stores it as `format`. */
   featureLevel: optional(isFeatureLevel),
@@ -99,8 +99,8 @@ export function openIdentity(
   refuseUnfinished(disk, directory, found !== null)
   const base = found ?? blankIdentity(disk, directory, options)
   const identity = new IdentityOnDisk(disk, directory, base)
-  // On a full disk the new boot counter may be saved later, except in two cases: an interrupted `recover` compares the boot counters, and a blank
-  // node must not form a cluster without first looking for one.
+  // On a full disk the new boot counter may be saved later, and the node opens no links until then. The start fails instead in two cases: an
+  // interrupted `recover` compares the boot counters, and a blank node without links might form a cluster without first looking for one.
   const mayWait = base.clusterId !== null && disk.stat(`${directory}/${RESEEDING_FOLDER}`) === null
   identity.boot(options.name ?? base.name, mayWait)
   return identity
@@ -170,12 +170,12 @@ export function writeIdentity(disk: Disk, directory: string, record: IdentityRec
 }
 
 /**
- * Refuses a directory in which `recover` was interrupted. This check comes before the others, because their remedy is `rejoin`, which
- * would archive the new cluster.
+ * Refuses a directory in which `recover` was interrupted. This check comes before those for a missing identity or log, because their remedy is
+ * `rejoin`, which would archive the new cluster.
  */
 function refuseUnfinished(disk: Disk, directory: string, hasIdentity: boolean): void {
   const isThere = (name: string): boolean => disk.stat(`${directory}/${name}`) !== null
-  // The log is archived first, the identity last.
+  // `recover` archives the old log first and the old identity last. While both are here, it has moved nothing yet, or has finished.
   if (hasIdentity && isThere(LOG_FOLDER)) return
   const isWritten = isThere(`${RESEEDING_FOLDER}/${IDENTITY_FILE}`)
   if (!isWritten && (hasIdentity || !isThere(RESEEDED_FOLDER))) return

@@ -22,7 +22,7 @@ export interface DiskFate {
   immediate(bytes: number): Fate
   /** A crash point before or after the effect of an operation. Returns false if the process is dead, and then nothing more happens. */
   boundary(name: string): boolean
-  /** Runs `run` later in the time of the process, unless it has died by then. */
+  /** Runs `run` later as an event of the process: it waits while the process is paused, and is dropped if the process has died. */
   later(delayUs: number, run: () => void): void
 }
 

@@ -33,14 +33,14 @@ const HAND_OVER_US_MAX = 1_500_000
 
 /** How a disk behaves; the owner of the world may change it at any time. */
 export interface DiskMood {
-  /** Chance that an operation fails for good, parts per million. */
+  /** Chance that an operation fails with an I/O error, parts per million. */
   ioPpm: number
   /** Chance that there is no room for an operation, parts per million. */
   fullPpm: number
-  /** The duration of a write with its fdatasync, microseconds. */
+  /** The range of durations of a background operation, such as a write with its fdatasync, in microseconds. */
   writeUsMin: number
   writeUsMax: number
-  /** The least duration of the next fdatasync. */
+  /** Extra time that the next successful background operation takes, once. */
   hangUs: number
 }
 
@@ -61,7 +61,7 @@ export interface MachineOptions {
   /** The size of a log segment; default 16 KiB. */
   readonly segmentBytes?: number
   readonly makeStateMachine: () => StateMachine
-  /** With gauges the members exchange reports, which the diagnosis needs. */
+  /** Measurements of the process. Only with them do the members exchange the reports that the diagnosis needs. */
   readonly gauges?: RuntimeParts['gauges']
   /** How fast its clock runs, parts per million of the true one. */
   readonly clockPpm: number
@@ -78,7 +78,7 @@ interface KeyPair {
 export interface MachineHooks {
   /** A process handled the inputs of a turn. */
   turned?(process: SimProcess): void
-  /** Every effect passes here before it happens. */
+  /** Called at each crash point: around a disk operation, and before a send or an answer. */
   boundary?(process: SimProcess, name: string): void
   /** The node's code threw an unexpected exception. */
   crashed(process: SimProcess, error: unknown): void
@@ -91,7 +91,7 @@ export interface MachineHooks {
   /** May wrap the log storage, to observe what is saved. */
   watchLog?(process: SimProcess, how: 'create' | 'open', log: LogStorage): LogStorage
   log?(process: SimProcess, level: string, event: string, fields: object): void
-  /** Returns the receiver of the frames of member streams. */
+  /** Returns the receiver of the frames of byte streams between members (member-streams.ts). */
   streams?(process: SimProcess, transport: Transport): NonNullable<RuntimeParts['streams']>
 }
 
@@ -198,7 +198,7 @@ export class SimProcess implements EndpointOwner {
   slowUs = 0
   /** The embedding program takes this long in each turn of the event loop: every event waits for the next turn. */
   busyUs = 0
-  /** The process is killed, or told to stop, after this many further effects. */
+  /** The process is killed, or told to stop, after this many further crash points (calls of `boundary`). */
   armed: { effects: number; how: 'killed' | 'powerCut' | 'stopped' } | null = null
 
   constructor(machine: SimMachine) {
@@ -325,7 +325,7 @@ export class SimProcess implements EndpointOwner {
     }
   }
 
-  /** SIGTERM: hands over, answers what waits, and ends with everything closed. */
+  /** SIGTERM: hands over its leadership, answers what waits, and ends with everything closed. */
   stop(): void {
     const runtime = this.#runtime
     if (runtime === null || !this.isRunning) return

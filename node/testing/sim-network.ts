@@ -1,7 +1,7 @@
 /**
- * A network whose messages are late, lost, repeated, out of order or stuck, as its dice and its owner decide, with links as the
- * transport of production shows them: one to each peer, brought up by dialling, lost by a reset, by silence or by the death of a
- * process. Frames of a link that went down never arrive on the next one.
+ * A network whose messages are late, lost, repeated, out of order or stuck, as its seeded random numbers and the test decide. Its links behave like
+ * those of the production transport: one to each peer, brought up by dialling, lost by a reset, by silence or by the death of a process. Frames of a
+ * link that went down never arrive on the next one.
  */
 
 import type { LinkDownReason, PeerFrame, RefusalReason } from '../transport/transport.ts'
@@ -74,11 +74,11 @@ export interface NetworkHooks {
   readonly arrived?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
   readonly fault?: (kind: string) => void
   /**
-   * Returns whether the process runs on a copy of a disk, beside the original. It gets links only to nodes that can tell the two apart: a
+   * Returns whether the process runs on a copy of a disk, beside the original. It meets only nodes that can tell the two apart, and they refuse it: a
    * node that sees the copy alone takes it for the original, and no protocol could prevent that.
    */
   readonly isCopy?: (owner: EndpointOwner) => boolean
-  /** These two have refused each other, because one is a copy. */
+  /** These two have refused each other, because one runs on a copy of a disk. */
   readonly refusedCopy?: (a: EndpointOwner, b: EndpointOwner) => void
 }
 
@@ -222,7 +222,7 @@ export class SimNetwork {
       const hello = from.owner.hello
       const tell = (): void => {
         if (wire.closed) return
-        // A link is a stream: what was said arrives when the path is restored, or the link ends.
+        // A link is a stream: the new hello arrives when the path is restored, or the link ends.
         if (to.link === null || this.isCut(from.owner.index, to.owner.index)) {
           this.#timeline.after(RETELL_US, tell)
           return
@@ -249,7 +249,7 @@ export class SimNetwork {
   #dialLater(a: number, b: number, delayUs: number): void {
     const [first, second] = [this.#endpoints.get(a), this.#endpoints.get(b)]
     this.#timeline.after(delayUs, () => {
-      // Another process of the same machine dials by itself.
+      // If either machine has restarted meanwhile, its new process dials by itself.
       if (first !== undefined && this.#endpoints.get(a) !== first) return
       if (second !== undefined && this.#endpoints.get(b) !== second) return
       this.#dial(a, b)
@@ -297,7 +297,7 @@ export class SimNetwork {
     }
   }
 
-  /** Refuses the link as link-table.ts does, and reports the refusal at both ends. */
+  /** Refuses the link because one end runs on a copy of a disk, as link-table.ts does, and reports the refusal at both ends. */
   #refuseCopy(first: SimTransport, second: SimTransport, detail: string): void {
     const ends = [
       [first, second],
@@ -443,7 +443,7 @@ export class SimNetwork {
   }): void {
     const { wire, from, to, clusterId, frames } = sent
     const { link } = to
-    // The other end may greet a moment later: what comes before that is lost, as on any lossy network.
+    // The link may come up at the receiver a moment later than at the sender. What arrives before that is lost, as on any lossy network.
     if (link === null || wire.closed) return
     to.heardUs = this.#timeline.nowUs
     this.#hooks.arrived?.(from.owner, to.owner, frames)

@@ -14,7 +14,7 @@ import type {
 } from '../transport/transport.ts'
 import type { SimNetwork } from './sim-network.ts'
 
-/** The process behind an endpoint: its events happen in its own time, and not at all once it is dead. */
+/** The process behind an endpoint: its events wait while it is paused or busy, and are dropped once it is dead. */
 export interface EndpointOwner extends PeerIdentity {
   readonly index: number
   readonly hello: Hello
@@ -34,7 +34,7 @@ export interface End {
   heardUs: number
 }
 
-/** One connection: two ends, and what is under way on it. */
+/** One connection between two processes. */
 export interface Wire {
   readonly a: End
   readonly b: End
@@ -102,7 +102,7 @@ export class SimTransport implements Transport {
     return this.#network.send(this, wire, frames)
   }
 
-  /** The hello is the process's own and shows the clusterId already. */
+  /** Sends the peers the new hello. It needs no argument, because the process's hello shows the new clusterId already. */
   setClusterId(): void {
     this.#network.clusterIdSet(this)
   }
@@ -153,7 +153,7 @@ export class SimTransport implements Transport {
     if (before !== undefined && before !== end) this.hide(before, 'replaced')
   }
 
-  /** Why this process would take that one for a copy of a disk it knows, as link-table.ts does; null when it would not. */
+  /** Returns why this process takes `peer` for one that runs on a copy of a disk, by the checks of link-table.ts, or null if it does not. */
   copyOf(peer: SimTransport): string | null {
     const { hello } = peer.owner
     const { nodeKey, bootId, name } = hello

@@ -51,7 +51,7 @@ export interface SimulatedClusterOptions {
 /** A request that was answered with an error; the fields are those of the client protocol. */
 export class SimulatedRequestError extends Error {
   override readonly name = 'SimulatedRequestError'
-  /** A node's code, or `no-answer` when the request's virtual time ran out. */
+  /** A node's code, or `no-answer` when the node was not running, died, or did not answer in time. */
   readonly code: ErrorBody['code'] | 'no-answer'
   /** The request may have taken effect in spite of the error. */
   readonly maybeApplied: boolean
@@ -73,7 +73,7 @@ const OPTIONS: Rules<SimulatedClusterOptions> = {
   autopilot: ANY,
 }
 const NOTHING = new Uint8Array(0)
-/** The cluster has one client, so that no other can use its session. */
+/** The key of the session that `apply` uses. It can be fixed, because the simulated cluster has only this one client. */
 const SESSION_KEY = new Uint8Array(SESSION_KEY_BYTES).fill(1)
 const STEP_US = 10_000
 const REQUEST_MS = 30_000
@@ -188,8 +188,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Sends one operation of the state machine through a node and returns the machine's result. It is applied exactly once. Throws
-   * SimulatedRequestError.
+   * Sends one operation of the state machine through a node and returns the machine's result. It is applied exactly once, or at most once if this
+   * throws SimulatedRequestError.
    */
   apply(node: number, operation: Uint8Array, timeoutMs = REQUEST_MS): Uint8Array {
     if (this.#session === null) {

@@ -1,11 +1,11 @@
 /**
- * Virtual time: a queue of events ordered by time, and by insertion for equal times. Nothing happens by itself: `step` runs the next event.
- * Times are integer microseconds, so that the same arrangements give the same order everywhere.
+ * Virtual time: a queue of events ordered by time, and by insertion for equal times. Nothing happens by itself: `step` runs the next event. Times are
+ * integer microseconds, so that the same schedule gives the same order everywhere.
  */
 export interface Event {
   readonly atUs: number
   readonly order: number
-  /** The process that runs the event, in its own time, or never if it has died. With null the timeline runs it directly. */
+  /** The process that runs the event. It may delay the event, and drops it if it has died. With null the timeline runs it directly. */
   readonly by: Runner | null
   /** Null after it ran or was cancelled. */
   run: (() => void) | null

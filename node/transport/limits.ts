@@ -8,8 +8,8 @@ export const TRANSPORT_LIMITS = {
   /** How often links are checked, and the silence after which one is pinged. */
   pingMs: 900,
   /**
-   * The limit of inbound connections that have proved neither the topic nor the key of a member. Where the gateway counts connections, it
-   * closes them earlier.
+   * The limit of inbound connections that have proved neither the topic nor the key of a member. The gateway has its own limit on connections to its
+   * port, and may close them earlier.
    */
   unprovenMax: 1024,
   queueBytesMax: 64 * 1024 * 1024,
@@ -21,7 +21,7 @@ export const TRANSPORT_LIMITS = {
   refusedMs: 5000,
   hintsMax: 256,
   dialsMax: 16,
-  /** Failures in a row after which a hint is forgotten. */
+  /** Failures in a row after which a hint (an address from discovery) is forgotten. */
   hintFailuresMax: 8,
   /** The longest pause between dials of an address whose node is linked over a worse carrier. */
   upgradeMsMax: 10_000,

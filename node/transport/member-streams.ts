@@ -1,8 +1,9 @@
 /**
- * Byte streams between two members over their existing link, for bulk data that does not belong in the log. Each end says how far the other
- * may write, so a slow reader costs no memory. On the link the data has lower priority than all consensus traffic (links/send-queue.ts).
+ * Byte streams between two members over their existing link, for bulk data that does not belong in the log. Each end says how far the other may
+ * write, so a slow reader costs no memory. On the link the data has lower priority than heartbeats, votes and Appends (links/send-queue.ts).
  *
- * A `reset` destroys what its receiver has not read yet, in version 0.1.0 even after the `end`. So it is sent only when data is lost.
+ * An `end` frame closes one direction, and a `reset` frame aborts the stream. A `reset` can destroy what its receiver has not read yet, in version
+ * 0.1.0 even after the `end`. So a stream that both ends have ended sends none, nor does a handler that closes after its complete answer.
  */
 import { Duplex } from 'node:stream'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -21,7 +22,7 @@ export interface StreamsParts {
 
 /** The flow-control window: how many bytes one end may write before the other has read them. */
 export const WINDOW_BYTES = 512 * 1024
-/** Small enough that a heartbeat waits for a few milliseconds at most. */
+/** The most data in one frame. It is small, so that a heartbeat does not wait long behind it. */
 const PIECE_BYTES = 64 * 1024
 /** The limit of streams that one member may have open to another. With full windows they take a quarter of the queue of a link. */
 export const STREAMS_MAX = 32
@@ -38,7 +39,7 @@ export class MemberStreams {
   readonly #parts: StreamsParts
   readonly #handlers = new Map<string, StreamHandler>()
   readonly #streams = new Map<string, MemberStream>()
-  /** Streams whose `reset` found the queue of the link full. The next frame of the peer is answered with another. */
+  /** Streams whose `reset` found the queue of the link full. The next frame of the peer is answered with another `reset`. */
   readonly #untold = new Map<string, PeerId>()
   #lastId = 0
 
@@ -79,7 +80,7 @@ export class MemberStreams {
     const stream = this.#streams.get(key)
     if (stream !== undefined) return stream.receive(frame)
     if (event === 'open') return this.#opened(from, frame)
-    // A `more` or an `end` may have crossed the last frame of this node, and its sender may still be reading.
+    // A `more` (a window update) or an `end` may have crossed the last frame of this node. Its sender may still be reading, so it gets no `reset`.
     const isLost = event === 'data' || event === 'accept' || this.#untold.has(key)
     if (isLost && event !== 'reset') this.#refuse(from, frame, 'this stream has ended')
   }
@@ -256,7 +257,10 @@ class MemberStream extends Duplex {
     }
   }
 
-  /** Node's own iterator destroys a duplex stream at its end. A program that has read the question should be able to answer. */
+  /**
+   * Node's own iterator destroys a duplex stream at its end. This one does not, so that a program that has read a whole request can still write its
+   * answer.
+   */
   override async *[Symbol.asyncIterator](): AsyncGenerator<Buffer> {
     try {
       yield* this.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>
@@ -278,7 +282,7 @@ class MemberStream extends Duplex {
     done()
   }
 
-  /** Called when the program is about to read so much that there is room again. */
+  /** Node calls this when the read buffer runs low. The window is then extended, if enough has been read. */
   override _read(): void {
     process.nextTick(() => this.#makeRoom())
   }
@@ -304,8 +308,8 @@ class MemberStream extends Duplex {
   }
 
   /**
-   * Whether this end may close without a `reset`. A handler that has answered may, as in TCP: the opener finds out if it writes again. An
-   * opener always sends one, because its stream counts towards STREAMS_MAX at the other end.
+   * Whether this end may close without a `reset`. A handler that has answered may, as in TCP: the opener finds out if it writes again. An opener may
+   * not, because its stream counts towards STREAMS_MAX at the other end.
    */
   get #mayCloseSilently(): boolean {
     const isBlocked = this.#receivedBytes === this.#mayReceiveBytes

@@ -39,14 +39,14 @@ import type {
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000
-/** The time that other carriers have to reach a node before a stranger at its private address is reported. */
+/** The time that other carriers have to reach a node before it is reported that another node answers at its private address. */
 const STRAY_MS = 10_000
 
 export interface TransportOptions
   extends Pick<Hello, 'storageId' | 'bootId' | 'bootCounter' | 'clusterId' | 'name'> {
   /** Ed25519 in libsodium's layout: 32 and 64 bytes. */
   readonly keyPair: { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
-  /** The topic's link capability, 32 bytes. */
+  /** The secret that the topic proof checks: 32 bytes derived from the topic. */
   readonly capability: Uint8Array
   readonly urls: (working?: WorkingAddresses) => readonly string[]
   /** The highest feature level that this node supports. Default: that of this build. */
@@ -310,7 +310,10 @@ export class PeerTransport implements Transport {
     return nodeKey === this.#nodeKey || this.#table.linkTo(nodeKey) !== undefined
   }
 
-  /** Example: n1 and n2 are in two homes, and both have 192.168.1.2. n1 dials the address of n2 and reaches itself. */
+  /**
+   * Returns whether a dial reached the wrong node for a harmless reason, so that it is not reported. Example: n1 and n2 are in two homes, and both
+   * have 192.168.1.2. n1 dials the address of n2 and reaches itself.
+   */
   #isStrayDial({ nodeKey, expectedKey, url }: PeerLink): boolean {
     if (expectedKey === null || url === null) return false
     if (nodeKey === this.#nodeKey || this.#isLinked(expectedKey)) return true
@@ -373,7 +376,7 @@ export class PeerTransport implements Transport {
   #scheduleBeat(): void {
     this.#cancelBeat = this.#network.clock.later(this.#limits.pingMs, () => {
       this.#beat()
-      // A list of neighbours that was dropped by a full queue is sent again.
+      // A relay tells its peers which nodes it can reach. A list that a full queue has dropped is sent again here.
       this.#relaying.announce()
       // A peer on this machine may have been told an address before any was known to work.
       if (this.#addresses.haveChanged()) for (const link of this.#table.all) link.sendHello()
@@ -382,8 +385,8 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Cuts links on which nothing comes back: TCP would consider a half-open connection alive for many minutes. An end that receives nothing
-   * sends a ping, and closes when no pong comes. A link that is busy with heartbeats needs pings only to measure the round trip.
+   * Cuts links on which nothing comes back: TCP would consider a half-open connection alive for many minutes. An end that receives nothing sends a
+   * ping, and closes the link if it stays silent. A link that is busy with heartbeats needs pings only to measure the round trip.
    */
   #beat(): void {
     const { pingMs, linkTimeoutMs } = this.#limits

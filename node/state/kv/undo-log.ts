@@ -1,8 +1,9 @@
 /**
- * What a map has changed since its last clone was made, so that the clone can rebuild the blocks that they shared. Random puts reach every block
- * while a snapshot is written, but few of the items: copying the blocks would double the memory of the state. Pure.
+ * Records what the map of items (packed-items.ts) has changed since its last clone was made, so that the clone can rebuild the blocks that they
+ * shared. A block is a byte array of sorted items (block.ts). Random puts reach every block while a snapshot is written, but few of the items:
+ * copying the blocks would double the memory of the state. Pure.
  *
- * A record holds one item as it was before a change. The records of a block are a linked list, the newest first:
+ * A record holds one item as it was before a change. Records are stored in chunks of 64 KiB. Those of one block are a linked list, the newest first:
  *   i32 chunk and u16 offset of the next record, u16 index in the block, u16 length of the item (0: absent),
  *   u8 whether the change leaves an item there, item
  */
@@ -12,7 +13,7 @@ import type { Clones } from './clones.ts'
 
 const CHUNK_BYTES = 64 * 1024
 const HEADER_BYTES = 4 + 2 + 2 + 2 + 1
-/** A block with more records than this is copied instead, so that a hot or large item does not fill the log. */
+/** A block whose records exceed this many bytes is copied instead, so that a hot or large item does not fill the log. */
 const BLOCK_RECORD_BYTES_MAX = 8 * 1024
 const NONE = -1
 
@@ -23,7 +24,7 @@ interface Chunk {
 
 export class UndoLog {
   readonly #clones: Clones
-  /** The undo records of each block that the map has taken over. */
+  /** The undo records of each block that `takeOver` has returned. */
   readonly #undos = new Map<Block, BlockUndo>()
   readonly #chunks: Chunk[] = []
   /** The number of bytes used in the last chunk. */
@@ -33,7 +34,7 @@ export class UndoLog {
     this.#clones = clones
   }
 
-  /** Moves a shared block's memory into a new block that the map may change, and returns that. Its owner token is this log. */
+  /** Moves a shared block's memory into a new block that the map may change, and returns the new block. Its copy-on-write owner is this log. */
   takeOver(shared: Block): Block {
     invariant(shared.past === null, 'a block hands its memory over only once')
     const newer = shared.handOver(this)
@@ -43,7 +44,9 @@ export class UndoLog {
     return newer
   }
 
-  /** Records the item at index `at` before it is resized from `before` to `after` bytes (Block.resize). */
+  /**
+   * Records the item at index `at` before it is resized from `before` to `after` bytes (Block.resize), if this block's changes are being recorded.
+   */
   note(block: Block, at: number, before: number, after: number): void {
     const undo = this.#undos.get(block)
     if (undo === undefined || !undo.isOpen) return
@@ -101,7 +104,7 @@ class BlockUndo implements Past {
   }
 
   rebuild(into: Block): void {
-    // The newer block has a past of its own if the map was cloned again.
+    // If the map was cloned again, the newer block has handed its memory on too, and must be rebuilt first.
     if (this.copy === null && this.#newer.past !== null) this.#newer.past.rebuild(into)
     else into.load(this.copy ?? this.#newer)
     for (let { chunk, offset } = this; chunk !== NONE; ) {

@@ -1,6 +1,6 @@
 /**
- * The items as they were at a past revision, or as a transaction's earlier steps would leave them: the present items with an overlay. It
- * never changes the keyspace, and is valid until that changes. Pure.
+ * The items as they were at a past revision, or as a transaction's earlier steps would leave them: the present items with an overlay. It never
+ * changes the keyspace, and is valid only until the keyspace changes. Pure.
  */
 import { compareBytes } from '../../../protocol/bytes.ts'
 import { isInRange, type KeyRange, type KvItem } from '../../../protocol/protocol.ts'
@@ -15,7 +15,7 @@ export class View {
   readonly #spend: Spend
   /** The items that differ from the keyspace. A null value means that the key is absent. */
   #overlay: OrderedMap<KvItem | null> | null = null
-  /** The keyspace's items in these ranges are absent, except for claims. */
+  /** The keyspace's items in these ranges count as deleted, except for protected claims and keys that the overlay sets. */
   readonly #deleted: KeyRange[] = []
 
   constructor(keyspace: Keyspace, spend: Spend) {
@@ -39,7 +39,7 @@ export class View {
     this.#overlay.set(key, item)
   }
 
-  /** Hides the keys in the range, except for protected claims. */
+  /** Makes the keys in the range absent in this view. Protected lock claims stay, because only the end of their lease removes them. */
   deleteRange(range: KeyRange): void {
     this.#deleted.push(range)
     for (const [key, item] of this.#overlayIn(range)) {
@@ -110,5 +110,5 @@ export class View {
   }
 }
 
-/** Counting this many keys is charged as scanning one item, because it visits blocks and not items. */
+/** Counting this many keys is charged as scanning one item, because a count adds up whole blocks of items without reading them. */
 const COUNTED_PER_ITEM = 16

@@ -14,7 +14,10 @@ import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
 import { MAX_STATE_BYTES, stateLimits } from '../state-limits.ts'
 import { packBytes, unpackBytes } from './kept-reply.ts'
 
-/** Like SESSION_TTL_MS, but shorter: scripts retry within minutes, and may use hundreds of keys a second. */
+/**
+ * A key is remembered for at least this much log time. That is shorter than for a session: scripts retry within minutes, and may use hundreds of keys
+ * a second.
+ */
 export const KEY_TTL_MS = 10 * 60 * 1000
 
 /**
@@ -95,9 +98,10 @@ export class IdempotencyKeys {
   }
 
   /**
-   * Runs the operation after the two hashes, unless this key was used before. Returns the encoded Outcome. With `conflict` (the key
-   * came with another request), `full` (no room for more keys) and `expired` the operation did not run now. Example of `expired`: n1
-   * slept and sends an old request again, whose key may be forgotten already.
+   * `keyed` holds the key's hash, the request's hash and an operation. Runs the operation, unless this key was used before: a retry gets the first
+   * reply. Returns the encoded Outcome. With `conflict` (the key came with another request), `full` (no room for more keys) and `expired` the
+   * operation did not run now. An unknown key is `expired` if the request is so old (`isLate`) that it may have run before. Example: n1 slept and
+   * sends an old request again, whose key may be forgotten already.
    */
   apply(
     keyed: Uint8Array,
@@ -198,7 +202,7 @@ export class IdempotencyKeys {
     }
   }
 
-  /** Reads what `pieces` has written: `write` and `finish` throw MalformedError on anything else. */
+  /** Returns a reader for the records that `pieces` has written. Its `write` throws MalformedError on a malformed record. */
   static restorer(): { write(piece: Uint8Array): void; finish(): IdempotencyKeys } {
     const keys = new IdempotencyKeys()
     return {
@@ -244,7 +248,7 @@ function copyOf({ lastUsedMs, keys, hash, bytes }: Part): Part {
   return { lastUsedMs, keys: new Map(keys), hash: new MultisetHash(hash.lanes), bytes }
 }
 
-/** Packs both in one step: the engine would keep a concatenation as two strings in memory. */
+/** Packs the request's hash and the reply into one string in one step: the engine would keep a concatenation as two strings in memory. */
 function keptOf(request: Uint8Array, reply: Uint8Array): string {
   return packBytes(new ByteWriter(HASH_BYTES + reply.length).raw(request).raw(reply).finish())
 }

@@ -1,6 +1,6 @@
 /**
- * The replies of one session by sequence, in the order in which they were added. Not a Map, for the reason in
- * base/churn-map.ts: most replies are forgotten within milliseconds. Pure.
+ * The replies of one session by sequence, in the order in which they were added. Most are dropped within milliseconds, so they are kept in arrays: a
+ * V8 Map with such churn retains deleted entries until a full garbage collection (base/churn-map.ts). Pure.
  */
 import { type KeptReply, keepReply } from './kept-reply.ts'
 
@@ -57,7 +57,7 @@ export class SessionReplies {
     return this.#replies.shift() as KeptReply
   }
 
-  /** Packs all replies but the first `from`, and calls `packed` with each. */
+  /** Converts the replies from position `from` on to their compact form (kept-reply.ts), and calls `packed` with each. */
   pack(from: number, packed: (sequence: number, reply: KeptReply) => void): void {
     for (let at = from; at < this.size; at++) {
       const reply = this.#replies[at] as KeptReply

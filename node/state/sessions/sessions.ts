@@ -2,8 +2,8 @@
  * Exactly-once writes (thesis 6.3, as in LogCabin): the replicated table of client sessions, with the replies that their clients may still ask for
  * again. It changes only by applying log entries, in the same way on every member, and it reads no clock. Pure.
  *
- * Each write carries its `sequence` and `firstOutstanding`, the lowest sequence that the client has no reply for. That raises the session's
- * *floor*, below which replies are dropped. Example, with the session's state after each command:
+ * Each write carries its `sequence` and `firstOutstanding`, the lowest sequence that the client has no reply for. `firstOutstanding` raises the
+ * session's *floor*, below which replies are dropped. Example, with the session's state after each command:
  *
  *   command                       runs   answer      floor   kept replies
  *   open the session                     id 1        0       none
@@ -49,7 +49,7 @@ export const SESSION_TTL_MS = 60 * 60 * 1000
 export const REPLIES_MAX = 4096
 /** The memory that a reply takes besides its bytes: a string header and its array slots. Measured, and rounded up. */
 export const REPLY_OVERHEAD_BYTES = 96
-/** The most replies that may wait to be packed (kept-reply.ts). Each takes about 200 bytes more until then. */
+/** The most replies that may wait to be packed into compact strings (kept-reply.ts). Each takes about 200 bytes more until then. */
 const FRESH_REPLIES_MAX = 16_384
 /** The memory that a session takes besides its replies. */
 export const SESSION_BYTES = 512
@@ -61,8 +61,8 @@ interface Session {
   readonly address: number
   readonly connection: number
   /**
-   * Invariant: the floor never falls. A sequence below it never runs, and its reply may be gone. A sequence at or above it runs exactly once,
-   * because its reply is kept until the floor passes it.
+   * Invariant: the floor never falls. A sequence below it never runs, and its reply may be gone. A sequence at or above it runs at most once, because
+   * its reply is kept until the floor passes it.
    */
   floor: number
   /** The log time of the latest move (AppliedState.moves) that found the session `used`, or 0 before the first. */
@@ -169,14 +169,14 @@ export class Sessions {
     return this.#lastId
   }
 
-  /** Skips the next `count` ids, because another copy of this state may have used them (reseed.ts). */
+  /** Skips the next `count` ids, because another copy of this state may have used them, as after a restore from a backup (reseed.ts). */
   skip(count: number): void {
     this.#lastId += count
   }
 
   /**
-   * Applies one command: opens or closes a session, or calls `run` unless this operation ran before. Returns the encoded Outcome; a retry gets the
-   * same bytes as the first attempt.
+   * Applies one command: opens or closes a session, or calls `run` unless this operation ran before. Returns the encoded Outcome. A retried operation
+   * gets the same bytes as its first attempt, as long as that reply is kept.
    */
   apply(command: Command, run: (operation: Uint8Array) => Uint8Array): Uint8Array {
     switch (command.kind) {
@@ -450,7 +450,7 @@ export class Sessions {
     if (record.length > 0) yield record.finish()
   }
 
-  /** Reads what `pieces` has written: `write` and `finish` throw MalformedError on anything else. */
+  /** Returns a reader for the records that `pieces` has written. Its `write` throws MalformedError on a malformed record. */
   static restorer(): { write(piece: Uint8Array): void; finish(): Sessions } {
     const sessions = new Sessions()
     let last: { readonly id: number; readonly session: Session } | null = null

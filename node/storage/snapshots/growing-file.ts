@@ -7,11 +7,14 @@ import type { Disk, DiskFile } from '../../../directory/disk.ts'
 import type { StorageError } from '../../../directory/storage-error.ts'
 import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
 
-/** A write starts only once this many bytes are gathered, unless the file is flushed. By default it also takes no further part beyond this size. */
+/**
+ * A write starts only once this many bytes are gathered, unless the file is flushed. It is also the default of `writeBytes`: a write takes parts
+ * until it has reached that size.
+ */
 const GATHERED_BYTES = 512 * 1024
 /**
- * The largest possible write when no part is larger than `GATHERED_BYTES`. Every write before the last was synced, so after a crash only
- * this much at the end of the file is in doubt.
+ * An upper bound for one write, if `writeBytes` has its default and no part is larger than `GATHERED_BYTES`. Every write before the last was synced,
+ * so after a crash of such a writer only this much at the end of the file is in doubt.
  */
 export const IN_DOUBT_BYTES = 2 * GATHERED_BYTES
 
@@ -80,14 +83,17 @@ export class GrowingFile {
     if (this.#hasRoom) this.#disk.soon(() => this.#answer(this.#waiters))
   }
 
-  /** Calls `done` in a later turn, when everything appended is durable. */
+  /** Calls `done` in a later turn, when everything appended is durable or a write has failed. */
   flush(done: Done): void {
     if (this.#closing !== 'no') throw new Error('bug: flush after close')
     this.#flushers.push(done)
     this.#disk.soon(() => this.#next())
   }
 
-  /** Drops what waits to be written, and calls no `done` any more. Calls `closed` in a later turn, when the last write has ended. */
+  /**
+   * Drops the unwritten parts and the waiting callbacks of `append` and `flush`. If one such callback closes the file, the others that were due with
+   * it still run. Calls `closed` in a later turn, when the last write has ended.
+   */
   close(closed: () => void = () => {}): void {
     this.#closers.push(closed)
     this.#parts = []

@@ -41,7 +41,8 @@ export interface SnapshotFolderOptions {
 }
 
 /**
- * Throws StorageError `io` or `disk-full`. Damaged files are left out, not refused: only the log tells which file is needed.
+ * Opens the folder, and removes unfinished writes. A file with a damaged header or trailer is left out, not refused: only the log tells which file is
+ * needed. Throws StorageError `io` or `disk-full`.
  */
 export function openSnapshots({ disk, directory }: SnapshotFolderOptions): SnapshotStorage {
   disk.makeDirectory(directory)

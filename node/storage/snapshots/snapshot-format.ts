@@ -194,7 +194,7 @@ export class SnapshotReading {
 
   /**
    * Calls `piece` for each piece that ends in these bytes, without copying where possible. Returns null, or a sentence fragment that says what is
-   * wrong. After a fault nothing more may be pushed.
+   * wrong. After such a fault nothing more may be pushed.
    */
   push(bytes: Uint8Array, piece: (bytes: Uint8Array) => void): string | null {
     const wanted = this.wantedBytes

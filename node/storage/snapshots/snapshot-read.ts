@@ -15,12 +15,15 @@ export interface SnapshotContent {
   readonly checksum: string
 }
 
-/** Calls `sink.done` once, with an error or the content. Never calls the sink synchronously. Returns a function that cancels. */
+/**
+ * Calls `sink.done` once, with an error or the content. Never calls the sink synchronously. Returns a function that cancels the read, after which the
+ * sink is not called.
+ */
 export function readSnapshot(
   disk: Disk,
   path: string,
   sink: {
-    /** See SnapshotSink.borrows. */
+    /** True promises that the sink keeps no piece, so that buffers can be reused. */
     readonly borrows?: boolean | undefined
     piece(bytes: Uint8Array): void
     done(error: StorageError | null, content: SnapshotContent | null): void

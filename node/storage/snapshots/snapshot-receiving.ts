@@ -1,6 +1,6 @@
 /**
- * Receives a snapshot file from another node, resuming after broken links and restarts. The partial file stays until it is complete, or turns out
- * to differ from the offer.
+ * Receives a snapshot file from another node, resuming after broken links and restarts. The partial file stays until it is complete, or turns out to
+ * differ from the *offer*, the sender's description of the file (size, checksum, cluster, index and term).
  */
 import { createHash, type Hash } from 'node:crypto'
 import { mark } from '../../../base/pure/marks.ts'
@@ -16,7 +16,9 @@ import {
   snapshotInfo,
 } from './snapshots.ts'
 
-/** Larger writes are split into parts of this size, so that only the last `IN_DOUBT_BYTES` are in doubt after a crash. */
+/**
+ * Larger writes are split into parts of this size, so that a crash can damage only the last `IN_DOUBT_BYTES` of the file, which are received again.
+ */
 const PART_BYTES_MAX = 256 * 1024
 const EMPTY = new Uint8Array(0)
 
@@ -115,7 +117,7 @@ export class Receiving {
 
   #release(): void {
     this.#isTaken = false
-    // Write the parts that are still being gathered.
+    // Write the bytes that are still buffered, so that a restart can resume after them.
     if (!this.#isDropped && this.#finishers === null) this.#file.flush(() => {})
   }
 

@@ -92,7 +92,7 @@ export class Writing implements SnapshotWriter {
     this.#isOpen = false
     if (this.#isAborted) return
     this.#isAborted = true
-    // The rename is under way and cannot be stopped. The next `keepOnly` removes the file.
+    // The rename is under way and cannot be stopped. The folder's next cleanup (`keepOnly`) removes the file.
     if (this.#isKept) this.#target.ended()
     else if (this.#error === null) this.#giveUp()
   }

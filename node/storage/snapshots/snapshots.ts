@@ -78,7 +78,9 @@ export interface SnapshotWriter {
   append(piece: Uint8Array, done: (error: StorageError | null) => void): void
   /** Completes the file atomically: afterwards it is durable and complete, or absent. */
   finish(done: (error: StorageError | null, info: SnapshotInfo | null) => void): void
-  /** Removes what was written, and calls no `done` any more. It is idempotent, and has no effect once `finish` has succeeded. */
+  /**
+   * Removes what was written, and calls no `done` any more. It is idempotent, and leaves the file once `finish` has begun to give it its final name.
+   */
   abort(): void
 }
 
@@ -112,8 +114,8 @@ export interface SnapshotReceiver {
 
 /**
  * Returns the newest snapshot that matches a recovered log; null when there is none and the log needs none. A snapshot that is newer than the log
- * does not count: it was received, but the batch that names it never became durable. Throws `corrupt-snapshot` when the log starts after an entry
- * that no snapshot holds.
+ * does not count: it was received, but the log's save that installs it never became durable. Throws `corrupt-snapshot` when the log starts after an
+ * entry that no snapshot holds.
  */
 export function snapshotFor(
   recovered: Pick<Recovered, 'base' | 'entries'>,

@@ -53,7 +53,7 @@ export class BatchLocations {
     this.#locations = []
   }
 
-  /** Implements LogStorage.read. */
+  /** Reads the entries from `from` on, up to `to` or the end of the location that holds `from`, whichever comes first. */
   read(disk: Disk, { from, to }: LogRange, done: EntriesRead): void {
     const location = this.#locations.findLast(({ firstIndex }) => firstIndex <= from)
     if (location === undefined || from > Math.min(to, location.lastIndex)) {

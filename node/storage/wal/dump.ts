@@ -1,6 +1,7 @@
 /**
- * Prints a log directory for people: every header, record and entry with its offset, however damaged the log is. It only reads: it must never
- * repair anything, and needs no identity (the storageId is taken from each segment's own header).
+ * Prints a log directory for people: the headers, records and entries with their offsets, and any damage. It goes on after a damaged record, but
+ * skips a segment whose header is damaged. It only reads: it must never repair anything, and needs no identity (the storageId is taken from each
+ * segment's own header).
  */
 
 import type { Disk } from '../../../directory/disk.ts'
@@ -23,7 +24,9 @@ const RECORD_MAGIC_BYTES = Uint8Array.of(0x52, 0x50, 0x32, 0x42)
 
 export type DumpLine = ReturnType<typeof dumpLog> extends Iterable<infer Line> ? Line : never
 
-/** The parts of the segment format that differ between the releases and the preview. */
+/**
+ * The parts of the segment format that differ between the releases and the preview, an earlier version whose data can be imported (node/preview/).
+ */
 export interface SegmentFormat {
   readonly decodeHeader: (bytes: Uint8Array) => SegmentHeader | string
   readonly seedOf: (storageId: string, segmentNumber: number) => number
@@ -91,7 +94,7 @@ function* dumpRecords(
     if (next !== null || !isErased(bytes, at)) {
       yield damage(file, at, decoded.fault, sequence)
     }
-    // These bytes belong to no record. A torn batch has left them.
+    // These bytes belong to no record. They are left by a torn batch, or by damage.
     yield { type: 'rest', file, offset: at, bytes: (next ?? contentEnd) - at } as const
     at = next ?? contentEnd
   }

@@ -28,7 +28,7 @@ export interface SegmentLocation {
   readonly number: number
   /** The file's size; more than what was preallocated when one batch was larger than a segment. */
   readonly sizeBytes: number
-  /** The highest index of any entry in it that is still needed; 0 for none. */
+  /** The highest index of its entries, or 0 if none is needed. The segment can go once the log is compacted up to this index. */
   readonly lastIndex: Index
 }
 
@@ -135,7 +135,9 @@ function readSegments(
   return { segments, tail, repairs }
 }
 
-/** Returns the full segments, with `lastIndex` 0 for those before the newest base, because none of their entries is needed. */
+/**
+ * Returns the full segments, with `lastIndex` 0 for those before the newest base (a snapshot that replaced the log): none of their entries is needed.
+ */
 function needed(old: readonly SegmentLocation[], replay: Replay): SegmentLocation[] {
   const base = old.findIndex(({ path }) => path === replay.baseIn)
   const forgotten = base === -1 && replay.baseIn !== null ? old.length : base

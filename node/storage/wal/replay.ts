@@ -1,7 +1,8 @@
 /**
- * Rebuilds the log from the batches of the segments, in order, and refuses a batch that does not continue the previous one. It does no I/O; paths
- * serve for messages and batch locations. Payloads are views of their segment's buffer: once they are applied, the allocator returns one large
- * buffer to the operating system, which it would not do with thousands of small copies.
+ * Rebuilds the log from the batches of the segments, in order, and refuses a batch that does not continue the previous one. A batch may hold a
+ * *base*: the last entry of a snapshot that replaces all earlier entries. The replay does no I/O; paths serve for messages and batch locations.
+ * Payloads are views of their segment's buffer: once they are applied, the allocator returns one large buffer to the operating system, which it would
+ * not do with thousands of small copies.
  */
 import { mark } from '../../../base/pure/marks.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
@@ -121,7 +122,10 @@ export class Replay {
     this.#firstIndex = start.index + 1
   }
 
-  /** The checksum is right, so a wrong start is a bug of the writer. Refuse the log. */
+  /**
+   * Only the first batch of a segment has a `start`, which must name the log's last entry so far. The checksum is right, so a wrong `start` is a bug
+   * of the writer, and the log is refused.
+   */
   #checkStart(path: string, { start, at, sequence }: LogRecord, isWanted: boolean): void {
     if ((start !== null) !== isWanted) {
       throw corrupt(

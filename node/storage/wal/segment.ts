@@ -10,7 +10,10 @@ import { entryBytes, readEntry, readU64, writeEntry, writeU64 } from '../../raft
 import type { Entry, EntryId, HardState } from '../../raft/types.ts'
 import type { Save } from '../storage.ts'
 
-/** This must never be 2: the preview wrote that number, with other checksums and other commands. The next format is 3. */
+/**
+ * This must never be 2: the preview, an earlier version (node/preview/), wrote that number, with other checksums and other commands. The next format
+ * is 3.
+ */
 export const FORMAT_VERSION = 1
 /** The header fills a disk block of its own and is never rewritten while the segment has its name, so a torn record cannot damage it. */
 export const SEGMENT_HEADER_BYTES = 4096

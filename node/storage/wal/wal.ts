@@ -36,7 +36,10 @@ export const SEGMENT_BYTES_DEFAULT = 16 << 20
 const SEGMENT_BYTES_MIN = 2 * SEGMENT_HEADER_BYTES
 /** The next segment is allocated when this fraction of the active one is used: early enough to be ready, while an idle node allocates none. */
 const PREALLOCATE_AT = 1 / 4
-/** Compacted segments are reused until there are this many spares, because that costs less disk I/O than new files. The others are removed. */
+/**
+ * Compacted segments are reused until there are this many spares (segments that are ready for writing), because that costs less disk I/O than new
+ * files. The others are removed.
+ */
 const REUSED_MAX = 16
 /** Batches up to this size share one buffer; a larger one gets its own, which is not kept. */
 const KEPT_BUFFER_BYTES = 1 << 20
@@ -64,8 +67,8 @@ export function openWal(options: WalOptions & { readonly create?: boolean }): Lo
 }
 
 /**
- * Starts an empty log and removes the files of an earlier attempt (F6). The caller's identity must not be bound yet: the
- * caller saves the founding batch, waits for `done`, and only then binds the identity.
+ * Starts an empty log and removes the files of an earlier attempt (F6). The identity must not record a log yet: a founder saves the first batch,
+ * waits for `done`, and only then binds its identity.
  */
 export function createWal(options: WalOptions): LogStorage {
   options.disk.remove(options.directory)
@@ -120,7 +123,7 @@ class Wal implements LogStorage {
   /** The sequence number and checksum of the last durable batch. Invariant: they and `#last` change only after a successful sync. */
   #sequence: number
   #previous: number
-  /** The last durable entry, or the base when no entry follows it. Invariant: `#floor` <= `#last.index`. */
+  /** The last durable entry, or the base (the entry after which the log starts) when no entry follows it. Invariant: `#floor` <= `#last.index`. */
   #last: EntryId
   /** Entries up to this index may be removed. Invariant: no save writes an entry at or below it (`checkSave`). */
   #floor: Index
@@ -401,7 +404,8 @@ class Wal implements LogStorage {
 
   /**
    * Zeroes the header of a batch that failed on a full disk, and then writes the pending batch. The failed batch may still be complete on disk, and
-   * the pending one has the same sequence number. If that goes to another offset or segment, recovery could mistake the failed batch for it.
+   * the pending one has the same sequence number. If the pending one goes to another offset or segment, recovery could mistake the failed batch for
+   * it.
    */
   #erase(
     leftover: { readonly segment: Segment; readonly position: number },
@@ -453,7 +457,7 @@ class Wal implements LogStorage {
     this.#old.push({ path, number, lastIndex, sizeBytes: Math.max(full.sizeBytes, position) })
   }
 
-  /** The base is durable now, so nothing before it is needed. */
+  /** Drops the whole log before a base (the last entry of a snapshot that replaces the log), once that base is durable. */
   #forget(base: EntryId, segment: Segment): void {
     mark('wal: a base replaces the log')
     this.#last = { ...base }

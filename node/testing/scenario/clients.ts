@@ -1,5 +1,5 @@
 /**
- * The clients of a scenario. Each has a session and makes one call at a time, straight to the
+ * The clients of a scenario (scenario.ts), which increment and read one counter. Each has a session and makes one call at a time, straight to the
  * service of a node. No partition stands between a client and a node.
  */
 
@@ -28,7 +28,7 @@ interface Client {
   readonly number: number
   session: number
   sequence: number
-  /** The node that answered last. */
+  /** The node that gets its next request. */
   node: StageNode
   /** The time of its next call. Null while it waits for an answer. */
   dueMs: number | null

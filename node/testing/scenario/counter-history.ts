@@ -12,7 +12,7 @@ export interface Call {
   readonly floor: number
   /** Null while the client waits. */
   endMs: number | null
-  /** The answer, or null without one. Such an addition may take effect at any later time, or never. */
+  /** The answer, or null without one. An addition without an answer may take effect at any later time, or never. */
   value: number | null
   isWrong: boolean
 }
@@ -51,7 +51,7 @@ export class CounterHistory {
     if (!(value <= this.calls.length)) return `${got}, which no addition explains`
     while (this.#highest < value) this.#unclaimed.add(++this.#highest)
     if (isAdd && !this.#unclaimed.delete(value)) return `two additions got ${value}`
-    // Each unclaimed value needs an open addition of its own that began before the value was seen.
+    // Each value that no addition has answered with needs an unanswered addition of its own that began before the value was seen.
     const open = [...this.#open]
     const isExplained = [...this.#unclaimed].every((made, at) => (open[at]?.floor ?? made) < made)
     return isExplained ? null : `${got}, which no addition explains`

@@ -1,4 +1,7 @@
-/** The faults that a scenario link, a button or a story can apply to a node, and the journal's text for each. */
+/**
+ * The faults and repairs that a scenario's URL, a button of the simulator page or a story (story.ts) can apply to a node, and the text that the
+ * journal of events shows for each.
+ */
 import type { Stage } from './stage.ts'
 import { SLOW_DISK_MS, type StageNode } from './stage-node.ts'
 

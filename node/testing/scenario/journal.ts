@@ -1,4 +1,4 @@
-/** What happened in a scenario, a sentence for each event. The page and the terminal show it. */
+/** What happened in a scenario, a sentence for each event. The simulator page and `raft-p2p simulate` show it. */
 import { unreachable } from '../../../base/pure/assert.ts'
 import type { StageNode } from './stage-node.ts'
 
@@ -8,7 +8,7 @@ export interface Line {
   readonly text: string
 }
 
-/** The events of a node's own log that the journal tells. */
+/** The events of a node's logger that the journal shows, each with its text. */
 const EVENTS: Readonly<Record<string, (fields: Record<string, unknown>) => string>> = {
   'cluster.founded': () => 'writes the first configuration',
   'cluster.joined': () => 'has found the cluster, and waits to be admitted',
@@ -37,7 +37,7 @@ export class Journal {
     if (text !== undefined) this.write('node', `${node.name} ${text}`)
   }
 
-  /** Writes a line if the node's role, vote or leader has changed. */
+  /** Writes a line when the node steps down, seeks votes, votes for a candidate, leads, or follows a new leader or term. */
   look(node: StageNode, nodes: readonly StageNode[]): void {
     const { role, name } = node
     const before = this.#seen.get(node)

@@ -1,6 +1,6 @@
 /**
- * Plays a scenario, a millisecond at a time. The state at a time depends only on the scenario, not
- * on the steps that led there: the page and `raft-p2p simulate` show the same run.
+ * Plays a scenario, a millisecond at a time. The state at a time depends only on the scenario, not on how the caller steps through it: the simulator
+ * page and `raft-p2p simulate` show the same run.
  */
 import { invariant } from '../../../base/pure/assert.ts'
 import { type Action, RUN_MS_MAX, type Scenario } from './scenario.ts'
@@ -37,7 +37,7 @@ export class Playback {
     }
   }
 
-  /** Runs to the end of the story, or until a few seconds after the last action. */
+  /** Runs to the end of the scenario's story (its script, see story.ts), or until a few seconds after the last action. */
   runToEnd(): void {
     const last = this.#actions.at(-1)
     if (last !== undefined || this.#script === null) this.runTo((last?.atMs ?? 0) + AFTERMATH_MS)
@@ -49,7 +49,7 @@ export class Playback {
     this.#actions.splice(0, this.#actions.length, ...actions)
   }
 
-  /** Time 0 is the moment when the cluster is ready, so that `leader@2s` finds a leader. */
+  /** Time 0 is the moment when the cluster is ready, so that an action such as `cut=leader@2s` finds a leader. */
   #found(): void {
     const { stage } = this
     while (!stage.isSettled) {

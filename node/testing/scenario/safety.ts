@@ -1,4 +1,6 @@
-/** Checks three properties of the paper's figure 3, after each turn of each node. */
+/**
+ * Checks three properties of the Raft paper's figure 3 after each turn of each node: election safety, leader completeness and state machine safety.
+ */
 import type { Entry, Index, Term } from '../../raft/types.ts'
 import type { StageNode } from './stage-node.ts'
 

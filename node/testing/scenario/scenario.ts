@@ -1,6 +1,6 @@
 /**
- * A scenario fully determines a simulated run, and fits into a URL: `seed=4&cut=leader@2s` (docs/guide/simulator.md). Links come from
- * strangers, so every part has a bound. A formatted scenario has no character that a shell reads between single quotes.
+ * A scenario fully determines a simulated run, and fits into a URL: `seed=4&cut=leader@2s` (docs/guide/simulator.md). Such URLs come from strangers,
+ * so every part has a bound. A formatted scenario has no character that a shell reads between single quotes.
  */
 import { UsageError } from '../../../base/command-error.ts'
 import { parseDurationMs } from '../../../base/duration.ts'
@@ -22,12 +22,12 @@ export interface Action {
 
 export interface Scenario {
   readonly seed: number
-  /** The number of founding nodes. A story overrides it. */
+  /** The number of founding nodes. A story (a scripted run, see story.ts) overrides it. */
   readonly nodes: number
   readonly story: StoryName | null
   /** In the order of time. */
   readonly actions: readonly Action[]
-  /** The page opens at this time, and a replay ends there. */
+  /** The simulator page opens at this time, and a replay ends there. */
   readonly atMs: number | null
 }
 

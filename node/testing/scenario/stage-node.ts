@@ -25,7 +25,7 @@ export class StageNode {
   isApart = false
   /** What clients ask for when they read through this node. */
   reads: Consistency = 'linearizable'
-  /** The core of the last process that ended. It shows the log while no process runs. */
+  /** The Raft core of the last process that ended. It shows the log while no process runs. */
   endedRaft: Raft | null = null
 
   constructor(world: World, dice: Dice, options: Omit<MachineOptions, 'makeStateMachine'>) {
@@ -104,7 +104,10 @@ export class StageNode {
     Object.assign(this.machine.mood, isSlow ? SLOW_DISK : FAST_DISK)
   }
 
-  /** The node keeps its key, so the leader sees the loss at once (docs/internals/membership.md). */
+  /**
+   * Erases the disk and restarts the node. It keeps its key, so the leader sees at once that the member has lost its data
+   * (docs/internals/membership.md).
+   */
   wipe(): void {
     this.machine.wipe(true)
     this.machine.mayFound = false

@@ -1,6 +1,6 @@
 /**
- * The cluster of a scenario: production nodes on simulated machines, with clients, checks and a
- * journal. Links and disks are slow, so that an onlooker sees a message fly and an entry wait.
+ * The cluster of a scenario: production nodes on simulated machines, with clients, safety checks and a journal of events. Links and disks are slow,
+ * so that an onlooker sees a message fly and an entry wait.
  */
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -51,7 +51,7 @@ export class Stage {
   readonly clients: Clients
   /** Counts whole milliseconds. */
   nowMs = 0
-  /** The number of messages that were sent or have arrived. */
+  /** Rises by one when a message is sent, and again when it arrives. */
   messageEvents = 0
   readonly #options: StageOptions
   readonly #dice: Dice

@@ -1,4 +1,4 @@
-/** Stories of how nodes become members, and of the snapshots that bring a member up to date. */
+/** Stories (narrated runs of the simulator, see story.ts) of how nodes become members, and of the snapshots that bring a member up to date. */
 import type { Stage } from './stage.ts'
 import type { StageNode } from './stage-node.ts'
 import {

@@ -1,6 +1,6 @@
 /**
- * All stories, by their name in a link. Figures 14 and 15 of the paper show a user study, and
- * have none. test/unit/node/testing/scenario-stories.test.ts checks each scene against the nodes.
+ * All stories (narrated runs of the simulator, see story.ts), by their name in a scenario's URL. Most illustrate a figure of the Raft paper; figures
+ * 14 and 15 show a user study, and have none. test/unit/node/testing/scenario-stories.test.ts checks that the narration matches what the nodes do.
  */
 import { failover, overlap, roles, splitBrain, terms } from './stories-of-elections.ts'
 import {

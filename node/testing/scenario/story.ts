@@ -1,6 +1,6 @@
 /**
- * The helpers with which stories are written. A story only causes faults, makes calls and waits for what the nodes do. It must never write a
- * log or pick a winner, so it works with any seed.
+ * The helpers with which stories are written. A *story* is a scripted run of the simulator, with narration. It only causes faults, makes calls and
+ * waits for what the nodes do. It must never write a log or pick a winner, so it works with any seed.
  */
 import type { Stage, StageOptions } from './stage.ts'
 import type { StageNode } from './stage-node.ts'
@@ -17,7 +17,7 @@ export interface Story extends Omit<StageOptions, 'seed'> {
   script(stage: Stage): Script
 }
 
-/** A scene: the page stops here and shows the text. */
+/** Adds narration to the journal. The simulator page pauses here and shows the text. */
 export function* tell(stage: Stage, text: string): Script {
   stage.journal.write('story', text.replace(/\s+/g, ' '))
   yield
@@ -35,7 +35,7 @@ export function* wait(ms: number): Script {
   for (let left = ms; left > 0; left--) yield
 }
 
-/** Waits until the cluster has settled, and returns the leader. */
+/** Waits until every running node has applied the leader's whole log and no client waits, and returns the leader. */
 export function settled(stage: Stage): Script<StageNode> {
   return until(() => stage.isSettled && stage.leader)
 }
@@ -50,7 +50,7 @@ export function cast(stage: Stage): [StageNode, StageNode, StageNode, StageNode,
   return [leader, ...stage.others(leader)] as ReturnType<typeof cast>
 }
 
-/** Adds 1 to x so many times, and waits for each answer. */
+/** Adds 1 to the counter x so many times, and waits for each answer. */
 export function* add(stage: Stage, node: StageNode, times = 1): Script {
   for (let left = times; left > 0; left--) {
     const call = stage.clients.callOnce('add', node)

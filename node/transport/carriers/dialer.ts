@@ -1,6 +1,7 @@
 /**
- * Decides which addresses are dialled, and when. Hints come from discovery and are given up after some failures. The addresses of members
- * are dialled again for as long as they are members, and those that the operator gave for ever. It must never believe a hint: the handshake shows which node answers.
+ * Decides which addresses are dialled, and when. *Hints*, the addresses that discovery finds, are given up after some failures. The addresses of
+ * members are dialled again for as long as they are members, and those that the operator gave for ever. The dialer must never trust a hint about who
+ * is at an address: the handshake shows which node answers.
  *
  * A target is an address *and* the node expected there. Example: one source says that n1 has an address, a newer one says n2. Both are
  * tried.
@@ -37,7 +38,7 @@ export interface DialTarget {
   readonly url: string
   /** The node that is expected there; null accepts any node. */
   readonly expectedKey: string | null
-  /** Whether the address came from the operator or from this machine. Only then may its host name resolve to this machine. */
+  /** Whether the address came from the operator or from this machine. Then its host name may resolve to this machine. */
   readonly isTrusted: boolean
 }
 
@@ -55,13 +56,15 @@ interface Target extends DialTarget {
   isNew: boolean
 }
 
-/** Members may be dialled concurrently up to this multiple of `dialsMax`, so that a flood of hints cannot keep them apart. */
+/**
+ * Addresses of members and from `--peer` are dialled until this multiple of `dialsMax` dials run, so that a flood of hints cannot keep members apart.
+ */
 const MEMBER_DIALS_FACTOR = 4
 /** A link that lived this long counts as stable: its loss resets the back-off. */
 export const STEADY_MS = 5000
 /**
- * A token bucket for the dials that strangers can cause: the burst size, and the refill per second. Addresses of members and those from the
- * operator do not count.
+ * A token bucket for the dials that strangers can cause: the burst size, and the refill per second. Addresses of members, and those from the operator
+ * or from this machine, do not count.
  */
 const STRANGER_DIALS_MAX = 256
 const STRANGER_DIALS_PER_SECOND = 20
@@ -86,7 +89,7 @@ export class Dialer {
     this.#countedMs = options.clock.nowMs()
   }
 
-  /** The number of hints whose first dial has not finished. */
+  /** The number of targets whose first dial has not finished, except those of nodes that are linked already. */
   get pending(): number {
     let count = 0
     for (const target of this.#targets.values()) {
@@ -154,7 +157,7 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** A link to this node was lost: its addresses are tried again at once, with a little jitter, unless it keeps breaking. */
+  /** A link to this node was lost: its addresses are tried again after the shortest pause, or with a growing back-off if its links keep breaking. */
   lost(nodeKey: string, livedMs: number): void {
     for (const target of this.#targetsOf(nodeKey)) {
       target.failures = livedMs >= STEADY_MS ? 0 : target.failures + 1

@@ -1,6 +1,6 @@
 /**
- * Dials nodes by key over one carrier: every node that the carrier offers, for as long as there is no link to it over that carrier or a
- * better one. It must never believe an offer: the handshake shows which node answers.
+ * Dials nodes by key over one carrier: every node that the carrier *offers* (reports as reachable), for as long as there is no link to it over that
+ * carrier or a better one. It must never trust an offer: the handshake shows which node answers.
  */
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'

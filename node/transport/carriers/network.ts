@@ -1,4 +1,4 @@
-/** What the transport asks of the networks below it: channels, by address or by node key. */
+/** What the transport asks of the networks below it: channels (encrypted connections that carry messages), opened by address or by node key. */
 import type { Carrier } from '../../../protocol/carriers.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'
@@ -15,7 +15,7 @@ export interface Network {
   secure(bytes: ByteStream, isInitiator: boolean): Channel
   /** A simulated network may skip the topic proof, which would take most of its time. */
   readonly makeProof?: MakeProof
-  /** A network in memory has no addresses. */
+  /** Returns the local and remote IP address of a channel. A network in memory has none. */
   routeOf?(channel: Channel): Route | undefined
   /** Idempotent; resolves when nothing of it is open any more. */
   close(): Promise<void>
@@ -35,6 +35,6 @@ export interface KeyedNetworkEvents {
   /** The node can be dialled from now on. Repeat it when there is a new route to the node: that resets the back-off. */
   offer(nodeKey: string, delayMs?: number): void
   withdraw(nodeKey: string): void
-  /** Accepts a channel that a node or a client has opened. `proved` is as in `PeerTransport.accept`. */
+  /** Accepts a channel that a node or a client has opened. `proved` is called when it has proved the topic, or the key of a member. */
   accept(channel: Channel, proved?: () => void): void
 }

@@ -16,7 +16,7 @@ import {
 import { TRANSPORT_LIMITS } from '../limits.ts'
 import type { KeyedNetwork, KeyedNetworkEvents } from './network.ts'
 
-/** The delay before hole punching starts. Within a LAN the direct link is up by then, so nothing is punched. */
+/** The delay before hole punching starts. Within a LAN the direct link is usually up by then, so nothing is punched. */
 const DIRECT_HEAD_START_MS = 100
 
 /** Adds the punched carrier to the transport, and returns the callbacks for discovery. */

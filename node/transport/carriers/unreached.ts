@@ -2,7 +2,7 @@
 import type { Clock } from '../clock.ts'
 import { dropOldest } from '../links/known-starts.ts'
 
-/** A node that no discovery source has named for this long is assumed to have left. */
+/** A node that no discovery source has named for this long is assumed to have left. If it is named again, its time without a link starts over. */
 const FORGET_MS = 120_000
 const NODES_MAX = 256
 
@@ -14,7 +14,7 @@ export class UnreachedNodes {
     this.#clock = clock
   }
 
-  /** A source says that this node exists. */
+  /** Notes that discovery, the member list or a dial names this node. */
   named(nodeKey: string): void {
     const nowMs = this.#clock.nowMs()
     const known = this.#nodes.get(nodeKey)
@@ -29,7 +29,7 @@ export class UnreachedNodes {
     this.named(nodeKey)
   }
 
-  /** Returns how long the node has been without a link. The result is meaningful only while it has none. */
+  /** Returns how long the node has been without a link, or 0 for an unknown node. The result is meaningful only while it has none. */
   forMs(nodeKey: string): number {
     const nowMs = this.#clock.nowMs()
     return nowMs - (this.#nodes.get(nodeKey)?.sinceMs ?? nowMs)

@@ -1,5 +1,5 @@
 /**
- * The bytes between two nodes, inside Noise. One *batch* is what one node has for another in one turn:
+ * The bytes between two nodes, inside Noise. Here a *batch* is one Noise message, with the frames that leave in one write:
  *
  *   u8 version (1), 16 bytes clusterId (zeros while blank), then frames: u8 type, u32 length, body
  *
@@ -41,7 +41,7 @@ export const FRAME_BYTES_MAX = 15 * 1024 * 1024
 
 /** Frames of the transport itself, which the runtime never sees. */
 const CONTROL_FRAMES = {
-  /** JSON, see hello.ts; sent again when the clusterId changes. */
+  /** JSON, see hello.ts; sent again when the sender's clusterId or addresses change. */
   hello: { code: 2, fields: { body: rest } },
   ping: { code: 3, fields: { nonce: u32 } },
   pong: { code: 4, fields: { nonce: u32 } },

@@ -1,6 +1,7 @@
 /**
- * Splits a large frame into parts, so that other frames can be sent between them. The parts of a frame are the bytes of a batch that holds
- * only that frame. Each of the lanes `bulk` and `chunks` (send-queue.ts) may have one frame under way.
+ * Splits a large frame into parts, so that other frames can be sent between them. The frame is encoded as a batch of its own (one message of
+ * codec.ts), and the parts are slices of those bytes. A link sends from several queues, its *lanes* (send-queue.ts). The lanes `bulk` and `chunks`
+ * may each have one split frame under way.
  */
 import {
   BATCH_HEADER_BYTES,

@@ -1,7 +1,7 @@
 /**
- * Limits the CPU time that topic proofs cost, with a token bucket. A key exchange takes almost a millisecond, and any machine that reaches
- * the port can ask for one. Exchanges beyond the rate wait. Noise has proved the caller's key by then, so a member never waits behind
- * strangers.
+ * Limits the CPU time that topic proofs cost, with a token bucket. A proof that the caller knows the topic is a key exchange. It takes almost a
+ * millisecond, and any machine that reaches the port can ask for one. Exchanges beyond the rate wait. Noise has proved the caller's key by then, so a
+ * member never waits behind strangers.
  */
 import type { Clock } from '../clock.ts'
 

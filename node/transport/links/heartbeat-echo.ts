@@ -1,7 +1,7 @@
 /**
- * Repeats a link's last heartbeat, or answer to one, between its data. A window's worth of data is written in one instant and takes up to
- * a second to arrive, more when the link also carries circuits. Without a heartbeat in between, the peer would hear nothing for that long.
- * To Raft this is a network that duplicates a message. It must never repeat an old one: its sender may not lead any more.
+ * Repeats a link's last heartbeat, or answer to one, between its bulk data. A whole send window of data (send-window.ts) is written in one instant
+ * and takes up to a second to arrive, more when the link also carries circuits. Without a heartbeat in between, the peer would hear nothing for that
+ * long. To Raft this is a network that duplicates a message. It must never repeat an old one: its sender may not lead any more.
  */
 import type { WireFrame } from './codec.ts'
 
@@ -14,7 +14,7 @@ export class HeartbeatEcho {
   #lastMs = 0
   #bytesSince = 0
 
-  /** Call it for each urgent frame that leaves. */
+  /** Call it for each high-priority frame that leaves. It remembers a heartbeat or its answer, and forgets that at an election message. */
   note(frame: WireFrame, nowMs: number): void {
     if (frame.type !== 'raft') return
     const { type } = frame.message

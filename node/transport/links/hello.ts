@@ -21,7 +21,10 @@ const isHello = objectOf({
   storageId: hex(32),
   /** Random per process start: two live copies of one identity differ in it. */
   bootId: hex(16),
-  /** Durable counter of starts of this data directory; a peer that sees it not rise has met a restored copy (known-starts.ts). */
+  /**
+   * Durable counter of starts of this data directory; if a new process does not have a higher one, it runs on a copy of the directory
+   * (known-starts.ts).
+   */
   bootCounter: integer(0),
   /** Null while blank. */
   clusterId: orNull(hex(32)),

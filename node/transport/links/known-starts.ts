@@ -16,7 +16,7 @@ export class KnownStarts {
   readonly #accepted = new Map<PeerId, Hello>()
   readonly #refused = new Map<string, true>()
 
-  /** Returns whether the peer's process was refused before, or itself declares that it is a copy. */
+  /** Returns whether the peer's process was refused as a copy before, or itself declares that it is a copy. */
   isCopy(hello: Hello): boolean {
     return hello.bootCounter === COPY_BOOT_COUNTER || this.#refused.has(processOf(hello))
   }
@@ -35,7 +35,10 @@ export class KnownStarts {
     dropOldest(this.#accepted, REMEMBERED_MAX)
   }
 
-  /** Only a copy of an accepted directory is remembered. Another disk with the same key is another member, and may enter later. */
+  /**
+   * Remembers a process that was refused as a copy, but only if its directory was accepted before. Another disk with the same key is another member,
+   * and may enter later.
+   */
   refused(hello: Hello): void {
     if (!this.#accepted.has(peerIdOf(hello))) return
     this.#refused.set(processOf(hello), true)

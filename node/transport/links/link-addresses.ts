@@ -1,6 +1,6 @@
 /**
- * Tracks which local addresses the links use. An interface does not show whether others can reach it: the bridge of LXD or libvirt has the
- * same address on every host. A link from another machine does.
+ * Tracks which local addresses the links use. An interface does not show whether others can reach it: the bridge of LXD or libvirt has the same
+ * address on every host. A link to another machine shows that its local address works.
  */
 import { isLoopback, type WorkingAddresses } from '../../../discovery/addresses.ts'
 import type { Link } from '../transport.ts'

@@ -1,10 +1,10 @@
 /**
- * Chooses the links that the runtime sees (the *shown* links): one to each peer process, and none to another cluster, to a copy of a node or
- * to this node itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
+ * Chooses the links that the runtime sees (the *shown* links): one to each peer process, and none to another cluster, to a node that runs on a copied
+ * data directory or to this node itself. It must never report the last link to a peer lost while one is up: the peer would look dead (rule 17).
  *
- * Two nodes may have several links for a while: both dialled at once, or a better carrier has come up. Both ends rank them alike, and
- * leave the others once the best has answered a ping (link-exit.ts). Until then a link that is not shown is a *spare*: its frames count,
- * and it takes over when the shown link ends.
+ * Two nodes may have several links for a while: both dialled at once, or a better carrier has come up. Both ends rank them alike, and leave the
+ * others once the best has answered a ping (link-exit.ts). Until then a link that is not shown is a *spare*: its incoming frames are delivered, and
+ * it takes over when the shown link ends.
  */
 import { CARRIERS, type Carrier } from '../../../protocol/carriers.ts'
 import { FEATURE_LEVEL_FIRST } from '../../members/feature-level.ts'
@@ -113,8 +113,8 @@ export class LinkTable implements LinkEvents {
   }
 
   /**
-   * Closes the oldest connection that has proved nothing. A handshake takes milliseconds, so a peer gets in between even during a flood. If
-   * newcomers were refused instead, a few silent connections would keep it out.
+   * Closes the oldest connections that have proved nothing, until fewer than `unprovenMax` remain. A handshake takes milliseconds, so a peer gets in
+   * between even during a flood. If newcomers were refused instead, a few silent connections would keep the peer out.
    */
   makeRoom(unprovenMax: number): void {
     for (const oldest of this.#unproven.keys()) {
@@ -181,7 +181,7 @@ export class LinkTable implements LinkEvents {
     }
   }
 
-  /** Two clusters on one topic refuse each other and say so. */
+  /** Refuses the link and returns false if the peer belongs to another cluster on the same topic. */
   checkCluster(link: PeerLink): boolean {
     const own = this.#options.clusterId()
     const { clusterId, name } = link.hello
@@ -197,7 +197,9 @@ export class LinkTable implements LinkEvents {
     for (const link of [...this.#all]) if (link.isUp) this.#checkLevel(link)
   }
 
-  /** A peer that supports only an older feature level could not read the frames and entries of this cluster. */
+  /**
+   * Refuses the link and returns false if the peer supports only an older feature level: it could not read the frames and entries of this cluster.
+   */
   #checkLevel(link: PeerLink): boolean {
     const { featureLevel, name } = link.hello
     if (featureLevel >= this.#levelInUse) return true
@@ -251,7 +253,10 @@ export class LinkTable implements LinkEvents {
 
   // --- one link a peer ----------------------------------------------------------------------------------------------
 
-  /** If the boot counter of a data directory does not rise, the directory was restored from a copy and has lost votes, or two processes use copies of it. */
+  /**
+   * Returns false if the peer looks like a copy, which gets no link. If the boot counter of a data directory does not rise, the directory was
+   * restored from a copy and has lost votes, or two processes use copies of it.
+   */
   #checkBoot(link: PeerLink): boolean {
     const { hello } = link
     const detail = `a copy of the data directory of ${hello.name} was started${at(link)}`
@@ -333,7 +338,7 @@ export class LinkTable implements LinkEvents {
     })
   }
 
-  /** With a node of feature level 1: each end closes the surplus links that it has dialled. */
+  /** A peer of feature level 1 knows no `leave` frames, so each end closes the surplus links that it has dialled. */
   #closeSurplus(links: PeerLink[], best: PeerLink): void {
     for (const surplus of [...links]) {
       if (surplus === best || !surplus.isInitiator) continue
@@ -391,7 +396,7 @@ export class LinkTable implements LinkEvents {
     this.#emit((events) => events.linkDown(link, reason, true))
   }
 
-  /** On a relayed link, silence and errors may be the relay's. */
+  /** Returns why the link ended. On a relayed link a reset or a timeout becomes `relay-lost`, because the relay may have caused it. */
   #reasonOf(link: PeerLink): LinkDownReason {
     const reason = this.#reasons.get(link) ?? (link.wasReset ? 'reset' : 'closed-by-peer')
     const isDoubtful = reason === 'reset' || reason === 'ping-timeout'
@@ -400,7 +405,7 @@ export class LinkTable implements LinkEvents {
 
   // --- telling ------------------------------------------------------------------------------------------------------
 
-  /** Rate-limits reports of refusals. Before the proof a peer has no identity, so all inbound strangers share one entry per reason. */
+  /** Rate-limits reports of refusals. Before the topic proof a peer has no identity, so all inbound strangers share one entry per reason. */
   #isNewRefusal(link: PeerLink, reason: RefusalReason): boolean {
     const peer = link.hasHello ? link.nodeKey : (link.url ?? 'stranger')
     const key = `${reason} ${peer}`

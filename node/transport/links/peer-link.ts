@@ -1,6 +1,6 @@
 /**
- * One link from the first byte to the last: the topic proof and hellos over an encrypted channel, then frames. Before the other side has
- * proved that it knows the topic, it must never report a frame, or send more than its key.
+ * One link from the first byte to the last: the topic proof and hellos over an encrypted channel, then frames. Before the other side has proved that
+ * it knows the topic, it must never report a frame, or send more than its key and its part of the proof.
  */
 
 import type { Carrier } from '../../../protocol/carriers.ts'
@@ -30,7 +30,7 @@ import { LinkExit, type OrderedLane } from './link-exit.ts'
 import { SendQueue, WAITING_FRAME_BYTES } from './send-queue.ts'
 
 export interface LinkOptions {
-  /** The topic's link capability, 32 bytes. */
+  /** The secret that the topic proof checks: 32 bytes derived from the topic. */
   readonly capability: Uint8Array
   readonly makeProof: MakeProof
   readonly hello: () => Hello
@@ -45,7 +45,9 @@ export interface LinkOptions {
   readonly handshakeMs: number
   /** The limit of bytes that wait to be handed to the OS. Beyond it `send` refuses. */
   readonly queueBytesMax: number
-  /** The size limit of one write, unless a single frame is larger. An urgent frame may have to wait for one such write. */
+  /**
+   * The size limit of one write, unless a single frame is larger. A high-priority frame, such as a heartbeat, may have to wait for one such write.
+   */
   readonly batchBytesMax: number
 }
 
@@ -209,7 +211,7 @@ export class PeerLink implements Link {
     return this.#hello
   }
 
-  /** Notes bytes of a message that is not complete yet. */
+  /** Updates `receivedMs` if bytes have arrived since the last call, even those of a message that is not complete yet. */
   noteReceived(nowMs: number): void {
     if (this.#channel.receivedBytes !== this.#receivedBytes) this.receivedMs = nowMs
     this.#receivedBytes = this.#channel.receivedBytes
@@ -223,7 +225,7 @@ export class PeerLink implements Link {
     return this.#queue.sentBytes
   }
 
-  /** When anything last left: a link whose other end only listens must not look dead to it. */
+  /** When anything last left. A link that has sent nothing for a while is pinged, so that it does not look dead to the other end. */
   get sentMs(): number {
     return this.#queue.sentMs
   }
@@ -233,8 +235,8 @@ export class PeerLink implements Link {
   }
 
   /**
-   * Returns false, and queues nothing, when the link is not up, the queue is full, or a frame is too large (which `oversized` reports). The
-   * caller must not modify the frames' bytes afterwards.
+   * Returns false, and queues nothing, when the topic is not proved yet, the link is refused or closed, the queue is full, or a frame is too large
+   * (which `oversized` reports). The caller must not modify the frames' bytes afterwards.
    */
   send(frames: readonly WireFrame[]): boolean {
     if (!PROVED.has(this.#stage)) return false
@@ -252,7 +254,7 @@ export class PeerLink implements Link {
     return true
   }
 
-  /** Holds back the ordered lanes while this link takes over from another one. See `SendQueue.hold`. */
+  /** Holds back new frames of the send queues that must stay in order (*lanes*), until `release`, while this link takes over from another one. */
   hold(): void {
     this.#queue.hold()
   }
@@ -268,7 +270,7 @@ export class PeerLink implements Link {
     this.#sendControl({ type: 'ping', nonce: this.#pingNonce })
   }
 
-  /** Calls back with whether the other end answers a ping that leaves now; false at once when the link ends. */
+  /** Calls back with whether the other end answers a ping that leaves now: false after `timeoutMs`, if that is set, or when the link ends. */
   probe(timeoutMs: number | null, answered: (alive: boolean) => void): void {
     if (!this.isUp) return answered(false)
     const finish = (alive: boolean): void => {
@@ -284,7 +286,7 @@ export class PeerLink implements Link {
     this.ping()
   }
 
-  /** Tells the other end the new clusterId of this node. Before the proof the other end was told none. */
+  /** Sends this node's current hello, for example after its clusterId or addresses have changed. It does nothing before the topic proof. */
   sendHello(): void {
     if (this.#stage !== 'up' && this.#stage !== 'hello') return
     this.#sendControl({ type: 'hello', body: encodeHello(this.#options.hello()) })

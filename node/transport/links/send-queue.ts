@@ -1,7 +1,7 @@
 /**
- * The frames of one link that wait to be written. Heartbeats and votes leave before Appends and requests, and those before snapshots
- * and streams. So that nothing large is ever in front of a heartbeat, the others leave within a window (send-window.ts), and a large
- * frame leaves in parts. It must never reorder the frames of one lane.
+ * The frames of one link that wait to be written, in one queue (*lane*) per priority. Heartbeats and votes leave before Appends and requests, and
+ * those before snapshots and streams. So that little is in front of a heartbeat, those two kinds leave within a window (send-window.ts), and a large
+ * frame leaves in parts if the peer can read them. It must never reorder the frames of one lane.
  */
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { Clock } from '../clock.ts'
@@ -27,7 +27,7 @@ export interface SendQueueOptions {
 export class SendQueue {
   /** When anything last left. */
   sentMs = 0
-  /** The total size of all batches written. */
+  /** The total size of all batches written. A batch is the frames of one write (codec.ts). */
   sentBytes = 0
   /** The peer can read `part` frames. */
   maySplit = false
@@ -113,8 +113,8 @@ export class SendQueue {
   }
 
   /**
-   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view: with
-   * heartbeats alone a follower would consider itself up to date while committed entries wait in the queue.
+   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and founding. Nor does the leader's view of the members
+   * (`leaderView`): with heartbeats alone a follower would consider itself up to date while committed entries wait in the queue.
    */
   #laneOf(frame: WireFrame): WireFrame[] {
     switch (frame.type) {
@@ -163,7 +163,10 @@ export class SendQueue {
     }
   }
 
-  /** Takes the urgent frames, then at most `pieceBytes` of the others, since the peer decodes only complete batches. Takes at least one frame. */
+  /**
+   * Takes the frames of one write: urgent and relayed ones, then up to the window's `pieceBytes` of the others, since the peer decodes only complete
+   * batches. The first frame is taken whatever its size.
+   */
   #takeBatch(): WireFrame[] {
     const { batchBytesMax } = this.#options
     const window = this.#window
@@ -193,7 +196,7 @@ export class SendQueue {
     return taken
   }
 
-  /** Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for the window's ping and an echo. */
+  /** Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for the window's ping and a repeated heartbeat. */
   #take(lane: WireFrame[], taken: WireFrame[], bytesMax: number): number {
     let bytes = 0
     let count = 0
@@ -209,7 +212,7 @@ export class SendQueue {
     return bytes
   }
 
-  /** Cuts a piece off the first frame of the lane, if that is larger. */
+  /** Cuts `pieceBytes` off the first frame of the lane, if the frame is clearly larger and the peer can read parts. */
   #splitFirst(lane: WireFrame[], pieceBytes: number): void {
     const frame = lane[0]
     if (frame === undefined || !this.maySplit) return

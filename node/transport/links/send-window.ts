@@ -1,8 +1,8 @@
 /**
- * Bounds the bytes of one link that are in flight: in the socket, in a router's queue, in a relay. A heartbeat cannot overtake them, and
- * a socket accepts megabytes, which are seconds on a home's uplink. Pings acknowledge them: a pong shows that the peer has read
- * everything before its ping. The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and shrinks
- * when they come later.
+ * Bounds the bytes of one link that are in flight: in the socket, in a router's queue, in a relay. A heartbeat cannot overtake them, and a socket
+ * accepts megabytes, which are seconds on a home's uplink. Pings acknowledge them: a pong shows that the peer has read everything before its ping.
+ * The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and shrinks when they come later. Data leaves in
+ * *pieces* of an eighth of the window, with a ping after each.
  */
 
 /** The window of a new or idle link, whose bandwidth may have dropped meanwhile. It takes a quarter of a second at 1 Mbit/s. */
@@ -37,7 +37,7 @@ export class SendWindow {
   /** The round trip without a queue. */
   #baseMs = Number.POSITIVE_INFINITY
 
-  /** How much may be written in one go, and between two pings. */
+  /** How much should be written in one go. A ping is due after this many bytes. */
   get pieceBytes(): number {
     return Math.max(PIECE_BYTES_MIN, Math.floor(this.#sizeBytes / PIECES))
   }
@@ -55,7 +55,7 @@ export class SendWindow {
     return this.#written - this.#marked >= this.pieceBytes
   }
 
-  /** Call it before writing. */
+  /** Call it before writing. If the link was idle, it shrinks the window to at most FIRST_BYTES. */
   resume(nowMs: number): void {
     if (this.#marks.length > 0 || nowMs - this.#busyMs < IDLE_MS) return
     this.#sizeBytes = Math.min(this.#sizeBytes, FIRST_BYTES)

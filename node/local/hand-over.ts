@@ -5,7 +5,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 const HAND_OVER_MS_MAX = 1500
 const HAND_OVER_POLL_MS = 20
 
-/** Clients should not have to wait for an election because of a planned stop (thesis 3.10). */
+/** If this node leads, starts a transfer and waits for it, so that clients need not wait for an election after a planned stop (thesis 3.10). */
 export async function handOver(runtime: Runtime): Promise<void> {
   if (!runtime.isLeader || !runtime.handOver()) return
   const until = performance.now() + HAND_OVER_MS_MAX

@@ -20,7 +20,7 @@ import type { IdentityRecord } from '../storage/identity.ts'
 
 export interface LocalEndpoint extends Omit<Endpoint, 'url' | 'pid'> {
   readonly listener: { readonly host: string; readonly port: number }
-  /** Hex. */
+  /** The discovery key of the topic, in hex. */
   readonly discoveryKey: string
   readonly log: Log
   readonly sideFiles: Pick<SideFiles, 'write'>

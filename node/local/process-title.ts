@@ -10,7 +10,7 @@ const ARGUMENTS_END = 46
  * `process.argv` is unchanged. The arguments are visible until the call, and a wrapper such as `npx` keeps its own copy.
  */
 export function hideArguments(title: string): void {
-  // Bun copies the arguments when a program first reads them.
+  // Bun copies the arguments when a program first reads them, so read them before they are overwritten.
   void process.argv
   // Node and Deno write the title over the arguments. Bun only remembers it.
   process.title = title
@@ -31,6 +31,6 @@ function overwriteArguments(title: string): void {
       closeSync(memory)
     }
   } catch {
-    // A hardened kernel forbids it: docs/internals/topic.md says what to use instead.
+    // A hardened kernel forbids writing to /proc/self/mem. The arguments then stay visible (docs/internals/topic.md).
   }
 }

@@ -13,10 +13,10 @@ export type StartErrorCode =
   | 'preview-data'
   | 'io'
 
-/** A node that could not start. The message says what to try next. */
+/** A node that could not start. The message says why, and usually what to try next. */
 export class StartError extends Error {
   override readonly name = 'StartError'
-  /** Stable, unlike the message. */
+  /** For programs to test: unlike the message, it stays the same across versions. */
   readonly code: StartErrorCode
 
   constructor(code: StartErrorCode, message: string) {

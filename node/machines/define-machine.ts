@@ -1,4 +1,4 @@
-/** `defineMachine`: the pure machine of node/state/defined/defined-machine.ts, with functions that cannot see the host. */
+/** `defineMachine` makes a state machine from a user's functions. They run with a fixed locale and time zone, so that all members agree. */
 import { ANY, checkOptions, type Rules } from '../../base/options/check.ts'
 import { DefinedMachine, type MachineDefinition } from '../state/defined/defined-machine.ts'
 import type { StateMachine } from '../state/machine.ts'
@@ -12,7 +12,7 @@ const DEFINITION: Rules<MachineDefinition<unknown>> = {
   queries: ANY,
 }
 
-/** Returns a factory that creates one state machine per node from the definition. Clients use `call` and `ask`. */
+/** Returns a factory that creates one state machine per node from the definition. Clients run its commands with `call`, and its queries with `ask`. */
 export function defineMachine<State>(definition: MachineDefinition<State>): () => StateMachine {
   checkOptions('defineMachine', definition, DEFINITION)
   return () => new DefinedMachine(definition, withFixedGlobals)

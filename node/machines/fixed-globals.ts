@@ -2,7 +2,7 @@
  * Hides the host from a function of `defineMachine`. While it runs, the default locale is en-US and the time zone is UTC, and a command that asks
  * for a random number is refused. Functions are synchronous, so no other code sees the replaced globals.
  *
- * This catches mistakes and is not a sandbox. What it does decides results, so any change of it needs a new feature level.
+ * This catches mistakes and is not a sandbox. The replacements affect the results of commands, so any change to them needs a new feature level.
  */
 import type { Isolate } from '../state/defined/defined-machine.ts'
 import { draftOf } from '../state/defined/draft.ts'
@@ -50,7 +50,7 @@ function fixed(): Replacement[] {
     ...localized(String.prototype, 'toLocaleUpperCase'),
     ...localized(Number.prototype, 'toLocaleString'),
     ...localized(BigInt.prototype, 'toLocaleString'),
-    // `counts[name] + 1` with the name "constructor" prints a built-in function.
+    // Runtimes print built-in functions with different whitespace. That can reach the state: `counts[name] + 1` with the name "constructor".
     ...replacing(Function.prototype, {
       toString(this: unknown): string {
         return sourceOf.call(this).replace(/\{\s+\[native code\]\s+\}$/, '{ [native code] }')
@@ -59,7 +59,10 @@ function fixed(): Replacement[] {
   ]
 }
 
-/** The state consists of proxies. `structuredClone` refuses them, and `Object.keys` is several times slower on them. */
+/**
+ * Functions see the state through proxies. The built-in `structuredClone` refuses those, and `Object.keys`, `values` and `entries` are several
+ * times slower on them, so these four are replaced.
+ */
 function forDrafts(): Replacement[] {
   const clone = structuredClone
   const { keys, values, entries } = Object
@@ -88,7 +91,7 @@ function refused(): Replacement[] {
   ]
 }
 
-/** With `--frozen-intrinsics` there is nothing to replace. */
+/** Lists the replacements for properties of `owner`. A frozen owner, as with `--frozen-intrinsics`, gets none. */
 function replacing(owner: object, values: Readonly<Owner>): Replacement[] {
   if (Object.isFrozen(owner)) return []
   return Object.entries(values).map(([name, value]) => ({ owner: owner as Owner, name, value }))
@@ -134,7 +137,7 @@ function inUtc([locales, options]: unknown[]): unknown[] {
   return [locales, { ...others, timeZone }]
 }
 
-/** Copies the containers of a value. `copies` keeps aliases and cycles. */
+/** Deep-copies Maps, Sets, arrays and plain objects, which removes the proxies. `copies` preserves shared references and cycles. */
 function withoutProxies(value: unknown, copies: Map<unknown, unknown>): unknown {
   if (copies.has(value)) return copies.get(value)
   const inner = (item: unknown): unknown => withoutProxies(item, copies)

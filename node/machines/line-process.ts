@@ -1,6 +1,6 @@
 /**
  * A process that answers each line with a line, while the caller blocks. A state machine is
- * synchronous, and the pipes of `spawn` need the event loop. So these are named pipes, and polled.
+ * synchronous, and the pipes of `spawn` need the event loop. So this file uses named pipes, and polls them.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
@@ -74,7 +74,7 @@ export class LineProcess {
   kill(): void {
     const { pid, exitCode, signalCode } = this.#child
     try {
-      // The id of a process that has ended may belong to another one.
+      // Do not signal a process that has exited: its id may have been reused.
       if (pid !== undefined && (exitCode ?? signalCode) === null) process.kill(-pid, 'SIGKILL')
     } catch {
       // The group is empty already.

@@ -1,7 +1,7 @@
 /**
  * The state machine whose functions run in another program. Only an answer of the program decides
- * what a command does. A crash or a timeout may happen on one member alone, so it never skips a
- * command: the node stops.
+ * what a command does. A crash or a timeout may happen on one member alone, so it must not skip the
+ * command. The program is restarted once, and if that fails too, the node stops.
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
@@ -17,7 +17,7 @@ const PIECE_BYTES = 64 * 1024
 const HASH_CHARS = 16
 const NAME_CHARS_MAX = 64
 const NO_CALL = encodeAsciiJson({ error: 'this is no call of a function' })
-/** A restart of the program replays the journal. The journal is compacted into a snapshot once its commands have taken this long. */
+/** A restart of the program replays the journal: the commands since its last snapshot. A new snapshot is taken once they have run this long. */
 const JOURNAL_MS = 100
 /** The journal may instead take this many times as long as the last snapshot, if that is longer, so that a large state is written less often. */
 const JOURNAL_PER_SNAPSHOT = 5
@@ -91,7 +91,7 @@ export class ProgramMachine implements StateMachine {
     }
   }
 
-  /** The program gets the restored state with the first request for it. */
+  /** Restoring only keeps the snapshot. It is sent to the program when the restored machine first needs the program. */
   restorer(): Restorer {
     const pieces: Buffer[] = []
     return {

@@ -1,6 +1,6 @@
 /**
  * The program of `--machine-exec`, and its protocol (docs/guide/any-language.md). The node can rebuild
- * the program's state at any time from a `Journal`, so a process may end at any time.
+ * the program's state from a `Journal`, a snapshot plus the commands since, so the process may end at any time.
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -25,7 +25,7 @@ export interface Journal {
 interface Answer {
   /** The encoded result for the client (protocol/calls.ts). */
   readonly result: Uint8Array
-  /** The command failed after it may have changed the state. */
+  /** The command failed and may have changed the state, so the state must be restored from the journal. */
   readonly undo: boolean
 }
 
@@ -34,7 +34,7 @@ const ATTEMPTS = 2
 const SHOWN_BYTES_MAX = 200
 const SNAPSHOT = encodeAsciiJson({ type: 'snapshot' })
 
-/** The methods throw MachineError when a new process fails too. */
+/** A request whose process fails is repeated in a new process. If that fails too, the method throws MachineError. */
 export class Program {
   /** The program's name with its version, such as `votes@2`. */
   readonly name: string
@@ -62,7 +62,7 @@ export class Program {
     }
   }
 
-  /** Adds the command to the journal. `what` names the request in messages. */
+  /** Runs the command, and adds it to the journal unless the program asks to undo it. `what` names the request in messages. */
   apply(journal: Journal, request: Uint8Array, what: string): Uint8Array {
     const { result, undo } = this.#attempt(journal, what, (process) => ask(process, request))
     if (undo) {
@@ -109,7 +109,10 @@ export class Program {
     return this.#twin
   }
 
-  /** Runs the newest command of the journal, which another process has answered. Returns false if this process answers differently. */
+  /**
+   * Repeats the journal's newest command, which another process has answered, if this process holds that journal's state. Returns false only if
+   * it answers differently.
+   */
   follow(journal: Journal, what: string): boolean {
     const [process, command] = [this.#process, journal.commands.at(-1)]
     if (this.#loaded !== journal || process === null || command === undefined) return true
@@ -124,7 +127,7 @@ export class Program {
     }
   }
 
-  /** Idempotent. The next request starts a new process. */
+  /** Kills the process, and the second one if there is one. Idempotent. The next request starts a new process. */
   close(): void {
     this.#stop()
     this.#twin?.close()

@@ -1,5 +1,6 @@
 /**
- * Keeps the queries of a program from changing its member's state, and names those that try. Only a snapshot shows a change.
+ * Keeps the queries of a `--machine-exec` program from changing its member's state, and logs those that try. Only a snapshot shows a change.
+ * The correct state is the *journal*: the program's last snapshot and the commands since.
  *
  * While snapshots are small, one is compared after each query. For a large state that costs too much, so queries go to a second
  * process, the *twin*, which also runs each command. The first process, which gives all results and snapshots, then never sees a query,
@@ -12,11 +13,11 @@ import type { Journal, Program } from './program.ts'
 const SMALL_SNAPSHOT_BYTES = 32 * 1024
 /** Routine checks of the twin take at most this share of the time. */
 const CHECK_SHARE = 1 / 50
-/** This many further calls are checked of a query that changed the state, or may have. */
+/** After a query has changed the state, or may have, this many further calls of it are checked. */
 const PROBATION_CALLS = 16
 /** The most query names that are tracked. It needs a limit because clients choose the names. */
 const NAMES_MAX = 256
-/** How often a difference must repeat. A small snapshot in random order often repeats by chance. */
+/** How often two snapshots must differ in the same way to count as a change. Small ones in random order often do so by chance, so they need more. */
 const CONFIRMATIONS = { small: 8, large: 2 }
 
 export class QueryGuard {
@@ -32,7 +33,7 @@ export class QueryGuard {
     this.#program = program
   }
 
-  /** `what` names the query. Throws MachineError. */
+  /** Returns the result of the query, or an error result if a check finds that it changed the state. `what` names it. Throws MachineError. */
   answer(journal: Journal, request: Uint8Array, what: string): Uint8Array {
     const program = this.#answerer(journal)
     const result = program.query(journal, request, what)
@@ -47,7 +48,7 @@ export class QueryGuard {
     this.#checkDueMs = startedMs + (performance.now() - startedMs) / CHECK_SHARE
     if (!hasChanged) return result
     if (earlier.length === 0) return this.#refuse(what)
-    // The twin has its right state again. Another run tells whether this query was the cause.
+    // An earlier, unchecked query may have been the cause. Run this one again on the restored twin to find out.
     const again = program.query(journal, request, what)
     if (this.#hasChanged(program, journal)) return this.#refuse(what)
     this.#suspect(earlier)

@@ -1,4 +1,7 @@
-/** The thread of watchdog.ts. It counts checks instead of reading a clock, so that a suspended process is not mistaken for a hung one. */
+/**
+ * The thread that kills the process when a function of the state machine runs too long (watchdog.ts). It counts its periodic checks instead of
+ * reading a clock, so that a suspended process is not mistaken for a hung one.
+ */
 import { writeSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import { createLog } from '../../options/log.ts'
@@ -20,7 +23,7 @@ setInterval(() => {
   try {
     report()
   } finally {
-    // The blocked thread would never handle another signal.
+    // Use SIGKILL, because the blocked main thread cannot run a signal handler.
     process.kill(process.pid, 'SIGKILL')
   }
 }, machineTimeoutMs / CHECKS_PER_TIMEOUT)

@@ -10,7 +10,7 @@ export interface WatchdogParts extends Pick<NodeOptions, 'machineTimeoutMs' | 'l
   readonly name: string
   /** Counts each start and each end of a function, so it is odd while one runs. */
   readonly steps: Int32Array
-  /** The first bytes of the last call. */
+  /** The first bytes of the last command or query, from which the error message takes the name of the function. */
   readonly call: Uint8Array
 }
 

@@ -26,7 +26,7 @@ export interface MemberSight {
   readonly storageLost: boolean
 }
 
-/** A node that is linked, knows the topic and the cluster, and is in no configuration. */
+/** An applicant: a linked node that knows the topic and the cluster, and waits to become a member. */
 export interface Applicant extends Newcomer {
   readonly waitingMs: number
 }
@@ -80,7 +80,7 @@ export interface Advice {
   readonly alarms: readonly AutopilotAlarm[]
 }
 
-/** The most learners that one entry adds, so that its reason can name them all. */
+/** The most learners that one entry adds or removes, so that its reason can name them all. */
 const ADMITTED_AT_ONCE = 8
 
 export function decide(input: AutopilotInput): Advice {
@@ -171,7 +171,7 @@ class Situation {
     })
   }
 
-  /** Whether a majority of both the old and the new voters is alive. Otherwise the joint configuration would be stuck. */
+  /** Whether the voters stay the same, or a majority of both the old and the new ones is alive. Otherwise the joint configuration would be stuck. */
   carries(changes: readonly ConfChange[]): boolean {
     const before = this.voters.map((voter) => voter.memberId)
     const after = votersAfter(before, changes)
@@ -227,7 +227,7 @@ class Situation {
 
 type Rule = (situation: Situation) => Decision | null
 
-/** The first rule with a decision wins. Repairs come before growth. */
+/** The first rule whose decision has live majorities wins. Repairs come before growth. */
 const RULES: readonly Rule[] = [
   swapLost,
   makeOdd,
@@ -299,7 +299,7 @@ function swapOverdue(situation: Situation): Decision | null {
   return null
 }
 
-/** A node that knows the topic becomes a learner at once: learners count in no majority. */
+/** Adds applicants as learners, unless the operator wants to approve them. That is safe at once, because learners count in no majority. */
 function admit(situation: Situation): Decision | null {
   if (situation.input.settings.admit !== 'auto') return null
   const chosen = situation.admissible.slice(0, Math.min(situation.room, ADMITTED_AT_ONCE))
@@ -321,7 +321,7 @@ function growByTwo(situation: Situation): Decision | null {
   return promote(situation, 2)
 }
 
-/** Removes the old member of a node that is back with a new disk: it never answers again. */
+/** Removes learners that lost their disk. Their node is back under a new storageId, so the old member never answers again. */
 function removeLost(situation: Situation): Decision | null {
   const lost = situation.learners
     .filter((learner) => situation.isLost(learner))
@@ -347,7 +347,7 @@ function promote(situation: Situation, count: number): Decision | null {
 
 // --- alarms -----------------------------------------------------------------------------------------------------
 
-/** Returns the active alarms. A problem that `changes` is about to fix raises none. */
+/** Returns the active alarms. Voters that `changes` replaces raise none, and a promotion suppresses `even-voters`. */
 function alarmsIn(situation: Situation, changes: readonly ConfChange[]): AutopilotAlarm[] {
   const { voters, input } = situation
   const replaced = changes.flatMap((change) => (change.type === 'replace' ? change.memberId : []))

@@ -39,7 +39,7 @@ export type ChangeAnswer =
   | { readonly ok: true; readonly report: ChangeResult }
   | { readonly ok: false; readonly error: ErrorBody }
 
-/** A year. */
+/** The longest grace period of a secret, and the longest life of an invitation: a year. */
 export const ACCESS_MS_MAX = 366 * 24 * 3_600_000
 
 const ID_CHARS_MAX = 128
@@ -67,14 +67,14 @@ export type AccessChange = Checked<typeof isRotation> | Checked<typeof isInvitat
 
 const isRequest = objectOf({
   verb: oneOf(CHANGE_OPERATIONS),
-  /** A memberId, a name or a unique prefix of a nodeId; for `add` those of an applicant. A `transfer` may leave it out. */
+  /** A memberId, a name or a unique prefix of a nodeId; for `add`, of a node that waits for admission. A `transfer` may leave it out. */
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** For `access`: a rotation of the cluster's secret, or an invitation. */
   access: optional((value): value is AccessChange => isRotation(value) || isInvitation(value)),
-  /** `remove`: the same entry revokes the secret. A leader of feature level 1 would ignore it. */
+  /** For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of feature level 1 would ignore this field. */
   revoke: optional(objectOf({ graceMs: period })),
   dryRun: optional(flag),
   /** Makes the change conditional: the current configuration must have this log index. */

@@ -47,13 +47,13 @@ export function nextFeatureLevel(
   return Number.isFinite(next) && next > featureLevelOf(record) ? next : null
 }
 
-/** The parts of a replica that raising needs. */
+/** The parts of a replica that `raiseFeatureLevel` needs. */
 interface RaisingCore {
   readonly committed: ConfigurationRecord | null
   readonly raft: Pick<Raft, 'self' | 'role' | 'termCommitted' | 'changeConfiguration'>
 }
 
-/** No request waits for the outcome: a refused change is proposed again later. */
+/** The request id for a change whose outcome no one waits for: if it is refused, it is proposed again later. */
 const NO_TICKET = -1
 
 /** Proposes a higher level once every member supports it. Call it periodically on every node. A member without a link blocks the raise. */

@@ -8,13 +8,13 @@ import type { Raft } from '../raft/raft.ts'
 import type { AccessRecord, ConfigurationRecord } from '../raft/types.ts'
 import type { AccessChange } from './change-request.ts'
 
-/** No request waits for the outcome: a refused change is proposed again. */
+/** The request id for a change whose outcome no one waits for: if it is refused, it is proposed again. */
 const NO_TICKET = -1
 
-/** The feature level from which a removal and its revocation are one entry. */
+/** The feature level from which one entry can both remove a member and revoke the secret that it knows. */
 export const REVOKING_LEVEL = 2
 
-/** Returns a random secret of 64 hex digits. `randomId` must return 32. */
+/** Returns a random secret of 64 hex digits. `randomId` must return 32 hex digits. */
 export function newSecret(randomId: () => string): string {
   return randomId() + randomId()
 }
@@ -41,7 +41,7 @@ export function makeFirstSecret(
   raft.changeConfiguration(NO_TICKET, [{ type: 'access', access }], { ifIndex: null, reason })
 }
 
-/** The changed record, or why the change is refused. `nowMs` is log time. */
+/** Returns the record after a rotation of the secret or a new invitation, or why the change is refused. `nowMs` is log time. */
 export function changedAccess(
   access: AccessRecord,
   change: AccessChange,
@@ -68,7 +68,7 @@ export function changedAccess(
   }
 }
 
-/** The record after the revocation that `access.revoking` has begun. `nowMs` is log time. */
+/** Completes the revocation that a removal began (`access.revoking`): returns the record of the next epoch, with `secret`. `nowMs` is log time. */
 export function revokedAccess(access: AccessRecord, secret: string, nowMs: number): AccessRecord {
   const graceMs = access.revoking?.graceMs ?? 0
   return changedAccess(
@@ -79,8 +79,9 @@ export function revokedAccess(access: AccessRecord, secret: string, nowMs: numbe
 }
 
 /**
- * The log time at which the next time entry is due, or null. One is due at once after a change: log time may be far behind, and after a
- * restart of all nodes the leader would count from there.
+ * Returns the log time at which the next time entry is due, or null: the earliest of `applied.dueMs` and the ends of invitations and of the
+ * grace period. One is also due at once after a rotation or an invitation. Otherwise the applied log time could stay far behind, and after a
+ * restart of all nodes the leader would count from there, which would lengthen those periods.
  */
 export function nextDueMs(
   record: ConfigurationRecord | null,

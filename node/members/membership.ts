@@ -1,6 +1,6 @@
 /**
- * Handles membership changes on the leader: it tracks applicants, resolves an operator's id to a member, and holds the requests that wait for
- * a change. Pure. The rules of a change are in raft/change.ts and raft/reconfiguration.ts.
+ * Handles membership changes on the leader: it tracks applicants (nodes that wait for admission), resolves an operator's id to a member, and
+ * holds the requests that wait for a change. Pure. The rules of a change are in raft/change.ts and raft/reconfiguration.ts.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -62,7 +62,7 @@ const CODES: Record<Exclude<ChangeRefusal, 'not-leader'>, ErrorCode> = {
   'compare-failed': 'compare-failed',
   unsafe: 'unsafe',
 }
-/** Above the member limit of a cluster. Applicants beyond it are ignored until one of the others has gone. */
+/** The most linked nodes that are tracked, members included: twice the member limit. Further ones are ignored. */
 const APPLICANTS_MAX = 128
 const NODE_ID_PREFIX_MIN = 4
 const RENEWED = 'the secret is renewed'
@@ -78,7 +78,7 @@ export class MemberChanges<Requester> {
     this.#parts = parts
   }
 
-  /** Nodes that are in no configuration, in the order in which they came. */
+  /** The linked nodes that are neither members nor removed, in the order in which they came. */
   get applicants(): Applicant[] {
     const { tracker, log } = this.#parts.raft
     const known = new Set(tracker.configuration.members.map(peerIdOf))
@@ -98,7 +98,7 @@ export class MemberChanges<Requester> {
     this.#applicants.set(peer, { nodeKey, storageId, name, urls, ...invited, sinceTick })
   }
 
-  /** Works for members as well, because `#applicants` also holds the linked members. */
+  /** Whether this node has a link to the peer. It works for members as well, because `#applicants` also holds the linked members. */
   isLinked(peer: PeerId): boolean {
     return this.#applicants.has(peer)
   }
@@ -147,7 +147,7 @@ export class MemberChanges<Requester> {
     this.#change(changes, options, { requester, id: null, before })
   }
 
-  /** Makes the current leader renew the secret that a removal has revoked. Call it periodically on every node. */
+  /** After a removal with `--revoke`, the leader renews the secret once it stops replicating to that member. Call it periodically on every node. */
   completeRevocation(randomId: () => string): void {
     const { raft, logTimeMs } = this.#parts
     const record = raft.log.configuration?.record
@@ -170,7 +170,7 @@ export class MemberChanges<Requester> {
     return isRevoking && changes.some(({ type }) => type === 'add')
   }
 
-  /** Transfers leadership to the most up-to-date voter, if there is one. */
+  /** Starts a transfer to the most up-to-date voter that is alive and has not diverged. Returns whether it started. */
   handOver(): boolean {
     const { raft, unfit } = this.#parts
     const best = raft.tracker.furthestVoter(unfit())
@@ -222,7 +222,7 @@ export class MemberChanges<Requester> {
     this.#change([{ type: 'access', access }], options, { requester, id: null, before })
   }
 
-  /** A change that the leader decided itself. No request waits for its answer. */
+  /** Requests a change that the leader decided itself; no one waits for the outcome. During a revocation, a change that adds a node is dropped. */
   decide(changes: readonly ConfChange[], reason: string): void {
     if (this.#waitsForSecret(changes)) return
     this.#parts.raft.changeConfiguration(this.#nextTicket++, changes, { ifIndex: null, reason })
@@ -235,7 +235,7 @@ export class MemberChanges<Requester> {
     if (result.ok) {
       waiting.id = result.id
       const { role, log } = this.#parts.raft
-      // Appended in the turn in which the leadership ended: no later call would answer this request.
+      // The entry was appended in the turn in which the leadership ended. No later call would answer the request, so report a timeout here.
       if (role !== 'leader' && result.id.index > log.commitIndex) this.#inDoubt(ticket, waiting)
       return
     }

@@ -1,5 +1,5 @@
 /**
- * Collects other nodes' claims that this node was removed. Anyone who knows the topic can make such a claim, so this node believes only a
+ * Collects notices from other nodes that this node was removed. Anyone who knows the topic can send such a notice, so this node believes only a
  * majority of the voters that it knows; in a joint configuration, both majorities (rule 56). Pure.
  *
  * Example: n3 was away, and its newest configuration has the voters n1, n2 and n3. It stops when n1 and n2 both say that it was removed. If n1
@@ -8,15 +8,15 @@
 import { majority, type Quorum } from '../raft/quorum.ts'
 import type { PeerId } from '../raft/types.ts'
 
-/** Every member repeats its claim every 40 ticks (admission.ts); a claim expires after ten times that. */
+/** Every member repeats its notice every 40 ticks (admission.ts); a notice expires after ten times that. */
 const VALID_TICKS = 400
-/** A majority has this long to confirm before the alarm. */
+/** After the first notice, a majority has this long to confirm it before an alarm is raised. */
 const ALARM_TICKS = 100
-/** A cluster has at most 64 members. */
+/** The most nodes whose notices are kept: twice the 64 members that a cluster can have. */
 const CLAIMS_MAX = 128
 
 export class RemovalClaims {
-  /** The tick of each node's latest claim. */
+  /** The tick of each node's latest notice. */
   readonly #claims = new Map<PeerId, number>()
   #sinceTick = 0
 
@@ -35,7 +35,7 @@ export class RemovalClaims {
     return isConfirmed(quorum, self, (voter) => this.#claims.has(voter))
   }
 
-  /** Returns the alarm text when claims have gone unconfirmed for ALARM_TICKS, or null. */
+  /** Returns the alarm text when notices have gone unconfirmed for ALARM_TICKS, or null. */
   alarm({ incoming }: Quorum, self: PeerId, tick: number): string | null {
     if (this.#claims.size === 0 || tick - this.#sinceTick < ALARM_TICKS) return null
     return (
@@ -50,7 +50,7 @@ export class RemovalClaims {
   }
 }
 
-/** Whether enough voters say the same about this node. */
+/** Whether `confirms` holds for enough voters (see `needed`), and for at least one. In a joint configuration, both voter sets need enough. */
 export function isConfirmed(
   { incoming, outgoing }: Quorum,
   self: PeerId,

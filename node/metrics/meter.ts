@@ -21,7 +21,7 @@ export interface Step {
 }
 
 export class Meter {
-  /** Null unless requests are traced. */
+  /** Receives the timing of each fsync and apply pass. Null unless requests are traced. */
   onStep: ((step: Step) => void) | null = null
   readonly commit = new Histogram()
   readonly fsync = new Histogram()
@@ -72,7 +72,7 @@ export class Meter {
     })
   }
 
-  /** Called after `drained`, for each write that is answered in this turn. */
+  /** Counts an answered write, and its latency if it succeeded. Call it after `drained`, which notes the time of this turn's answers. */
   answered({ atMs }: Arrival, answer: ServiceAnswer): void {
     if (answer.ok) {
       this.writes++
@@ -80,7 +80,7 @@ export class Meter {
     } else this.failedWrites++
   }
 
-  /** Called for each successful request that is not a write. */
+  /** Counts reads. Called for each successful request that is not a write. */
   served(request: ServiceRequest | undefined): void {
     if (request?.type === 'query') this.reads[request.consistency] += request.reads ?? 1
   }
@@ -99,7 +99,7 @@ export class Meter {
     this.onStep?.({ name: 'fsync', firstIndex, lastIndex, beganMs: this.#saveBeganMs, endedMs })
   }
 
-  /** Called for each log event of the runtime, whatever the log level. */
+  /** Counts log events by name. Called for each log event of the runtime, whatever the log level. */
   logged(event: string, fields: Readonly<Record<string, unknown>>): void {
     this.#events.set(event, this.countOf(event) + 1)
     if (event === 'leader.changed' && fields.leaderId !== null) this.leaderChanges++

@@ -18,7 +18,7 @@ interface Totals {
 
 export class RecentLoad {
   readonly #meter: Meter
-  /** Oldest first. */
+  /** The meter's totals at the earlier samples of the window, oldest first. */
   #earlier: readonly Totals[] = []
 
   constructor(meter: Meter) {
@@ -58,7 +58,7 @@ function durationsBetween(before: Counted, after: Counted): Durations | null {
     return covered >= 0.99 * count
   })
   const sumMs = after.sumMs - before.sumMs
-  // The last bucket has no bound, but no duration is longer than the sum.
+  // The p99 is the upper bound of its bucket. The last bucket has none, so use the sum, which no duration exceeds.
   const p99Ms = BOUNDS_MS[bucket] ?? Math.ceil(sumMs)
   return { count, meanMs: Math.round((100 * sumMs) / count) / 100, p99Ms }
 }

@@ -16,7 +16,7 @@ export class OpenTelemetryTraces implements Traces {
   readonly #api: Api
   readonly #tracer: Tracer
   readonly #nodeName: string
-  /** The newest last. */
+  /** The recent fsync and apply steps, newest last. */
   readonly #steps: Step[] = []
 
   constructor(api: Api, meter: Meter, nodeName: string) {

@@ -1,6 +1,7 @@
 /**
- * Decides which commands of the preview's log ran: a retried write is in the log twice, and must be applied once. These are the preview's rules for
- * sessions and idempotency keys, with its limits, and without the replies. They must never follow changes of node/state/. The module does no I/O.
+ * Decides which commands ran in a log of the preview, the version before the first release: a retried write is in the log twice, and must be
+ * applied once. These are the preview's rules for sessions and idempotency keys, with its limits, and without the replies. They must never follow
+ * changes of node/state/. The module does no I/O.
  */
 
 import { toHex } from '../../base/pure/hex.ts'
@@ -48,7 +49,10 @@ export class Deduplication {
   #moves = 0
   #restoring: Session | null = null
 
-  /** Payload: u8 version, u8 kind, u64 session, u64 sequence, u64 first outstanding sequence, operation. Throws MalformedError. */
+  /**
+   * Replays one command, and calls `run` if its operation took effect in the preview. Throws MalformedError.
+   * Payload: u8 version, u8 kind, u64 session, u64 sequence, u64 first outstanding sequence, operation.
+   */
   command(payload: Uint8Array, index: number, run: RunOperation): void {
     const reader = new ByteReader(payload)
     if (reader.u8() !== COMMAND_VERSION)
@@ -109,7 +113,7 @@ export class Deduplication {
 
   /**
    * Applies a write with an idempotency key. The hashes of key and request precede the operation. `moves` is how often log time had advanced on the
-   * node that accepted the write.
+   * node that accepted the write. The write is skipped if its key is known, if log time has advanced twice since, or if the key table is full.
    */
   #keyed(reader: ByteReader, moves: number, run: RunOperation): void {
     const name = toHex(reader.raw(HASH_BYTES))
@@ -132,7 +136,7 @@ export class Deduplication {
     this.#moves = moves
   }
 
-  /** A session is u8 1, u64 id, u64 floor, u64 last used, u8 used since. Each of its replies follows as u8 2, u64 sequence, bytes. */
+  /** A session is u8 1, u64 id, u64 floor, u64 last used, u8 whether used since then. Each of its replies follows as u8 2, u64 sequence, bytes. */
   restoreSessions(record: Uint8Array): void {
     const reader = new ByteReader(record)
     while (reader.remaining > 0) {
@@ -151,7 +155,7 @@ export class Deduplication {
     }
   }
 
-  /** u8 1 and u64 last used, or u8 0. Then for each key: the hashes of name and request, and the reply as bytes. */
+  /** Idempotency keys: u8 1 and u64 last used, or u8 0. Then for each key: the hashes of name and request, and the reply as bytes. */
   restoreKeys(record: Uint8Array): void {
     const reader = new ByteReader(record)
     const lastUsedMs = reader.flag() ? reader.u64() : null

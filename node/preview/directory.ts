@@ -1,4 +1,4 @@
-/** Recognises a data directory of the preview, and says what to do with it. Changes nothing. */
+/** Recognises a data directory of the preview, the version before the first release, and says what to do with it. Changes nothing. */
 
 import { hasLeft } from '../../directory/directory.ts'
 import type { Disk, HostDisk } from '../../directory/disk.ts'
@@ -9,13 +9,13 @@ import { dataFlag } from '../../options/data-flag.ts'
 import { readIdentity } from '../storage/identity.ts'
 import { isPreviewLog } from './log.ts'
 
-/** Returns false for a node that never belonged to a cluster: it has no data, and this version uses its identity as it is. */
+/** Whether the directory holds data of the preview. False for a node that never belonged to a cluster: this version uses its identity as it is. */
 export function isPreviewDirectory(disk: Disk, path: string): boolean {
   if (!isPreviewLog(disk, `${path}/${LOG_FOLDER}`)) return false
   try {
     return readIdentity(disk, path)?.clusterId !== null
   } catch (failure) {
-    // The import reports a damaged identity.
+    // With a damaged identity it still counts as the preview's. The import then reports the damage.
     if (failure instanceof StorageError) return true
     throw failure
   }
@@ -26,8 +26,8 @@ export function importCommand(path: string): string {
 }
 
 /**
- * Returns why no node may start in the directory, or null. It is also null when the directory is locked or its node has left: `takeDirectory`
- * handles both.
+ * Returns the message that refuses a start on data of the preview, or null for other data. It is also null when the directory is locked or its
+ * node has left the cluster: `takeDirectory` handles both.
  */
 export async function previewRefusal(disk: HostDisk, path: string): Promise<string | null> {
   if (!isPreviewDirectory(disk, path) || hasLeft(disk, path)) return null

@@ -1,7 +1,7 @@
 /**
- * Imports data of the preview (commit d75d589), whose formats no release reads: a backup, or a data directory. The result is the state
- * from which reseed.ts makes a new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys only decide
- * which entries of the log apply. It must never skip what it cannot read.
+ * Imports a backup or a data directory of the preview, the version before the first release (commit d75d589), whose formats no release reads.
+ * The result is the state from which reseed.ts makes a new cluster. Keys, values, revisions and settings are kept. Sessions and idempotency keys
+ * only decide which entries of the log apply. It must never drop data that it cannot read.
  */
 
 import { UsageError } from '../../base/command-error.ts'
@@ -35,7 +35,7 @@ interface Source {
   readonly entries: readonly Entry[]
 }
 
-/** `options.machine` is the machine that the user has named. Rejects with StorageError, or UsageError when the data belongs to another machine. */
+/** `options.machine` is the state machine that the user named. Rejects with StorageError, or UsageError when the data belongs to another one. */
 export function importBackup(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,
@@ -45,8 +45,8 @@ export function importBackup(
 }
 
 /**
- * Imports a data directory, and rejects like `importBackup`. Applies every entry, committed or not, as `readState` does. An older snapshot stands
- * in for a damaged one.
+ * Imports a data directory, and rejects like `importBackup`. Applies every entry, committed or not, as the recovery of released data does. If a
+ * snapshot is damaged, an older one or the whole log is used instead.
  */
 export async function importDirectory(
   disk: Disk,

@@ -1,6 +1,7 @@
 /**
- * Reads the write-ahead log of the preview (commit d75d589). Its records have the released layout. Its segments have version 2, which no release
- * writes, are never reused, and seed every checksum from the storageId alone. It only reads: a torn last batch is skipped, not repaired.
+ * Reads the write-ahead log of the preview, the version before the first release (commit d75d589). Its records have the released layout. Its
+ * segments have version 2, which no release writes, are never reused, and seed every checksum from the storageId alone.
+ * This file only reads: a torn last batch is skipped, not repaired.
  */
 import { crc32 } from 'node:zlib'
 import { toHex } from '../../base/pure/hex.ts'

@@ -1,6 +1,6 @@
 /**
- * Feeds the preview's snapshot records and operations to a state machine of this version. The preview did not record which machine a cluster ran,
- * so data counts as the key-value store's when all of it can be read as such. The module does no I/O.
+ * Feeds snapshot records and operations of the preview, the version before the first release, to a state machine of this version. The preview did
+ * not record which machine a cluster ran, so data counts as the key-value store's when all of it can be read as such. The module does no I/O.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import {
@@ -14,12 +14,12 @@ import { KvMachine } from '../state/kv/kv.ts'
 import { Leases } from '../state/kv/leases.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 
-/** A method throws when the data belongs to another machine. */
+/** Imports into one kind of state machine. A method throws when the data belongs to another kind. */
 export interface MachineImport {
   readonly empty: StateMachine
   /** Takes the records of the preview's snapshot. */
   restorer(): Restorer
-  /** Returns the length of the result that the preview gave. */
+  /** Applies an operation of the preview. Returns the length that its result had there, which counts against a limit on stored replies. */
   apply(machine: StateMachine, operation: Uint8Array, index: number): number
 }
 
@@ -40,7 +40,7 @@ const CONDITIONS = ['none', 'value', 'revision', 'absent', 'exists'] as const
 const OLD = { items: 0, end: 1 } as const
 const NEW = { leases: 0, items: 2, end: 3 } as const
 
-/** Every key keeps its revision, which in the preview is the log index of its last write. */
+/** Imports into the key-value store. Every key keeps its revision, which in the preview is the log index of its last write. */
 export function importKeys(): MachineImport {
   return {
     empty: new KvMachine(),
@@ -75,7 +75,7 @@ function readCondition(reader: ByteReader): Condition {
 }
 
 /**
- * Translates record by record, so that the state is in memory once. Today's restorer checks order and count. The preview's records:
+ * Translates a snapshot record by record, so that the state is in memory once. KvMachine's restorer checks order and count. The preview's records:
  *   u8 0, then items: u64 revision, key as bytes, value as bytes
  *   u8 1, u64 number of items
  */

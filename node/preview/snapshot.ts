@@ -1,6 +1,6 @@
 /**
- * Reads snapshots and backups of the preview. They have the released file format and version number, but different pieces. The fields of the first
- * piece tell them apart: every release writes `movedMs` and `maxStateBytes` there.
+ * Reads snapshots and backups of the preview, the version before the first release. They have the released file format and version number, but
+ * different pieces. The fields of the first piece tell them apart: every release writes `movedMs` and `maxStateBytes` there.
  */
 
 import { decodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -38,7 +38,7 @@ export class OtherMachineError extends Error {
   override readonly name = 'OtherMachineError'
 }
 
-/** Runs code of the state machine. Throws OtherMachineError. */
+/** Runs code of the state machine, and turns any exception into OtherMachineError. */
 export function inMachine<T>(run: () => T): T {
   try {
     return run()
@@ -47,7 +47,7 @@ export function inMachine<T>(run: () => T): T {
   }
 }
 
-/** Reads the file only as far as its first piece. Also returns false when it is damaged before the end of that piece. */
+/** Whether the file is a snapshot of the preview. Reads only as far as its first piece, and returns false if it is damaged up to there. */
 export function isPreviewSnapshot(disk: Disk, path: string): boolean {
   const sizeBytes = disk.stat(path)?.sizeBytes ?? 0
   const reading = new SnapshotReading(sizeBytes)

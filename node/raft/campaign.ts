@@ -19,7 +19,7 @@ import type { RaftEvent, VoteRefusal } from './ready.ts'
 import { type PeerId, peerIdOf, type Term } from './types.ts'
 import { isVoter, preVoteRefusal, type Voter, voteRefusal } from './voting.ts'
 
-/** The state of the core that decides about elections. */
+/** The state of the Raft core that elections depend on. */
 export interface CampaignView extends CoreView {
   readonly saveStuck: boolean
   readonly diskFull: boolean
@@ -80,7 +80,7 @@ export class Campaign {
     const { tracker } = this.#core
     this.#votes.clear()
     const alone = tracker.selfIsVoter && tracker.voters.length === 1
-    // A lone voter waits only while its vote is being saved: another election would restart that save.
+    // A lone voter campaigns at the next tick, unless its vote is still being saved: another election would restart that save.
     this.#timer.reset(alone && this.#transitions.isDurable())
   }
 
@@ -96,7 +96,7 @@ export class Campaign {
     this.leaderHeard(this.#core.self)
   }
 
-  /** The cluster was founded a moment ago. */
+  /** The cluster was founded a moment ago, so campaign after a short delay instead of an election timeout. */
   founded(): void {
     if (this.#mayCampaign) this.#fast.noLeader()
   }
@@ -109,7 +109,7 @@ export class Campaign {
     return this.#fast.takeWake()
   }
 
-  /** Advances the timers. A leader only advances the fast failover's clock, and never campaigns. */
+  /** Advances the timers. A leader only advances the clock of fast failover (campaigning before the election timeout), and never campaigns. */
   tick(): void {
     const isDue = this.#fast.tick()
     if (this.#core.role === 'leader') return
@@ -144,7 +144,7 @@ export class Campaign {
     this.#leaderLost(from, false)
   }
 
-  /** The last link to `peer` closed, and this node did not close it (rule 17). */
+  /** The last link to `peer` closed, and this node did not close it. If `peer` was the leader, this node may campaign early (rule 17). */
   linkLost(peer: PeerId): void {
     if (this.#core.leader !== peer || this.#core.role === 'leader') return
     mark('raft: the last link to the leader is lost')
@@ -168,7 +168,10 @@ export class Campaign {
     this.#transitions.becomePreCandidate()
   }
 
-  /** The round ended without a winner. Without evidence that the leader is gone, the election timer starts the next round. */
+  /**
+   * A round of votes or pre-votes ended without a winner. With evidence that the leader is gone, such as its closed link, the next round follows
+   * soon. Otherwise the election timer starts it.
+   */
   #endRound(): void {
     const { role, self, term } = this.#core
     if (!this.#fast.hasEvidence || role === 'leader') return
@@ -254,7 +257,7 @@ export class Campaign {
     this.#transitions.promise(self, { type: 'voteResponse', term, granted: true })
   }
 
-  /** Count the disconnected leader as a refusal. A later answer replaces it. */
+  /** Counts the old leader as a refusal if its link is closed. A later answer replaces it. */
   #countDisconnectedLeader(): void {
     const { disconnectedLeader } = this.#fast
     if (disconnectedLeader !== null) this.#votes.set(disconnectedLeader, false)
@@ -306,7 +309,7 @@ export class Campaign {
 
   // --- granting -----------------------------------------------------------------------------------------------
 
-  /** Whether this node leads, or heard its leader within an election timeout. It then helps no candidate (thesis 4.2.3 and 9.6). */
+  /** Whether this node leads, or heard its leader within an election timeout. It then refuses votes, except for a transfer (thesis 4.2.3 and 9.6). */
   get #leaderAlive(): boolean {
     const { role, leader } = this.#core
     if (role === 'leader') return true
@@ -411,7 +414,7 @@ class ElectionTimer {
 
   /**
    * Staggers the timeouts by position. The first follower waits an extra tenth of an election timeout, because the others tick at other
-   * moments and must have given up on the leader too. Each later one waits two tenths more.
+   * moments and must have given up on the leader too. Each later one waits two tenths more, up to twice the timeout in all.
    */
   stagger(position: number): void {
     const ticks = this.#electionTicks

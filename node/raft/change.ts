@@ -42,7 +42,7 @@ export type ConfChange =
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
   /** Raises the feature level, which never decreases (docs/operating/upgrades.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
-  /** Replaces the access record. Its epoch must not decrease. */
+  /** Replaces the access record: the secret of the cluster and the invitations. Its epoch must not decrease. */
   | { readonly type: 'access'; readonly access: AccessRecord }
 
 export type NextRecord =
@@ -120,7 +120,7 @@ export function nextRecord(
   return { ok: true, record: made }
 }
 
-/** The configuration after a joint one: without the old voters' half, and without members that are in no list any more. */
+/** The configuration after a joint one: without `votersOutgoing`, and without members that are in no list any more. */
 export function leaveJoint(record: ConfigurationRecord): ConfigurationRecord {
   const next = { ...record.configuration, votersOutgoing: [] }
   return withConfiguration(record, next, record.settings, record.reason ?? '')
@@ -216,7 +216,7 @@ function add(draft: Draft, member: Newcomer): Fault | null {
         'bad-request',
         `the invitation of ${member.name} has expired or was used: create a new one with raft-p2p invite`,
       )
-    // The same entry adds the member and uses up the invitation, so that a second node cannot use it.
+    // The same entry adds the member and uses up a single-use invitation, so that a second node cannot use it.
     if (known.once)
       draft.access = { ...draft.access, invites: invites.filter((one) => one !== known) }
   }

@@ -7,7 +7,7 @@ import type { RaftLog } from './log.ts'
 import type { Tracker } from './tracker.ts'
 import type { PeerId, Role, Term } from './types.ts'
 
-/** The state of a core, as checks and campaigns read it. */
+/** The state of a Raft core, as these checks and the election code read it. */
 export interface CoreView {
   readonly self: PeerId
   readonly role: Role
@@ -37,7 +37,7 @@ export function recordState(core: CoreView) {
 
 type RecordedState = Readonly<ReturnType<typeof recordState>>
 
-/** Throws InvariantError. Cheap enough for every turn. */
+/** Checks one state, and throws InvariantError. Cheap enough for every turn. */
 export function checkState(core: CoreView): void {
   const { self, role, term, vote, leader, log } = core
   invariant(log.appliedIndex <= log.commitIndex, 'applied beyond the commit index')
@@ -64,7 +64,7 @@ export function checkState(core: CoreView): void {
   )
 }
 
-/** Throws InvariantError. Any number of steps may lie between `before` and `core`. */
+/** Checks the change from `before` to `core`, and throws InvariantError. Any number of steps may lie between them. */
 export function checkTransition(before: RecordedState, core: CoreView): void {
   const { term, vote, leader, role, log } = core
   invariant(term >= before.term, 'terms never fall')
@@ -89,7 +89,7 @@ export function checkTransition(before: RecordedState, core: CoreView): void {
   }
 }
 
-/** Throws InvariantError. Walks the whole log and every follower: for tests. */
+/** Throws InvariantError. Walks the log in memory and every follower: for tests. */
 export function checkDeeply(core: CoreView): void {
   checkState(core)
   const { log, tracker, role } = core
@@ -120,7 +120,7 @@ export class InvariantChecker {
   check(core: CoreView): void {
     checkState(core)
     if (this.#before !== null) checkTransition(this.#before, core)
-    // An idle node changes nothing in most turns.
+    // Keep the old record if nothing changed, as in most turns of an idle node.
     if (this.#before === null || !isUnchanged(this.#before, core)) this.#before = recordState(core)
   }
 }

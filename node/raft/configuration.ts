@@ -19,7 +19,7 @@ import {
 } from '../../base/pure/shapes.ts'
 
 export const MEMBERS_MAX = 64
-/** Enough for years of replaced machines. A removed node that was forgotten comes back as a new member, which is harmless. */
+/** How many removed members are remembered: enough for years. One that was forgotten comes back as a new member, which is harmless. */
 export const REMOVED_MAX = 256
 export const REASON_CHARS_MAX = 200
 export const EARLIER_SECRETS_MAX = 32
@@ -124,7 +124,7 @@ export function settingsOf({ charsMax }: { readonly charsMax: number }): Shape<S
 }
 
 const isInvite = objectOf({
-  /** SHA-256 of the key that the newcomer holds. */
+  /** SHA-256 of the invitation's key, which the invited node holds. */
   hash: hex(64),
   /** The log time at which the invitation expires, in ms. */
   untilMs: integer(0),
@@ -139,7 +139,7 @@ const isAccess = objectOf({
   secret: hex(64),
   /** The secrets of earlier epochs, newest last. A member that was away recognises the others by them. */
   earlier: listOf(hex(64), EARLIER_SECRETS_MAX),
-  /** Log time, ms, at which this record last changed. */
+  /** Log time, ms, of the last rotation or new invitation, or 0. */
   changedAtMs: integer(0),
   /** Log time, ms, until which clients may still use the previous epoch, or 0 if they may not. */
   earlierUntilMs: integer(0),
@@ -152,7 +152,7 @@ const isAccess = objectOf({
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
 })
-/** The secret by which members recognise each other (docs/internals/access.md). The core only carries it. */
+/** The secret by which members recognise each other, and the invitations (docs/internals/access.md). Consensus does not depend on it. */
 export type AccessRecord = Checked<typeof isAccess>
 
 const isRecord = objectOf({

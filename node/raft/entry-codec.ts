@@ -12,7 +12,7 @@ export const ENTRY_HEADER_BYTES = 1 + 8 + 8 + 4
 
 /**
  * The largest payload that a leader appends. An entry must fit into one Append, one record of the log and one snapshot: a leader
- * that cannot send its own entry can commit nothing after it. It equals the largest frame of a client (limits.ts).
+ * that cannot send its own entry can commit nothing after it. It equals the largest message of a client (protocol/request-limits.ts).
  */
 export const PAYLOAD_BYTES_MAX = 8 * 1024 * 1024
 
@@ -31,8 +31,8 @@ export function writeEntry(view: DataView, bytes: Uint8Array, at: number, entry:
 }
 
 /**
- * Reads the entry at `at`. The payload is a view of `bytes`: copy it to keep it longer than the buffer. Returns null when no complete entry
- * lies there before `end`.
+ * Reads the entry at `at`. The payload is a view of `bytes`: copy it to keep it longer than the buffer. Returns null when no complete, valid
+ * entry lies there before `end`.
  */
 export function readEntry(
   view: DataView,

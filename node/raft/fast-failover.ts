@@ -1,13 +1,14 @@
 /**
- * Decides when to campaign at once instead of waiting for the election timeout (rules 17 to 22): the evidence that the leader is gone, the
- * delay before campaigning, the candidate to wait for, and the suspension after repeated leader changes. It only counts ticks and asks for one
- * wake-up. It must never change a role, and no safety rule may depend on it.
+ * Decides when to campaign at once instead of waiting for the election timeout (rules 17 to 22). It keeps the evidence that the leader is
+ * gone (a closed link or a resignation), the delay before campaigning, the candidate to wait for, and the suspension after repeated leader
+ * changes. It counts ticks, and asks for one *wake-up* at a time: a timer in ms that ends the present phase.
+ * It must never change a role, and no safety rule may depend on it.
  */
 import { mark } from '../../base/pure/marks.ts'
 import type { Random } from './random.ts'
 import type { Index, PeerId, Term } from './types.ts'
 
-/** Two nodes notice a dead leader a few ms apart, so that a shorter wait would not separate them. */
+/** The random delay before campaigning ranges up to at least this. Nodes notice a dead leader a few ms apart, so less would not separate them. */
 const DELAY_MS_MIN = 10
 /** A round of pre-votes or votes lasts at least this long. */
 const ROUND_MS_MIN = 30
@@ -17,9 +18,9 @@ const ATTEMPT_INTERVAL_MS = 1000
 const CHANGES_MAX = 2
 const CHANGES_MS = 10_000
 const REST_ELECTIONS = 5
-/** Votes wait for disks. Each round without a result doubles the length of the next one, this many times at most. */
+/** A vote needs an fsync, which may be slow. So each round without a result doubles the length of the next one, this many times at most. */
 const DOUBLINGS_MAX = 6
-/** A node that voted waits this many rounds: the votes of the others still wait for their disks. */
+/** A node that voted does not campaign for this many rounds, because the others may still be saving their votes. */
 const VOTED_ROUNDS = 4
 
 /** The order of candidates: the better log, then the lower id (rule 21). */
@@ -65,7 +66,7 @@ export class FastFailover {
   #tick = 0
   #rttMs = 0
   #wakeInMs: number | null = null
-  /** At this tick the wake-up is treated as delivered, so that a driver without timers still works, only more slowly. */
+  /** At this tick the wake-up is treated as delivered, so that a caller without timers still works, only more slowly. */
   #dueTick = 0
   /** The leadership for which this node last campaigned early, and the tick from which it may do so again. */
   #lastAttempt: {
@@ -106,7 +107,7 @@ export class FastFailover {
     return this.#options.electionTicks * this.#options.tickMs
   }
 
-  /** The slowest round trip to another voter. */
+  /** Sets the slowest round trip to another voter, by which delays and rounds are scaled. */
   roundTrip(rttMs: number): void {
     this.#rttMs = rttMs
   }
@@ -136,7 +137,7 @@ export class FastFailover {
     return wakeInMs
   }
 
-  /** A leader was heard, or a candidate got this node's vote: stop campaigning early. */
+  /** Stops campaigning early, for example because a leader was heard or a candidate got this node's vote. */
   reset(): void {
     this.#phase = 'idle'
     this.#evidence = null
@@ -144,7 +145,7 @@ export class FastFailover {
     this.#voteRounds = 0
   }
 
-  /** Counts the changes of leader. */
+  /** Counts the changes of leader or term, and suspends fast failover after too many. */
   leaderHeard(leader: PeerId, term: Term): void {
     const before = this.#leadership
     if (before !== null && before.leader === leader && before.term === term) return
@@ -158,7 +159,7 @@ export class FastFailover {
     this.#restUntilTick = this.#tick + REST_ELECTIONS * this.#options.electionTicks
   }
 
-  /** The leader is lost. `isDisconnected`: its last link is closed, so that it cannot even answer. */
+  /** The leader is lost: plans an early campaign, unless that is suspended. `isDisconnected`: its last link is closed, so it cannot answer. */
   leaderLost(leader: PeerId, term: Term, isDisconnected: boolean): void {
     if (this.#tick < this.#restUntilTick)
       return mark('failover: no fast elections after too many changes of leader')
@@ -175,12 +176,12 @@ export class FastFailover {
 
   /**
    * There is no leader to wait for: this node campaigns after the usual short delay, or sooner if it had already planned to. Example: it
-   * refused a candidate with an older log (rule 21).
+   * refused a candidate with an older log (rule 21). Does nothing during a round, or while this node defers to a candidate.
    */
   noLeader(): void {
     if (this.#phase === 'asking' || this.#phase === 'deferring') return
     const waitMs = this.#delayMs()
-    // Ticks are coarse: the rest of the wait may be two ticks shorter.
+    // Ticks are coarse: the planned wake-up may come up to two ticks before `#dueTick`.
     const leftMs = (this.#dueTick - this.#tick - 2) * this.#options.tickMs
     if (this.#phase === 'waiting' && leftMs < waitMs) return
     this.#setEvidence(waitMs, this.#evidence?.lost ?? null, this.disconnectedLeader)

@@ -119,7 +119,7 @@ export function checked<T>(
   return { ...field, read }
 }
 
-/** A constant that the frame's code implies. It takes no bytes. */
+/** A constant that follows from the frame's type byte. It takes no bytes. */
 export function always<const T>(value: T): Field<T> {
   return { bytes: () => 0, write: () => {}, read: () => value }
 }

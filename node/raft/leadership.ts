@@ -28,7 +28,7 @@ export interface LeadershipOptions {
   readonly electionTicks: number
   readonly heartbeatTicks: number
   readonly window: WindowLimits
-  /** Payload bytes of one Append. */
+  /** The limit on the payload bytes of one Append. A larger entry is sent alone. */
   readonly appendBytesMax: number
   /** Payload bytes appended here and not yet committed. Above this, proposals are refused. */
   readonly uncommittedBytesMax: number
@@ -50,8 +50,8 @@ export const NOT_LEADER = {
 /** A follower that rejects an entry it had acknowledged this many times in a row counts as having lost entries. */
 const REGRESSED_DENIALS = 3
 /**
- * A probe whose entries would exceed this size is sent without them. A probe is repeated after each heartbeat response, and heartbeats
- * overtake a large Append: on a slow line the copies would pile up.
+ * A probe is an Append that looks for the index at which the logs match. If its entries would exceed this size, it is sent without them. A probe
+ * is repeated after heartbeat responses, and heartbeats overtake a large Append: on a slow line the copies would pile up.
  */
 const PROBE_BYTES_MAX = 16 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
@@ -66,7 +66,7 @@ export class Leadership {
   readonly #snapshot: () => SnapshotAt | null
   readonly #reads = new ReadRounds()
   readonly #changes: Reconfiguration
-  /** The first index of this term. Commits by counting and reads wait until it is committed (paper 5.4.2, thesis 6.4). */
+  /** The first index of this term. Commits and reads wait until it is committed (paper 5.4.2, thesis 6.4). */
   readonly #noopIndex: Index
   #readsReady: ReadReady[] = []
   #heartbeatElapsed = 0
@@ -255,7 +255,7 @@ export class Leadership {
     progress?.becomeProbe(progress.state === 'probe' ? progress.nextIndex : progress.matchIndex + 1)
   }
 
-  /** Only an entry of the current term commits by counting, and commits all entries before it (paper 5.4.2). */
+  /** Commits what a quorum has on disk, but only up to an entry of the current term. Earlier entries commit with it (paper 5.4.2). */
   advanceCommit(): void {
     const agreed = this.#tracker.agreed(this.#log.stableIndex)
     if (agreed <= this.#log.commitIndex || this.#log.termAt(agreed) !== this.#term) return
@@ -265,7 +265,7 @@ export class Leadership {
     }
   }
 
-  /** Call it once a turn. Starts a read round if one is due, and sends each follower the entries that fit into its window. */
+  /** Call it once a turn. Starts a round of heartbeats for waiting reads, and sends each follower what its in-flight window allows. */
   sendDue(): void {
     this.#startReadRound()
     this.#changes.leaveCommittedJoint(this.termCommitted && this.#transfer === null)
@@ -342,7 +342,7 @@ export class Leadership {
       const { lastIndex } = this.#log
       this.#tracker.track({ lastIndex, window: this.#options.window, keep: true })
       this.#changes.configurationAppended(before, index)
-      // The new configuration may need fewer answers, and those that arrived are not repeated.
+      // The heartbeat responses that have arrived may be a quorum of the new configuration. They are not repeated, so check the reads here.
       this.#confirmReads()
     }
     return { term, index }
@@ -406,7 +406,7 @@ export class Leadership {
     progress.sent({ lastIndex, count: entries.length, bytes, commit: Math.min(commit, lastIndex) })
   }
 
-  /** Tells the most up-to-date voter to campaign at once. Returns false when no other voter has the whole log. */
+  /** Tells the most up-to-date voter to campaign at once. Returns false when no other live voter has the whole log. */
   handOver(): boolean {
     const best = this.#tracker.furthestVoter()
     if (best === null) return false
@@ -415,7 +415,7 @@ export class Leadership {
     return true
   }
 
-  /** Repeated after each heartbeat response until the follower answers: an offer may be lost, or replaced by a newer snapshot. */
+  /** Offers the newest snapshot. Repeated after each heartbeat response until the follower answers: an offer may be lost or outdated. */
   #offerSnapshot(peer: PeerId, progress: Progress): void {
     const snapshot = this.#snapshot()
     invariant(snapshot !== null, 'the log was compacted without a snapshot')

@@ -13,7 +13,7 @@ import { mark } from '../../base/pure/marks.ts'
 import { decodeConfigurationRecord } from './configuration.ts'
 import type { ConfigurationRecord, Entry, EntryId, Index, Term } from './types.ts'
 
-/** A configuration and the entry that brought it. Index 0 stands for "none yet". */
+/** A configuration and the entry that brought it. */
 export interface ConfigurationAt {
   readonly index: Index
   readonly record: ConfigurationRecord
@@ -167,7 +167,7 @@ export class RaftLog {
     return this.termAt(id.index) === id.term
   }
 
-  /** Paper 5.4.1: compares the terms of the last entries, then the lengths. */
+  /** Whether a log with this last entry is at least as up to date as this one: compares the terms, then the lengths (paper 5.4.1). */
   isUpToDate(lastTerm: Term, lastIndex: Index): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)
   }
@@ -214,7 +214,7 @@ export class RaftLog {
     while ((this.#configurations.at(-1)?.index ?? 0) >= from) this.#configurations.pop()
   }
 
-  /** When the applied entries in memory have more than `bytesMax`, drops the oldest durable ones until half of that is left. */
+  /** When the applied entries in memory have more than `bytesMax`, drops the oldest durable ones from memory until half of that is left. */
   unload(bytesMax: number): void {
     const appliedBytes = this.#payloadBytes - this.#unappliedBytes
     if (appliedBytes - this.#unloadedBytes <= bytesMax) return
@@ -262,7 +262,7 @@ export class RaftLog {
   reset(id: EntryId, configuration: ConfigurationAt): void {
     invariant(id.index > this.#commitIndex, 'the snapshot is behind the commit index')
     invariant(configuration.index <= id.index, 'a snapshot carries a later configuration')
-    // Promises for entries of the old log now wait until the snapshot's base is durable.
+    // Keep `stableIndex` below the snapshot, so that its acknowledgement waits until the new base is durable.
     this.#stableIndex = Math.min(this.#stableIndex, id.index - 1)
     this.#unloadedTerms = []
     this.#unloadedSizes = []

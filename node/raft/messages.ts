@@ -126,14 +126,14 @@ export const RAFT_FRAMES = {
     },
   },
   /**
-   * `commit` never exceeds the receiver's matchIndex. `readRound` is the newest read round, or 0 before the first; the response confirms
-   * leadership for every round up to it (thesis 6.4).
+   * `commit` never exceeds the receiver's matchIndex. `readRound` numbers the leader's newest round of heartbeats for linearizable reads, or
+   * is 0 before the first. The response confirms leadership for every round up to it (thesis 6.4).
    */
   heartbeat: { code: 39, fields: { term, commit: u64, readRound: u64 } },
   heartbeatResponse: { code: 40, fields: { term, readRound: u64 } },
   /** Leadership transfer (thesis 3.10): campaign now. Ignored unless the receiver still follows the sender in `term`. */
   timeoutNow: { code: 41, fields: { term } },
-  /** A leader stepped down, and tells the members that it still reaches. It counts as a closed link. */
+  /** A leader stepped down, and tells the members that it still reaches. They react as to its closed link, and campaign early. */
   resigned: { code: 42, fields: { term } },
   /**
    * Offers a snapshot to a follower that needs entries from before the leader's log (paper, section 7). It carries no bytes: the

@@ -25,7 +25,7 @@ interface Sent {
   readonly bytes: number
 }
 
-/** A probe whose answer takes longer may be lost. */
+/** A probe that is unanswered for this long may be lost, and is repeated after the next heartbeat response. */
 const PROBE_TICKS = 2
 
 export class Progress {
@@ -44,7 +44,7 @@ export class Progress {
   commitSent: Index = 0
   /** Whether the last commit was reached without this follower. It affects only how promptly Appends are sent to it. */
   isSpare = false
-  /** Whether the last read round was confirmed without this follower. It affects only how promptly heartbeats are sent to it. */
+  /** Whether the last linearizable reads were confirmed without this follower. It affects only how promptly heartbeats are sent to it. */
   isSpareForReads = false
   /** How often in a row the follower denied an entry that it had acknowledged in this term. */
   denials = 0
@@ -52,7 +52,7 @@ export class Progress {
   askAgain = false
   /** matchIndex at the last heartbeat response, if the follower was behind then. */
   #matchAtLastAnswer: Index | null = null
-  /** The newest read round that this follower has answered in this term. */
+  /** The newest round of heartbeats for linearizable reads that this follower has answered in this term. */
   readRound = 0
   readonly #window: WindowLimits
   #inflight: Sent[] = []
@@ -112,8 +112,8 @@ export class Progress {
   }
 
   /**
-   * The follower did not match at `rejectedIndex`. `retryIndex`: the last index at which the logs may match. Returns false for a
-   * late answer, which is ignored.
+   * The follower did not match at `rejectedIndex`. `retryIndex`: the last index at which the logs may match. Returns whether a new
+   * probe starts. None does for a late answer, or when the follower denies an entry that it had acknowledged.
    */
   rejected(rejectedIndex: Index, retryIndex: Index): boolean {
     if (this.state === 'replicate') {

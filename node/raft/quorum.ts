@@ -1,6 +1,6 @@
 /**
  * Quorum arithmetic over a joint configuration: both majorities are needed for votes, commits and reads (paper, section 6).
- * Outside a change the outgoing half is empty and agrees to everything.
+ * Its two *halves* are the new (incoming) and the old (outgoing) voters. Outside a change the outgoing half is empty and is ignored.
  */
 import type { Index, PeerId } from './types.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The consensus core (Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm", extended version; Ongaro's
  * thesis). All inputs arrive as calls, such as step, tick and propose. Effects leave in `ready` and `urgent`. It must never read
- * a clock, draw real randomness, do I/O or know its driver.
+ * a clock, draw real randomness, do I/O or know its *driver*, the code that calls it and performs the effects.
  *
  * Only becomeFollower, becomePreCandidate, becomeCandidate and becomeLeader change the role.
  */
@@ -45,11 +45,11 @@ export interface RaftOptions extends LeadershipOptions, CampaignOptions {
    */
   readonly snapshot?: SnapshotAt | null
   readonly random: Random
-  /** Payload bytes of one save. */
+  /** The limit on the payload bytes of one save. A larger entry is saved alone. */
   readonly saveBytesMax: number
   /** Payload bytes of applied entries that stay in memory. Default: all, so that Ready.loads stays empty. */
   readonly appliedBytesMax?: number
-  /** Entries handed out for applying in one Ready, or by one `takeCommitted`. */
+  /** The most entries handed out for applying in one Ready, or by one `takeCommitted`. */
   readonly applyCountMax: number
 }
 
@@ -70,7 +70,7 @@ export class Raft {
   #leadership: Leadership | null = null
   #leader: PeerId | null = null
   #leaderCommit: Index = 0
-  /** The last term whose leader resigned. A term never gets a second leader. */
+  /** The last term whose leader resigned. A term never gets a second leader, so later Appends and heartbeats of it are ignored. */
   #resignedTerm: Term = 0
 
   readonly #campaign: Campaign
@@ -143,17 +143,17 @@ export class Raft {
     return this.#leadership?.hasPendingChange ?? false
   }
 
-  /** As follower: the highest commit index that the present leader has named. It may lie beyond this log. */
+  /** As follower: the highest commit index that the present leader has named in an Append. It may lie beyond this log. */
   get leaderCommit(): Index {
     return this.#leaderCommit
   }
 
-  /** Ticks since the leader was last heard, 0 on a leader. */
+  /** Ticks since the leader was last heard or the election timer was restarted; 0 on a leader. */
   get ticksSinceLeader(): number {
     return this.#role === 'leader' ? 0 : this.#campaign.elapsed
   }
 
-  /** As leader: the last commit, or the last read round, did not need this follower. */
+  /** As leader: whether the last commit, or the last confirmation of reads, did not need this follower. Messages to it may then be delayed. */
   isSpare(peer: PeerId, what: 'commit' | 'read'): boolean {
     const progress = this.#tracker.progress.get(peer)
     if (progress?.state !== 'replicate') return false
@@ -237,8 +237,8 @@ export class Raft {
   }
 
   /**
-   * Changes the members (thesis 4.3). The result arrives in Ready.changes under `ticket` within an election timeout: the id of
-   * the new entry, or the reason for refusing. The leader leaves a joint configuration by itself.
+   * Changes the members (thesis 4.3). The result arrives in Ready.changes within an election timeout, under the caller's id `ticket`:
+   * the id of the new entry, or the reason for refusing. The leader leaves a joint configuration by itself.
    */
   changeConfiguration(
     ticket: number,
@@ -271,7 +271,7 @@ export class Raft {
     if (!byUs) this.#campaign.linkLost(peer)
   }
 
-  /** The wake-up that a Ready asked for. Late and needless calls do no harm. */
+  /** Call it when the delay in Ready.wakeInMs has passed. Late and needless calls do no harm. */
   wake(): void {
     this.#campaign.wake()
   }
@@ -281,7 +281,7 @@ export class Raft {
     this.#campaign.founded()
   }
 
-  /** The slowest round trip to another voter in ms, or 0 if unknown. It only decides how long a candidate waits for votes. */
+  /** The slowest round trip to another voter in ms, or 0 if unknown. It only scales the delays and rounds of an early election. */
   roundTrip(rttMs: number): void {
     this.#campaign.roundTrip(rttMs)
   }
@@ -553,7 +553,7 @@ export class Raft {
     }
   }
 
-  /** The changes that only the campaign may ask for. */
+  /** The role changes and effects that the election code (campaign.ts) may ask for. */
   get #transitions(): Transitions {
     return {
       isDurable: () => this.#disk.durable,
@@ -573,9 +573,9 @@ export class Raft {
 }
 
 /**
- * Decides which heartbeats a follower answers. It answers a new read round at once. Otherwise three answers an election timeout
- * are enough for the leader to see its quorum and lost Appends, and two idle machines sleep longer. The pause is counted in
- * ticks, not in heartbeats: when most heartbeats are lost, each one that arrives is answered.
+ * Decides which heartbeats a follower answers. One that starts a new round for linearizable reads is answered at once. Otherwise three
+ * answers per election timeout are enough for the leader to see its quorum and lost Appends, and two idle machines sleep longer.
+ * The pause is counted in ticks, not in heartbeats: when most heartbeats are lost, each one that arrives is answered.
  */
 export class HeartbeatReplies {
   readonly #pauseTicks: number

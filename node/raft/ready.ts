@@ -1,6 +1,6 @@
 /**
- * The effects that the core asks for. Once a turn the driver takes one Ready: it sends `messages`, starts `save`, applies
- * `committed` and answers `reads`. The core offers no second save while one is in flight.
+ * The effects that the core asks for. Once a turn its caller, the *driver*, takes one Ready: it sends `messages`, starts `save`,
+ * applies `committed` and answers `reads`. The core offers no second save while one is in flight.
  */
 import type { Outgoing } from './messages.ts'
 import type { ReadReady } from './read-rounds.ts'
@@ -34,7 +34,7 @@ export interface Ready {
   readonly wakeInMs: number | null
 }
 
-/** Events for logging. No behaviour depends on them. */
+/** Events for logging. `member.regressed` also raises an alarm. Consensus does not depend on them. */
 export type RaftEvent =
   | { readonly type: 'election.started'; readonly term: Term; readonly preVote: boolean }
   | { readonly type: 'vote.granted'; readonly term: Term; readonly candidate: PeerId }

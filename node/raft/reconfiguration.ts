@@ -74,7 +74,7 @@ export class Reconfiguration {
   /** The change that waits until both majorities have acknowledged an Append, which shows that their disks work. */
   #pending: PendingChange | null = null
   #outcomes: ChangeOutcome[] = []
-  /** Members that the entry at `index` removed. They are still sent entries, until they know that it is committed. */
+  /** Members that the entry at `index` removed. They are still sent entries for an election timeout after its commit, so that they learn of it. */
   readonly #departing = new Map<PeerId, { readonly index: Index; ticks: number }>()
 
   constructor(parts: ReconfigurationParts) {
@@ -188,7 +188,7 @@ export class Reconfiguration {
     return outcomes
   }
 
-  /** The leadership is over. */
+  /** The leadership is over: refuses the pending change, and returns all outcomes that were not taken yet. */
   end(): ChangeOutcome[] {
     if (this.#pending !== null) {
       const { ticket } = this.#pending
@@ -200,8 +200,8 @@ export class Reconfiguration {
   }
 
   /**
-   * Appends the pending change once a majority of each half has answered. With a dead new half, the joint configuration could
-   * never be left (rule 34).
+   * Appends the pending change once majorities of the old and of the new voters have answered. If the new voters were dead, the joint
+   * configuration could never be left (rule 34).
    */
   #appendIfAnswered(): void {
     const pending = this.#pending

@@ -32,7 +32,7 @@ export class SaveGate {
     return this.#held.length
   }
 
-  /** Holds each promise once: while a disk hangs, the leader repeats Appends, and each would add the same acknowledgement. */
+  /** Holds a promise, but each acknowledgement only once: while a disk hangs, the leader repeats Appends, and each would add the same one. */
   hold(outgoing: Outgoing, needs: Needs): void {
     const waits = this.#held.some(
       (other) =>

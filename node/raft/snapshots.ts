@@ -1,6 +1,6 @@
 /**
  * The snapshots that the core knows of (paper, section 7; thesis 5): the newest one on this node's disk, which a leader offers to
- * followers that are behind its log, and the leader's offer that the driver should fetch. The bytes never pass through here.
+ * followers that are behind its log, and the leader's offer that the runtime should fetch. The bytes never pass through here.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -50,7 +50,7 @@ export class Snapshots {
 
   /**
    * Handles a leader's offer. Returns the index up to which this log agrees with the leader's if no snapshot is needed. Otherwise returns null
-   * and keeps the offer for the driver to fetch, replacing any earlier one.
+   * and keeps the offer for the runtime to fetch, replacing any earlier one.
    */
   consider(from: PeerId, message: InstallSnapshot): Index | null {
     const { lastIncludedIndex, lastIncludedTerm, sizeBytes, checksum } = message
@@ -83,7 +83,7 @@ export class Snapshots {
 
   /**
    * The log holds the snapshot's last entry, and agrees with the leader's up to there. The entries after it must stay: this node
-   * may have acknowledged them (paper, figure 13, rule 6).
+   * may have acknowledged them (paper, figure 13, step 6).
    */
   #isHeld(id: EntryId): boolean {
     return this.#log.matches(id)

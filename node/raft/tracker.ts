@@ -40,7 +40,7 @@ export class Tracker {
     return this.#quorum
   }
 
-  /** Voters of either half, each once. */
+  /** All voters, each once. In a joint configuration these are the old and the new ones. */
   get voters(): readonly PeerId[] {
     return [...new Set([...this.#quorum.incoming, ...this.#quorum.outgoing])]
   }
@@ -49,7 +49,7 @@ export class Tracker {
     return this.#quorum.incoming.includes(this.self) || this.#quorum.outgoing.includes(this.self)
   }
 
-  /** Votes needed in the incoming half; what `status` shows as quorum.needed. */
+  /** The majority of the voters, or of the new voters in a joint configuration; what `status` shows as quorum.needed. */
   get needed(): number {
     return majority(this.#quorum.incoming.length)
   }
@@ -87,7 +87,7 @@ export class Tracker {
     )
   }
 
-  /** A quorum, this node included, has answered since the last check. */
+  /** Whether a quorum has answered since the last check. This node counts itself if it is a voter. */
   quorumActive(): boolean {
     return this.#holds((peer) => this.progress.get(peer)?.active === true)
   }

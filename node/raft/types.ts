@@ -31,9 +31,9 @@ export interface EntryId {
 }
 
 /**
- * `command`: the client commands of one turn (state/command-batch.ts). `configuration`: an encoded ConfigurationRecord, in force from the moment it is
+ * `command`: a batch of client commands (state/command-batch.ts). `configuration`: an encoded ConfigurationRecord, in force from the moment it is
  * appended. `noop`: the first entry of each leader. `time`: log time, ms as a u64, by which sessions, keys and leases expire; a
- * leader appends it only when something is due, or in front of a command that needs the present time.
+ * leader appends it when something is due, as a checkpoint while a deadline is pending, or in front of a command that needs the present time.
  */
 export type EntryKind = 'command' | 'configuration' | 'noop' | 'time'
 
@@ -49,7 +49,7 @@ export interface Entry {
 export interface HardState {
   readonly term: Term
   /**
-   * The candidate that got this node's vote in `term`. A replica, not a memberId: during a membership change two nodes may both
+   * The candidate that got this node's vote in `term`. A PeerId, not a memberId: during a membership change two nodes may both
    * believe that they are member 4 (rule 30). At most 255 ASCII characters.
    */
   readonly vote: PeerId | null

@@ -12,7 +12,7 @@ export interface Voter {
   /** This node leads, or heard its leader within an election timeout. */
   readonly leaderAlive: boolean
   readonly log: RaftLog
-  /** The candidate that this node prefers now, which may be itself, or null. */
+  /** The candidate that this node backs in the present election, which may be itself, or null. Lower-ranked ones get no pre-vote. */
   readonly preferred: CandidateRank | null
   /** While a save is stuck or the disk is full, a vote could not be made durable. */
   readonly saveStuck: boolean
@@ -59,7 +59,7 @@ function unableToSave(voter: Voter): VoteRefusal | null {
   return voter.saveStuck ? 'save-stuck' : null
 }
 
-/** Whether the replica is a voter in either half. */
+/** Whether the peer is a voter. In a joint configuration, both old and new voters count. */
 export function isVoter(configuration: Configuration, peer: PeerId): boolean {
   const { voters, votersOutgoing, members } = configuration
   const member = members.find((one) => peerIdOf(one) === peer)

@@ -73,9 +73,9 @@ export class Answers {
 
   /** The leader refused the forwarded request. */
   refused(pending: Pending, outcome: ForwardRefusal): void {
-    // No copy of such a command can have been applied.
+    // Every leader refuses a malformed or oversized command, so no copy of it can have been applied.
     const isUnfit = outcome === 'bad-request' || outcome === 'too-large'
-    // The leader refused this copy, and no other was sent.
+    // After `quota` the write is certainly not applied, unless it was sent more than once.
     const isCertain = outcome === 'quota' && !pending.hasCopies
     this.fail(pending, outcome, REFUSALS[outcome], !isUnfit && !isCertain)
   }
@@ -85,7 +85,7 @@ export class Answers {
     else this.fail(pending, 'no-leader', 'no node leads the cluster')
   }
 
-  /** Returns whether the request was refused, because no leader can be expected soon. */
+  /** With no leader known, fails the request if the quorum is lost, or if it is a write and this node's disk is full. Returns whether it did. */
   withoutLeader(
     pending: Pending,
     why: { readonly diskFull: boolean; readonly quorumLost: string | null },

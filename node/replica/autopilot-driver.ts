@@ -1,7 +1,7 @@
 /**
- * Runs the autopilot while this node leads. About once a second it gives the rules of autopilot.ts what it knows of the members,
- * and requests the change that they return. It also collects which members reach each other, because a badly connected leader
- * must not replace a healthy voter. Pure. All decisions belong to autopilot.ts.
+ * Runs the autopilot, which admits, promotes and replaces members, while this node leads. About once a second it gives the rules of
+ * autopilot.ts what it knows of the members, and requests the change that they return. It also collects which members reach a silent voter,
+ * because a badly connected leader must not replace a healthy one. Pure. All decisions belong to autopilot.ts.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
@@ -74,7 +74,7 @@ export class Autopilot {
     this.#parts = parts
   }
 
-  /** Voters silent for too long. All members report whether they reach them. */
+  /** The *missing* voters: those silent for `replaceAfterMs`. The followers are asked to report whether they reach them. */
   get missing(): readonly MemberId[] {
     return this.#missing
   }
@@ -178,7 +178,7 @@ export class Autopilot {
       admit: admit === 'auto' || admit === 'approve' ? admit : defaults.admit,
       patienceMs,
       stableMs: STABLE_TIMEOUTS * patienceMs,
-      // Stricter than the core, so that the core rarely refuses a change from here.
+      // Half of the lag that the Raft core allows a new voter, so that the core rarely refuses the autopilot's promotion.
       lagMax: CAUGHT_UP_ENTRIES / 2,
     }
   }
@@ -207,7 +207,7 @@ export class Autopilot {
     const matchIndex = raft.tracker.progress.get(peer)?.matchIndex ?? 0
     const isAlive = aliveSince !== undefined
     const isTrusted = isAlive && !this.#parts.changes.unfit.has(peer)
-    // The key came back with another disk: as an applicant, or as a newer member.
+    // The member's key came back with another disk: as a node that waits for admission, or as a newer member.
     const isSucceeded =
       applicants.some(({ nodeKey }) => nodeKey === member.nodeKey) ||
       others.some(

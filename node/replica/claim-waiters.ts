@@ -36,7 +36,10 @@ export class ClaimWaiters {
     return this.#count
   }
 
-  /** Calls `wake` once, when it is time to ask again. Returns a function that cancels the wait, or null when too many callers wait. */
+  /**
+   * Calls `wake` once, when the caller should check its claim again: it is granted or gone, WAIT_MS has passed, or `wakeAll` was called. Returns a
+   * function that cancels the wait, or null when too many callers wait.
+   */
   wait(request: ClaimRequest, wake: () => void): (() => void) | null {
     if (this.#count >= WAITS_MAX) return null
     const name = packBytes(request.queue)
@@ -49,14 +52,14 @@ export class ClaimWaiters {
     return () => void this.#remove(waiting)
   }
 
-  /** Call after each turn in which something may have been applied. */
+  /** Wakes the callers whose claim is granted or gone. Call it after each turn in which something may have been applied. */
   applied(history: ChangeHistory): void {
     const first = this.#revision + 1
     this.#revision = history.revision
     if (history.revision < first || this.#count === 0) return
     const isDue = ({ request }: Waiting): boolean => history.claimStatusOf?.(request) !== 'waiting'
     const changes = history.changesFrom(first)
-    // A snapshot has replaced the state, or the history does not reach back to the previous call.
+    // A snapshot has replaced the state, or the history does not reach back to the previous call, so check every waiter.
     if (changes === null) return this.#wake(this.#all().filter(isDue))
     /** For each queue with waiters, the leases whose claims were added or removed. */
     const changed = new Map<string, number[]>()

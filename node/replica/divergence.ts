@@ -1,8 +1,8 @@
 /**
  * Checks that the members' states are equal (rule 13). Every node reports its hashes to the leader. The leader compares those of
  * one index and one HASH_VERSION, and sends the majority's hash to each node that has another. That node compares it with its own
- * and is then in quarantine until it restarts. Its log is still good, so it votes and stores entries, but it serves no reads and
- * does not lead. Pure.
+ * and is then in quarantine until it restarts. Its log is still good, so it votes and stores entries, but it serves no reads, and
+ * hands over the leadership if it has it. Pure.
  *
  * Only a minority can be in quarantine, because a majority of the voters must agree on the other hash. Without such a majority
  * there is only an alarm.
@@ -93,7 +93,7 @@ export interface ComparisonParts {
 export class StateComparison {
   readonly #parts: ComparisonParts
   readonly #hashVersion: number
-  /** A new leader needs every report again. */
+  /** The leader and term to which this node has reported its hashes. A new leader needs every report again. */
   #reportedTo: { leader: PeerId | null; term: Term } = { leader: null, term: 0 }
   #reportedIndex: Index = 0
   #quarantine: { readonly index: Index; readonly own: string; readonly agreed: string } | null =
@@ -124,7 +124,7 @@ export class StateComparison {
     return leader === self && this.quarantined ? null : leader
   }
 
-  /** As leader: members whose state differs from the quorum's. Never promote them or let them lead. */
+  /** As leader: members whose state differs from the quorum's. They are not chosen automatically for promotion or as the next leader. */
   get odd(): ReadonlySet<PeerId> {
     return new Set(this.#odd.keys())
   }
@@ -134,7 +134,7 @@ export class StateComparison {
     return this.#alarm
   }
 
-  /** Call once a turn, after applying. Returns the alarm if it is new. */
+  /** Reports new hashes and, as leader, compares them. Call it once a turn, after applying. Returns the alarm if it is new. */
   turn(): string | null {
     const { raft, hashes, say } = this.#parts
     const hashVersion = this.#hashVersion
@@ -164,7 +164,7 @@ export class StateComparison {
       if (from === leader) this.#compareWithOwn(report)
       return
     }
-    // No member can have applied an uncommitted entry, and other nodes have no state to compare.
+    // Ignore reports for an uncommitted index, which no member can have applied, and reports from nodes that are not members.
     if (report.index <= log.commitIndex && tracker.peers.includes(from))
       this.#addReport(from, report)
   }
@@ -236,7 +236,7 @@ export class StateComparison {
     }
   }
 
-  /** The leader's hash alone is not enough: this node's own hash must differ from it. */
+  /** Enters quarantine if the majority's hash, as the leader sent it, differs from this node's own for the same index and hash version. */
   #compareWithOwn({ index, hashVersion, hash }: HashReport): void {
     const own = this.#parts.hashes().find((noted) => noted.index === index)
     if (own === undefined || own.hash === hash || hashVersion !== this.#hashVersion) return

@@ -1,6 +1,7 @@
 /**
- * Requests of this node's own clients that it forwarded to the leader and that have no answer yet. Pure; time is ticks. Each
- * process starts its ids at a random number, so that an answer from before a restart matches no newer request (rule 27).
+ * Requests of this node's own clients that it forwarded to the leader and that have no answer yet. A *forward* is one frame of such
+ * requests. Pure; time is ticks.
+ * Each process starts its ids at a random number, so that an answer from before a restart matches no newer request (rule 27).
  */
 import type { PeerId } from '../raft/types.ts'
 import type { Pending } from './request-table.ts'
@@ -22,8 +23,8 @@ const IDS_PER_LIFE = 2 ** 20
 /** The retry timeout doubles at most this many times. */
 const DOUBLINGS_MAX = 5
 /**
- * The retry timeout grows by `patienceTicks` for each this many bytes of unanswered writes. Those bytes may all be queued ahead of the new
- * forward, and cross a slow link twice: to the leader, and from there to a majority.
+ * The retry timeout grows by its base value, `patienceTicks`, for each this many bytes of unanswered writes. Those bytes may all be queued ahead
+ * of the new forward, and cross a slow link twice: to the leader, and from there to a majority.
  */
 const BYTES_PER_PATIENCE = 16 * 1024
 
@@ -102,8 +103,9 @@ export class Forwards {
 const LIVES_KEPT = 4
 
 /**
- * The receiving side: a node processes each forward at most once (rule 29). Example: n1 refuses a write from n2 because the state is full, and
- * n2 tells its client that nothing changed. Then there is room again. A second copy of the frame must not enter the log now.
+ * The receiving side: a node processes each forward of writes or of a membership change at most once (rule 29). Example: n1 refuses a write from
+ * n2 because the state is full, and n2 tells its client that nothing changed. Then there is room again. A second copy of the frame must not enter
+ * the log now.
  */
 export class HeardForwards {
   /** For each peer, the highest id of each of its last processes. */

@@ -1,4 +1,7 @@
-/** What the leader tells its followers of the members, for `status` and readiness. It decides nothing. Pure. */
+/**
+ * The *view* that the leader sends its followers periodically: its commit index, and each member's progress and liveness. It serves `status` and
+ * readiness, and asks which silent voters the follower reaches. Consensus does not depend on it. Pure.
+ */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -67,7 +70,7 @@ export class LeaderViews {
   readonly #autopilot: AutopilotReports
   readonly #send: (to: PeerId, frame: PeerFrame) => void
   #heard: LeaderView | null = null
-  /** Sender of #heard. */
+  /** The leader and term that sent `#heard`. */
   #heardFrom: { readonly leader: PeerId; readonly term: Term } | null = null
   /** The view of a leader that this node does not follow yet: it may overtake the first Append. */
   #early: {
@@ -124,7 +127,7 @@ export class LeaderViews {
     const early = this.#early
     if (early === null || leader === null) return
     this.#early = null
-    // An old view does not tell what is committed now.
+    // Use the early view only if it is recent: an old one does not tell what is committed.
     if (tick - early.tick < this.#patienceTicks) this.hear(early.from, early.frame)
   }
 
@@ -132,7 +135,8 @@ export class LeaderViews {
   share(tick: number): void {
     this.#tick = tick
     if (this.#raft.role !== 'leader' || tick < this.#nextTick) return
-    // A new leader knows its commitIndex only after an entry of its term commits (thesis 6.4). Readiness relies on it.
+    // A new leader knows its commitIndex only after an entry of its term commits (thesis 6.4). Readiness relies on that index, so hold
+    // the view back until then, for at most `patienceTicks`.
     const mayKnowSoon = tick < this.#sinceTick + this.#patienceTicks
     if (!this.#raft.termCommitted && mayKnowSoon) return
     this.#nextTick = tick + this.#everyTicks
@@ -169,8 +173,8 @@ export class LeaderViews {
   }
 
   /**
-   * Compares with the view's commitIndex, not this node's own: a follower with a full or slow disk acknowledges little, so the leader sends it
-   * at most one window of entries.
+   * Clears `caughtUp` when this node lags. It compares with the view's commitIndex, because this node's own would hide the lag: a follower with a
+   * full or slow disk acknowledges little, so the leader stops sending it entries.
    */
   #noteLag({ commitIndex }: LeaderView): void {
     this.#behind = this.#raft.log.appliedIndex < commitIndex ? this.#behind + 1 : 0
@@ -179,7 +183,7 @@ export class LeaderViews {
     this.#caughtUp = false
   }
 
-  /** Call after applying: under load, a view comes in the same turn as the entries up to its commitIndex. */
+  /** Sets `caughtUp` once the view's commitIndex is applied. Call it after applying: under load, a view comes in the same turn as those entries. */
   noteApplied(): void {
     const known = this.#heard?.commitIndex ?? Number.POSITIVE_INFINITY
     if (this.#raft.log.appliedIndex >= known) this.#caughtUp = true

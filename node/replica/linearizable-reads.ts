@@ -15,19 +15,19 @@ export interface ReadParts {
   }
   /** Sends the index to the peer that asked for it. */
   readonly tell: (requester: ForwardedRequest, index: Index) => void
-  /** This node does not lead: another node must confirm the read. */
+  /** This node cannot confirm the read, because it does not lead or too many reads wait. The read must be retried. */
   readonly refuse: (requester: Requester) => void
   readonly serve: (read: Pending) => void
 }
 
-/** Limits the read rounds that pile up on a leader that cannot commit. A healthy leader never has this many. */
+/** Limits the ReadIndex requests that pile up on a leader that cannot commit. A healthy leader never has this many. */
 export const ROUNDS_MAX = 16_384
-/** Drop reads without a client when the list has doubled since the last time and is at least this long. */
+/** Reads whose client has given up are dropped when the waiting list has doubled since the last sweep and is at least this long. */
 export const SWEEP_MIN = 1024
 
 export class LinearizableReads {
   readonly #parts: ReadParts
-  /** Reads without an index, by the id of the round that they asked for together. */
+  /** Reads without an index, by the id of the ReadIndex request that they share. */
   readonly #rounds = new Map<number, readonly Requester[]>()
   /** Reads whose index is not applied yet. */
   #waiting: { readonly index: Index; readonly reads: readonly Pending[] }[] = []
@@ -38,7 +38,7 @@ export class LinearizableReads {
     this.#parts = parts
   }
 
-  /** Reads without an index, and those whose index is not applied. */
+  /** The number of groups of reads that wait, either for an index or for it to be applied. */
   get count(): number {
     return this.#rounds.size + this.#waiting.length
   }
@@ -87,7 +87,7 @@ export class LinearizableReads {
     })
   }
 
-  /** A node that is far behind may apply nothing for minutes, while its clients time out and ask again. */
+  /** Drops abandoned reads. A node that is far behind may apply nothing for minutes, while its clients time out and ask again. */
   #sweep(): void {
     mark('reads: reads without a client are dropped')
     this.#waiting = this.#waiting.filter(({ reads }) => reads.some(({ isOpen }) => isOpen))

@@ -1,6 +1,6 @@
 /**
- * The commands that this leader gathers in a turn and then proposes as one entry, each with its requesters. They get their answer when the
- * entry of that index *and term* is applied: its outcomes have the order of its commands. Pure.
+ * The commands that this leader gathers and then proposes as one entry, each with the requesters that wait for it. They get their answer when
+ * the entry of that index *and term* is applied: its outcomes have the order of its commands. Pure.
  *
  * A request that is repeated before its entry is applied joins its first copy instead of entering the log twice. Otherwise a slow
  * cluster would get more work for being slow.
@@ -17,7 +17,7 @@ export interface Proposal<Requester> {
   readonly bytes: Uint8Array
   readonly command: Command
   readonly key: number
-  /** StateMachine.extraWork. */
+  /** How many keys the command touches besides those that it names, as a delete by prefix does (StateMachine.extraWork). */
   readonly extraWork: number
   readonly requesters: Requester[]
 }
@@ -36,7 +36,7 @@ export class Proposals<Requester> {
   readonly #byKey = new ChurnMap<number, Proposal<Requester>>()
   #extraWork = 0
 
-  /** The total StateMachine.extraWork of all commands that are not applied yet. */
+  /** The total `extraWork` of all commands that are not applied yet. */
   get extraWork(): number {
     return this.#extraWork
   }
@@ -61,7 +61,7 @@ export class Proposals<Requester> {
     if (known === undefined || !equalBytes(known.bytes, bytes)) return false
     mark('proposals: a repeated request waits for its first entry')
     known.requesters.push(requester)
-    // A peer that asks again has given up its earlier question, so the oldest requesters need no answer.
+    // A peer that repeats a request has given up its earlier copy, so the oldest requesters need no answer.
     if (known.requesters.length > REQUESTERS_MAX) known.requesters.shift()
     return true
   }

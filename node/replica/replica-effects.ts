@@ -1,4 +1,4 @@
-/** What the replica wants from its driver, once a turn. Pure. */
+/** The effects that the replica asks the runtime to perform, once a turn. Pure. */
 
 import type { ForwardReply, PeerFrame } from '../frames.ts'
 import type { AutopilotAlarm } from '../members/autopilot.ts'
@@ -10,7 +10,7 @@ import type { Pending, ServiceAnswer } from './request-table.ts'
 export interface ReplicaEffects {
   /** The frames to send to each peer, in order. All of one peer's frames leave in one write. */
   readonly frames: ReadonlyMap<PeerId, readonly PeerFrame[]>
-  /** At most one is in flight: none is offered before `saved` or `saveFailed`. */
+  /** What to write to the log. At most one save is in flight: none is offered before `saved` or `saveFailed`. */
   readonly save: Save | null
   readonly loads: Ready['loads']
   /** Snapshots that this node may fetch from a leader. Pass a loaded one to `installed`. */
@@ -19,7 +19,7 @@ export interface ReplicaEffects {
   readonly events: readonly ReplicaEvent[]
   /** Call `raft.wake` after this many ms, instead of the time given before. Null leaves the earlier time in effect. */
   readonly wakeInMs: number | null
-  /** All active alarms of the autopilot, or null if they did not change. */
+  /** All active alarms of the autopilot, which changes the members automatically, or null if they did not change. */
   readonly alarms: readonly AutopilotAlarm[] | null
   /** There is more to apply: drain again soon, after yielding to the event loop. */
   readonly more: boolean
@@ -37,7 +37,7 @@ export interface ReplicaEvent {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** Logs show member ids, not peer ids. */
+/** Turns an event of the Raft core into a log event, with member ids in place of peer ids. */
 export function replicaEventOf(
   event: RaftEvent,
   memberOf: (peer: PeerId) => Member | null,

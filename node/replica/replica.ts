@@ -1,6 +1,6 @@
 /**
  * One member of the replicated state machine: consensus core, state machine, sessions, and the requests that wait. Pure: input in, effects
- * out. It must never know its driver, the wall clock, or how frames travel.
+ * out. It must never know the runtime that drives it, the wall clock, or how frames travel.
  */
 
 import { invariant } from '../../base/pure/assert.ts'
@@ -97,7 +97,7 @@ export class Replica {
   readonly #out = new EffectQueue()
   readonly #answers = new Answers(this.#requests, this.#out)
   /**
-   * Why no leader can be elected, judged by the driver from its links, or null if one can be. While it is set, requests without a leader fail
+   * Why no leader can be elected, judged by the runtime from its links, or null if one can be. While it is set, requests without a leader fail
    * at once.
    */
   quorumLost: string | null = null
@@ -113,7 +113,7 @@ export class Replica {
       nowMs: options.nowMs ?? (() => this.#tick * options.tickMs),
       logTimeMs: () => this.#applied.logTimeMs,
       dueMs: () => nextDueMs(this.committed, this.#applied),
-      // Only leases, invitations and grace periods need checkpoints of the log time. A session may expire late.
+      // Periodic time entries keep a restart from delaying deadlines. Leases, invitations and grace periods need them; a session may expire late.
       wantsCheckpoints: () => {
         const { logTimeMs, leaseDueMs } = this.#applied
         return nextDueMs(this.committed, { logTimeMs, dueMs: leaseDueMs }) !== null
@@ -169,7 +169,7 @@ export class Replica {
       leaderChanged: () => {
         this.#views.forget(this.#tick)
         this.#requests.retryNow()
-        // A change of the members is never sent twice, and a leader that removes itself still answers.
+        // Retry the forwarded requests, except changes of the members: those are never sent twice, and a leader that removes itself still answers.
         for (const forward of this.#forwards.takeWhere((one) => !carriesChange(one)))
           this.#retryOrFail(forward)
       },
@@ -186,7 +186,7 @@ export class Replica {
     return this.committedAt?.record ?? null
   }
 
-  /** The newest committed configuration; a node adopts its member id from here only (rule 30). */
+  /** The newest configuration that is committed and applied; a node adopts its member id from here only (rule 30). */
   get committedAt(): ConfigurationAt | null {
     return this.#raft.log.configurationAt(this.#raft.log.appliedIndex)
   }
@@ -293,7 +293,7 @@ export class Replica {
     }
   }
 
-  /** A node of this cluster that is not a member has linked. */
+  /** A node of this cluster has linked. If it is not a member, it becomes an applicant: it waits for admission. */
   applicantUp(member: Omit<Applicant, 'sinceTick'>): void {
     this.#memberChanges.applicantUp(member, this.#tick)
   }
@@ -306,7 +306,7 @@ export class Replica {
     for (const lost of this.#forwards.takeWhere(({ to }) => to === peer)) this.#retryOrFail(lost)
   }
 
-  /** Accepts a request of this node's own clients. The answer carries the caller's numbers. */
+  /** Accepts a request of this node's own clients. The answer carries the same `requestId` and `position`. */
   request(requestId: number, request: ServiceRequest, position = 0): Pending {
     const { pendingRequestsMax, pendingRequestBytesMax, tickMs } = this.#options
     const { count, bytes } = this.#requests
@@ -330,7 +330,7 @@ export class Replica {
     else if (count >= pendingRequestsMax || bytes >= pendingRequestBytesMax)
       this.#answers.fail(pending, 'overloaded', 'too many requests wait at this node: retry later')
     else if (read !== null && 'code' in read) {
-      // A node that is behind may not have applied the cluster's feature level yet, and the client tries again.
+      // A node that is behind may not have applied the cluster's feature level yet, so it answers with a retriable error.
       const isUnsure = read.code === 'unsupported' && !this.caughtUp
       this.#answers.fail(pending, isUnsure ? 'overloaded' : read.code, read.message)
     }
@@ -369,12 +369,12 @@ export class Replica {
     return true
   }
 
-  /** Transfers leadership to the voter with the longest log, if any. */
+  /** Starts a leadership transfer to the healthy voter with the longest log. Returns whether it started. */
   handOver(): boolean {
     return this.#memberChanges.handOver()
   }
 
-  /** Call it periodically (see MemberChanges.completeRevocation). */
+  /** As leader, renews the cluster's secret after a member was removed with `--revoke`. Call it periodically. */
   completeRevocation(randomId: () => string): void {
     this.#memberChanges.completeRevocation(randomId)
   }
@@ -384,7 +384,7 @@ export class Replica {
     this.#answers.close()
   }
 
-  /** The effects that need not wait until `drain` has applied entries (Raft.urgent). */
+  /** As follower: the messages and the save that the leader waits for, to perform before `drain` applies entries. Null if there are none. */
   drainUrgent(): UrgentEffects | null {
     const urgent = this.#raft.urgent()
     if (urgent === null) return null
@@ -392,7 +392,10 @@ export class Replica {
     return { frames: this.#out.takeFrames(), save: urgent.save }
   }
 
-  /** `hasTime`: whether this turn may apply another entry. It applies at least one, and the state never depends on how many. */
+  /**
+   * Ends a turn: dispatches requests, applies committed entries, and returns the effects. `hasTime` says whether another entry may be applied; the
+   * first one always is. The state never depends on how many a turn applies.
+   */
   drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
     this.#dispatch()
@@ -494,7 +497,7 @@ export class Replica {
     this.#out.send(to, { type: 'forward', requestId, request, body })
   }
 
-  /** A forward that stays without an answer is sent again: frames may be dropped without a closed link. */
+  /** A forwarded request that stays without an answer is sent again: frames may be dropped without a closed link. */
   #resendForwards(): void {
     for (const lost of this.#forwards.takeWhere(({ againTick }) => againTick <= this.#tick)) {
       mark('replica: a request is forwarded again')
@@ -514,7 +517,7 @@ export class Replica {
     }
   }
 
-  /** This node is not the leader: own requests go back into the queue, and a peer is told to ask another node. */
+  /** This node cannot serve the request as leader: own requests go back into the queue, and a peer is told to ask another node. */
   #redirect(requester: Requester): void {
     if (requester.type === 'peer') this.#answers.reply(requester, 'not-leader')
     else this.#requests.requeue(requester, this.#tick)
@@ -553,7 +556,7 @@ export class Replica {
   #onForwardReply(from: PeerId, frame: PeerFrame & { type: 'forwardReply' }): void {
     for (const reply of frame.replies) {
       const requests = this.#forwards.take(reply.requestId, reply.position, from)
-      // The requests were already sent again.
+      // The requests were already answered, failed or sent again.
       if (requests.length === 0) mark('replica: a forwarded request is answered late')
       for (const pending of requests) this.#replied(pending, reply)
     }
@@ -562,7 +565,7 @@ export class Replica {
   #replied(pending: Pending, { outcome, index, body }: ForwardReply): void {
     if (!pending.isOpen) return
     if (outcome === 'not-leader' || outcome === 'closing') {
-      // The leader will never run it.
+      // That node did not run the request, so send it again.
       this.#requests.requeue(pending, this.#tick + RETRY_TICKS)
     } else if (outcome !== 'done') this.#answers.refused(pending, outcome)
     else if (pending.request.type === 'change')
@@ -626,7 +629,7 @@ export class Replica {
 
   // --- leadership -----------------------------------------------------------------------------------------------
 
-  /** The next leader may still commit what this node proposed. Sessions make a retry safe. */
+  /** Retries the writes that this node proposed. The next leader may still commit them, but sessions make a retry safe. */
   #leadershipEnded(): void {
     for (const requester of this.#writes.abandon()) this.#redirect(requester)
     this.#memberChanges.leadershipEnded()

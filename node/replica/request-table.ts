@@ -40,7 +40,7 @@ export type ServiceAnswer =
     }
   | { readonly ok: false; readonly error: ErrorBody }
 
-/** One request from its arrival to its answer. Whatever waits for something keeps a reference to it. */
+/** One request from its arrival to its answer. The send queue, the forwarded requests and the leader's proposals all share this object. */
 export interface Pending {
   readonly type: 'own'
   /** The caller's number. Several requests that came together may share one, and differ in `position`. */

@@ -32,7 +32,7 @@ const SWEEP_MS = 1000
 /** The limit on waiting watches, across all clients. Each takes the size of its key plus a few hundred bytes. */
 const WATCHES_MAX = 100_000
 const NO_CHANGES: AppliedChanges = { first: 1, revision: 0, byName: new Map() }
-/** The suffix that tells a watch of one key from a watch of a prefix. No packed key contains it, because its characters are bytes. */
+/** The suffix that tells a watch of one key from a watch of a prefix. No key contains it, because keys are stored with one character per byte. */
 const WHOLE_KEY = '\u0100'
 
 export interface WatchRead {
@@ -56,7 +56,7 @@ interface Waiting {
   readonly wake: (from: number) => void
 }
 
-/** The most recently applied changes, grouped by watched target, so that a woken watch finds its own without scanning the others. */
+/** The latest changes, grouped by target (the watched key or prefix), so that a woken watch finds its own without scanning the others. */
 interface AppliedChanges {
   readonly first: number
   /** The last revision included. `byName` is valid until the state has a higher one. */
@@ -86,7 +86,7 @@ export class Watches {
     return this.#latest.revision
   }
 
-  /** Returns the events from the cursor on, or null when the history does not reach back that far. */
+  /** Returns the events from the cursor on, up to ANSWER_BYTES and SCAN_BYTES, or null when the history does not reach back that far. */
   read(history: ChangeHistory, cursor: WatchCursor): WatchRead | null {
     const { revision } = history
     const target = nameOf(cursor)
@@ -120,7 +120,7 @@ export class Watches {
     return () => this.#remove(name, waiting)
   }
 
-  /** Call after each turn in which something may have been applied. */
+  /** Wakes the watches that the new changes match. Call it after each turn in which something may have been applied. */
   applied(history: ChangeHistory): void {
     const first = this.#latest.revision + 1
     const { revision } = history
@@ -129,7 +129,7 @@ export class Watches {
     this.#latest = { first, revision, byName }
     if (this.#count === 0) return
     const changes = history.changesFrom(first)
-    // A snapshot has replaced the state, and the history in it begins later.
+    // The history does not reach back to the previous call, as after a snapshot has replaced the state, so wake every watch.
     if (changes === null) return this.#wakeWhere(() => true, first)
     for (const change of changes) {
       for (const name of this.#namesOf(change.key)) {

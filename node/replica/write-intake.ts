@@ -1,6 +1,6 @@
 /**
- * Every client's write enters the leader's log here. Decides whether it may enter, makes one entry of all writes of a turn, and remembers
- * which requests wait for them. A refused write is not in the log. Pure.
+ * Every client's write enters the leader's log here. Decides whether it may enter, gathers writes into batches of one entry each, and
+ * remembers which requests wait for them. A refused write is not in the log. Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -33,7 +33,7 @@ interface UnfitCommand {
  * further ones are refused. Including the last one admitted, each member takes about 0.1 s to apply them.
  */
 const EXTRA_WORK_MAX = 20_000
-/** An entry is applied without yielding, so a batch ends once its extra work reaches this amount, which takes about 10 ms. */
+/** An entry is applied without yielding, so a batch ends once it touches this many such keys, which takes about 10 ms. */
 const BATCH_WORK_MAX = 2000
 
 interface WriteIntakeParts {
@@ -51,7 +51,7 @@ interface WriteIntakeParts {
 export class WriteIntake {
   readonly #parts: WriteIntakeParts
   readonly #proposals = new Proposals<Requester>()
-  /** Until this log time, the time entry in front of the gathered writes serves further ones. */
+  /** Until this log time, further writes can share the time entry that precedes the gathered ones. */
   #stampedUntilMs = 0
   /** The index of the last entry that `endTurn` proposed. */
   #proposedIndex = 0
@@ -81,7 +81,7 @@ export class WriteIntake {
   }
 
   /**
-   * Returns the refusal, or null if the command is accepted. It then enters the log at the end of an event-loop turn, and the requester is
+   * Returns the refusal, or null if the command is accepted. It then enters the log with its batch (see `endTurn`), and the requester is
    * answered when it is applied.
    */
   gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
@@ -101,7 +101,10 @@ export class WriteIntake {
     return null
   }
 
-  /** One time entry serves a whole turn, unless the process stalls in it: a lease must not begin before it was asked for. */
+  /**
+   * Puts a time entry before the gathered writes, and returns false if that fails. A batch shares one for at most STAMP_AGE_MS_MAX: a lease starts
+   * at that time, which must not be long before it was asked for.
+   */
   #stamp(): boolean {
     const { clock } = this.#parts
     const { estimateMs } = clock

@@ -38,7 +38,7 @@ export class UsageError extends CommandError {
 
 shareClass(UsageError, 'UsageError')
 
-/** The exit code for each error code. An error code that is not listed exits with 1. */
+/** The exit code for each error code. An error code that is not listed exits with 1. An error marked `isUnavailable` always exits with 4. */
 const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   usage: EXIT.usage,
   'not-found': EXIT.absent,

@@ -1,6 +1,8 @@
 /** Parses the human-readable durations of flags, settings and the shell. */
 
-/** The units, from the largest to the smallest. A capital M alone is refused, because it often means months. */
+/**
+ * The units, from the largest to the smallest, which is also their required order in `1h30m`. A capital M alone is refused: it often means months.
+ */
 const UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(d|days?)$/i, 86_400_000],
   [/^(h|hrs?|hours?)$/i, 3_600_000],

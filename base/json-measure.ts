@@ -10,7 +10,7 @@ const [QUOTE, BACKSLASH, COMMA, LIST, LIST_END, OBJECT, OBJECT_END] = Uint8Array
   (char) => char.charCodeAt(0),
 )
 
-/** Returns the first limit that the text exceeds, or null. It does not check that the text is valid JSON. */
+/** Returns the first limit that the text exceeds, or null. An empty array or object counts as two values. The text is not checked for valid JSON. */
 export function excessOfJson(
   json: Uint8Array,
   { depthMax, valuesMax }: { readonly depthMax: number; readonly valuesMax: number },

@@ -1,4 +1,4 @@
-/** Loads the native code that encrypted links need. Its own loader only says that it failed, so this file adds the cause and the fix. */
+/** Loads sodium-native, the addon that encrypted links need. The addon's loader only says that it failed, so this file adds the cause and the fix. */
 
 const NEEDS =
   'It needs macOS, or Linux with glibc 2.33 or later (Debian 12, Ubuntu 22.04, RHEL 9; not Alpine), on x64 or arm64.'

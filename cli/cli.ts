@@ -3,7 +3,7 @@
  * The executable `raft-p2p`: parses the command line by the table in table.ts and runs one command. It must never print a
  * stack trace unless `--log-level debug` asks for it.
  *
- * The first line takes no arguments: BusyBox and the shims of pnpm do not understand `env -S`.
+ * The shebang line passes no flags to node: BusyBox and the shims of pnpm do not understand `env -S`.
  */
 // These come first: signals must be handled, and secrets hidden, before anything else is loaded.
 import './signals.ts'
@@ -32,7 +32,7 @@ const io: Io = {
   env: process.env,
 }
 
-/** Setting up the flags of all commands takes time, and a line that names one needs only that one. */
+/** Returns only the commands that the first argument names, or all if it names none. Setting up the flags of all commands would slow the start. */
 function commandsFor([first]: readonly string[]): readonly CommandSpec[] {
   const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === first)
   if (named.length > 0) return named
@@ -109,7 +109,7 @@ async function perform(spec: CommandSpec, command: Command): Promise<number> {
   return run(withContext(invocation))
 }
 
-/** commander prints what is wrong with a command line. The exit code and the JSON are made here. */
+/** Runs the command line and returns the exit code. The commander package prints its own parse errors; with --json they are printed here instead. */
 async function main(argv: readonly string[]): Promise<number> {
   const json = argv.includes('--json')
   const level = /\0--log-level[=\0](\w+)/.exec(`\0${argv.join('\0')}`)?.[1]
@@ -138,7 +138,7 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Ends the process when stdout cannot be written. The message goes to stderr even under --json. */
+/** Ends the process when stdout cannot be written. A closed pipe is usually silent; any other failure goes to stderr, even under --json. */
 function outputFailed(error: Error): never {
   if (isHarmless(error)) process.exit()
   process.exit(reportFailure(unwritable('stdout', error), { io, json: false, debug: false }))

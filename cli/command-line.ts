@@ -1,4 +1,7 @@
-/** Builds an Invocation from what commander has parsed, and checks for mistakes that commander accepts silently. */
+/**
+ * Builds an Invocation (a command's arguments and flags) from what the commander package has parsed, and checks for mistakes that it accepts
+ * silently.
+ */
 import type { Command, Option } from 'commander'
 import { expandHome } from '../base/text/read.ts'
 import { envNameOf, JOIN_FLAGS } from '../options/config.ts'
@@ -8,7 +11,10 @@ import type { CommandSpec } from './declaration.ts'
 import { hasExactArguments } from './exact-arguments.ts'
 import { checkUnusedFlags } from './unused-flags.ts'
 
-/** Arguments that may contain invalid UTF-8. Version 0.1.0 read it as U+FFFD, and the clusters and directories it made must still open. */
+/**
+ * The arguments and flags that may contain invalid UTF-8. Version 0.1.0 read such bytes as U+FFFD, and the clusters and directories it made must
+ * still open.
+ */
 const MAY_BE_GARBLED = ['topic', 'data']
 /** The flags that have an environment variable but are not node options. */
 const VARIABLE_FLAGS = ['topic', 'config', 'connect', 'context', 'token', 'tls-ca', 'data-root']
@@ -85,7 +91,10 @@ function flagValue(
   return expandHome(text)
 }
 
-/** Warns only about near misses of known names, because Kubernetes sets RAFT_P2P_PORT and others for a service named raft-p2p. */
+/**
+ * Warns about misspelt RAFT_P2P_* environment variables. Only near misses of known names count, because Kubernetes sets RAFT_P2P_PORT and others
+ * for a service named raft-p2p.
+ */
 function warnOfMisspeltVariables(io: Io): void {
   const flags = [...JOIN_FLAGS.map(({ flag }) => flag), ...VARIABLE_FLAGS]
   const plain = (name: string): string => name.toUpperCase().replaceAll(/[_-]|S$/g, '')

@@ -1,5 +1,5 @@
 /**
- * How a command is declared. Each subject lists its commands in its `commands.ts`; `--help`, completion and the shell follow from that.
+ * How a command is declared. Each folder of cli/ lists its commands in its `commands.ts`; `--help`, completion and the shell follow from that.
  * Every start loads all declarations, so they import the code of a command only when it runs.
  */
 import type { ClientRole } from '../client/node.ts'
@@ -14,14 +14,14 @@ export interface CommandSpec {
   readonly usage: string
   readonly alias?: string
   readonly help: string
-  /** The forms of the command, each with what it does. */
+  /** The usage variants for `--help` and completion, such as `members add <id>`, each with what it does. */
   readonly forms?: Readonly<Record<string, string>>
   /** Lines that `--help` prints below the flags. */
   readonly notes?: readonly string[]
   readonly flags: Flags
   /** Imports the command's code. `commands` is the whole command table, which shell completion needs. */
   readonly load: (commands: readonly CommandSpec[]) => Promise<Run>
-  /** The operations and queries that this command exposes. A test checks that each one has a command. */
+  /** The protocol's operations and queries that this command exposes. A test checks that each one has a command. */
   readonly operations?: readonly (OperationType | QueryType)[]
   /** Omitted if the command is not available in the shell. */
   readonly shell?: ShellSpec
@@ -41,7 +41,7 @@ export interface ShellSpec {
   readonly load: () => Promise<ReadLine>
 }
 
-/** Reads what follows the name of a command. Throws UsageError. */
+/** Parses the rest of a shell line after the command's name, and returns the function that runs the command. Throws UsageError. */
 export type ReadLine = (line: LineReader, dotCommands: DotCommands) => Work
 
 /**

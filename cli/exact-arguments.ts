@@ -5,7 +5,10 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 
-/** True if all arguments are known to be valid UTF-8. A U+FFFD cannot be checked without /proc, or under npx, which has decoded them already. */
+/**
+ * True if all arguments are known to be valid UTF-8. If one contains U+FFFD, the raw bytes in /proc decide. The result is then false without /proc,
+ * and under npx, which has decoded the arguments already.
+ */
 export const hasExactArguments: boolean =
   !process.argv.some((text) => text.includes('\ufffd')) || isValidOnLinux()
 

@@ -12,8 +12,8 @@ import { writeAll } from './write-all.ts'
 
 export interface AtomicFileOptions {
   /**
-   * The user named this file as an output: one that exists keeps its mode, and a new one belongs to this process. Other files always get
-   * mode 0600, and a new one that root writes goes to the owner of its directory.
+   * True if the user named this file as an output: an existing file keeps its mode and owner, and a new one belongs to this process's user.
+   * Otherwise the file always gets mode 0600, and when root writes it, it goes to the owner of its directory.
    */
   readonly isOutput?: boolean
   /** Never replaces an existing file: `commit` throws EEXIST instead. */
@@ -30,10 +30,10 @@ const LINKS_MAX = 40
 const CANNOT_SYNC = ['EACCES', 'EINVAL', 'ENOTSUP', 'EPERM']
 /** The name of a temporary file (a draft): host tag, process id and a random suffix. */
 const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
-/** A draft of another host or container counts as abandoned after this time without a write. */
+/** A draft counts as abandoned after this time without a write. That covers writers on another host or container, whose pid cannot be checked. */
 const IDLE_MS_MAX = 60 * 60_000
 
-/** All methods throw the system's errors, which have a `code` and a `syscall`. */
+/** Failures are thrown as errors with a `code`, such as ENOSPC. `discard` never throws. */
 export class AtomicFile {
   readonly #target: string
   readonly #path: string
@@ -63,11 +63,11 @@ export class AtomicFile {
     writeAll(this.#open(), bytes)
   }
 
-  /** Moves the temporary file to its final name. The file is durable when this returns. */
+  /** Gives the temporary file its final name. It is durable on return, unless it is an output file whose directory cannot be synced. */
   commit(): void {
     fs.fsyncSync(this.#open())
     this.#close()
-    // Something else may have taken the name during a long write.
+    // Check again that the target is a regular file or absent: something else may have taken the name during a long write.
     regularFileAt(this.#target)
     if (this.#options.isExclusive) fs.linkSync(this.#path, this.#target)
     else fs.renameSync(this.#path, this.#target)

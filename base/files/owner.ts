@@ -15,14 +15,14 @@ export function isShared({ mode }: fs.Stats): boolean {
   return (mode & STICKY) !== 0 && (mode & WRITABLE_BY_ALL) !== 0
 }
 
-/** Returns who should own a new entry at `path`, or null when it should stay with this process's user. */
+/** Returns who should own a new entry at `path`: the directory's owner, if root writes in another user's unshared directory. Otherwise null. */
 export function heirOf(path: string): Owner | null {
   if (process.geteuid?.() !== 0) return null
   const directory = fs.statSync(dirname(path))
   return directory.uid === 0 || isShared(directory) ? null : directory
 }
 
-/** Gives an entry that root has just created to the owner of its directory. Pass `fd` if the entry is open. */
+/** Gives a newly created entry to the owner that `heirOf` returns, if any. Pass `fd` if the entry is open. */
 export function inheritOwner(path: string, fd?: number): void {
   const owner = heirOf(path)
   if (owner !== null) setOwner(fd ?? path, owner)

@@ -13,7 +13,7 @@ export interface Kind {
   tolerates?(value: unknown): boolean
 }
 
-/** Requires a Kind for each option, so that the type checker reports a forgotten one. */
+/** Maps each option to its Kind, the check of its value. All are required, so that the type checker reports a forgotten one. */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: Kind }
 
 type AnyRules = Readonly<Record<string, Kind>>
@@ -59,8 +59,9 @@ export function oneOf(...words: readonly string[]): Kind {
 }
 
 /**
- * The fields of objects that the library returns and programs pass on as options: a lease, a `Held`, an `Office`, a `Tick`, the results of
- * writes, items and events. An object that has all fields of a row gets no warning about those fields.
+ * Programs often pass an object that the library returned back to it as options. Each row lists the fields of one such object: a lease, a held
+ * lock, a leadership, a tick of a schedule, the result of a write, an item or an event. An object that has all fields of a row gets no warning
+ * about those fields.
  */
 const HANDED_OUT: readonly (readonly string[])[] = [
   ['lease'],
@@ -99,7 +100,7 @@ export function warnOnce(where: string, mistake: string): void {
 /** Tells whether ignoring an unknown field could lose data. */
 export type IsRefused = (name: string, value: unknown) => boolean
 
-/** As `checkOptions`, but an unknown field for which `isRefused` holds is a TypeError. */
+/** As `checkOptions`, but throws TypeError for a non-object, and for an unknown field for which `isRefused` holds (by default, every one). */
 export function checkFields(
   where: string,
   fields: unknown,
@@ -123,7 +124,7 @@ function inspect(
     if (value === undefined) continue
     const kind = Object.hasOwn(rules, name) ? rules[name] : undefined
     if (kind !== undefined && (value === null || kind.fits(value))) continue
-    // Inherited properties are skipped, such as `abort` when an AbortController is passed as options.
+    // Unknown inherited properties are skipped, such as `abort` when an AbortController is passed as options.
     if (kind === undefined && !Object.hasOwn(options, name)) continue
     const isTolerated =
       kind === undefined ? !isRefused?.(name, value) : kind.tolerates?.(value) === true

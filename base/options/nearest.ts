@@ -1,6 +1,6 @@
 /** Finds the known name closest to a misspelt one, for "did you mean" hints. Pure. */
 
-/** Ignores case, `-` and `_`. Tolerates up to two typos, and a missing or added suffix, as in `ttl` for `ttlMs`. */
+/** Ignores case, `-` and `_`. Tolerates up to two typos (fewer in short names), and a missing or added suffix, as in `ttl` for `ttlMs`. */
 export function nearestName(name: string, known: readonly string[]): string | undefined {
   const plain = (word: string): string => word.replaceAll(/[-_]/g, '').toLowerCase()
   const given = plain(name).slice(0, 64)

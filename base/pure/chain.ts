@@ -1,6 +1,6 @@
 /**
- * A doubly linked list, for members that come and go with each request. A Set would hash each one and resize all the time, and V8's old
- * tables would keep the members alive until a full collection.
+ * A doubly linked list, for items that come and go with each request. A Set would hash each one and resize all the time, and V8's old hash tables
+ * would keep the items alive until a full garbage collection.
  */
 export interface Link<Member> {
   readonly member: Member
@@ -18,7 +18,7 @@ export class Chain<Member> {
     return link
   }
 
-  /** Unlinks a member. Removing it twice does nothing. */
+  /** Unlinks an item. Removing it twice does nothing. */
   remove(link: Link<Member>): void {
     const { before, after } = link
     if (before !== null) before.after = after
@@ -28,7 +28,7 @@ export class Chain<Member> {
     link.after = null
   }
 
-  /** Returns the members in a new array, the oldest first. */
+  /** Returns the items in a new array, the oldest first. */
   members(): Member[] {
     const members: Member[] = []
     for (let link = this.#last; link !== null; link = link.before) members.push(link.member)

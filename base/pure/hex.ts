@@ -12,7 +12,7 @@ export function toHex(bytes: Uint8Array): string {
   return text
 }
 
-/** Throws on anything but hex digits: the caller checks text from outside with `isHex`. */
+/** Throws on anything but an even number of lower-case hex digits. The caller checks untrusted text with `isHex` first. */
 export function fromHex(text: string): Uint8Array {
   if (!isHex(text, text.length) || text.length % 2 !== 0) throw new Error('bug: not hex digits')
   const bytes = new Uint8Array(text.length / 2)

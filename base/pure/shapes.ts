@@ -1,6 +1,6 @@
 /**
- * Composable type guards for untrusted values. Either the type is inferred from a table of fields (`Checked`), or the table is written for an
- * existing type, and the compiler reports any field without a check. A value that has passed needs no further validation.
+ * Composable type guards for untrusted values. `objectOf` takes a table with one guard for each field. Either the type is inferred from that table
+ * (`Checked`), or the table is written for an existing type, and the compiler reports any field without a guard.
  */
 import { isHex } from './hex.ts'
 
@@ -16,7 +16,7 @@ type Fields<T> = {
   >
 }
 
-/** The type that a table of fields describes. */
+/** The type of the values that the guard `S` accepts. */
 export type Checked<S> = S extends Shape<infer T> ? T : never
 
 export function isObject(value: unknown): value is Record<string, unknown> {

@@ -11,7 +11,10 @@ const BOMS: readonly (readonly [Encoding, readonly number[]])[] = [
   ['utf-16le', [0xff, 0xfe]],
   ['utf-16be', [0xfe, 0xff]],
 ]
-/** The characters of the bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The TextDecoder of Node 20 reads this encoding as Latin-1. */
+/**
+ * The Windows-1252 characters of the bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The table is needed because the TextDecoder of Node
+ * 20 reads Windows-1252 as Latin-1.
+ */
 const WINDOWS_1252 = '€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ'
 /**
  * Matches text that is not Windows-1252: a UTF-8 sequence means mixed encodings, and four non-ASCII bytes in a row mean another code page, such
@@ -34,7 +37,7 @@ export function encodingOf(bytes: Uint8Array): Encoding | null {
   return bytes[0] === 0 ? 'utf-16be' : 'utf-16le'
 }
 
-/** Decodes the text and strips its BOM. `source` names the input in errors: a path, or `stdin`. Throws UsageError. */
+/** Decodes the text and strips its BOM. `source` names the input in errors: a path, or `stdin`. Throws UsageError for invalid bytes or a NUL. */
 export function decodeText(
   bytes: Uint8Array,
   source: string,

@@ -1,6 +1,6 @@
 /**
- * JSON that people write: comments and trailing commas are allowed, and an error has a line and a column. It never quotes a value,
- * which may be a secret. The parser is a package: import this file where it is needed, not at the start of every command.
+ * Parses JSON that people write: comments and trailing commas are allowed, and a syntax error has a line and a column. An error never quotes a
+ * value, which may be a secret. Import this file lazily, so that not every command loads the parser package at its start.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { printParseErrorCode, visit } from 'jsonc-parser'

@@ -8,8 +8,8 @@ export function parseWholeNumber(text: string): number | null {
 }
 
 /**
- * `1048576`, `512KiB`, `1.5 GiB`. `MiB`, `Mi` and `M` are powers of 1024, as in Docker and the JVM; `MB` is a power of 1000. A fraction
- * of a unit is rounded to whole bytes. Null when it is none of these.
+ * Parses a size such as `1048576`, `512KiB` or `1.5 GiB`, or returns null. `MiB`, `Mi` and `M` are powers of 1024, as in Docker and the JVM; `MB`
+ * is a power of 1000. A fraction of a unit is rounded to whole bytes.
  */
 export function parseBytes(text: string): number | null {
   const match = /^([\d_]+(?:\.\d+)?|\.\d+)\s*(?:b|bytes?|([kmgt])(ib|i|b)?)?$/.exec(

@@ -25,8 +25,8 @@ export const INPUT_BYTES_MAX = {
 } as const
 
 /**
- * Expands `~` and `~/x`, which no shell does in a config file, a unit file or after `--flag=`. A path that exists literally is left alone,
- * because version 0.1.0 created a folder called `~` and kept data in it.
+ * Expands `~` and `~/x`, which no shell does in a config file, a unit file or after `--flag=`. A path that exists literally is left alone, because
+ * raft-p2p 0.1.0 created a folder called `~` and kept data in it.
  */
 export function expandHome(path: string): string {
   return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p bench`: measures the user's cluster for a bounded time. Each caller has one key under a
- * random prefix. All keys have one lease, so that they go away even after a kill -9 of the command.
+ * `raft-p2p bench`: measures the user's cluster for a bounded time. Each of the `--clients` concurrent callers repeats a request on its own key
+ * under a random prefix. All keys share one lease, so that they go away even after a kill -9 of the command.
  */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
@@ -96,7 +96,10 @@ function prepare(connections: readonly Client[], plan: Plan, lease: number): Pro
   return Promise.all(callers)
 }
 
-/** The client library retries a request across a failover, so the first failure that arrives here ends the measurement. */
+/**
+ * Repeats the requests concurrently for `durationMs`. The first failure ends the measurement, because the client library already retries across a
+ * failover.
+ */
 async function measure(requests: readonly Request[], durationMs: number, signal: AbortSignal) {
   const latencies = new Latencies()
   const startMs = performance.now()

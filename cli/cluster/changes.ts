@@ -100,7 +100,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
 
 type TransferArguments = { readonly to: string | null; readonly timeoutMs: number }
 
-/** Hands leadership to the voter `to`, or to the voter with the longest log, and waits until it leads. */
+/** Hands leadership to the voter `to`, or to the voter with the longest log. Waits until a member other than the old leader leads, and prints it. */
 export const transferLeader: Action<TransferArguments> = async (client, given, view) => {
   const { to, timeoutMs } = given
   const { signal } = view

@@ -9,7 +9,7 @@ import { roleOf } from './secrets.ts'
 export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
   const target = await findCluster(invocation)
-  // Anyone can announce an address through discovery, and a page served from that address could read the token.
+  // Refuse addresses that only discovery has found: anyone can announce one, and a page served from it could read the token.
   if (target.token === null && !namesAddresses(invocation)) {
     throw new CommandError(
       'usage',

@@ -43,7 +43,7 @@ const CHECK_OF: ReadonlyMap<string, string> = new Map([
   ),
 ])
 
-/** A node that was asked for its status. */
+/** The result of asking a node for its status. `status` is null if the node gave none. */
 interface Asked {
   readonly check: Check
   readonly status: NodeStatus | null
@@ -151,7 +151,7 @@ function answered(status: NodeStatus): Asked {
   return { check: check('node', 'ok', detail), status }
 }
 
-/** Returns the checks of a cluster. Each one passes unless the diagnosis has a finding for it. */
+/** Returns the checks of a cluster. A check with findings is replaced by one warning or failure for each; the others pass or are skipped. */
 export function clusterChecks(status: NodeStatus): Check[] {
   const { findings, nextFailure } = diagnose(status)
   const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])

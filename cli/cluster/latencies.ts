@@ -17,7 +17,7 @@ export class Latencies {
     this.longestMs = Math.max(this.longestMs, ms)
   }
 
-  /** Returns the percentile for `share`, such as 0.99 for p99. */
+  /** Returns the percentile for `share`, such as 0.99 for p99: the upper bound of its bucket, but no more than the longest latency. */
   percentileMs(share: number): number {
     let left = Math.ceil(this.count * share)
     for (const [bucket, count] of this.#counts.entries()) {

@@ -107,7 +107,7 @@ class StatusSource {
   }
 }
 
-/** Switches to the alternate screen and returns a function that draws a frame. The last frame stays visible after the process exits. */
+/** Switches to the alternate screen and returns a function that redraws it. At exit the last content is printed again, so that it stays visible. */
 function takeTerminal({ stdin, stdout }: Io, look: Look): (screen: string) => void {
   let last = ''
   stdout.write(ENTER)

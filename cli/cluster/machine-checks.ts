@@ -139,7 +139,7 @@ export async function checkFsync(directory: string): Promise<Check> {
   }
 }
 
-/** Measures fsync latency. Like the log, it writes into preallocated space. */
+/** Measures fsync latency. Like the write-ahead log, it writes into preallocated space. */
 async function timeFsyncs(directory: string): Promise<number[]> {
   const path = join(directory, `.raft-p2p-doctor-${randomBytes(8).toString('hex')}`)
   const file = await open(path, 'wx', 0o600)

@@ -1,5 +1,5 @@
 /**
- * The `proxy` check of `doctor`. A node requires no token from local programs of its own OS user. A reverse proxy that runs as that user
+ * The `proxy` check of `doctor`. By default a node requires no token from local programs of its own OS user. A reverse proxy that runs as that user
  * therefore lets all its callers in, unless it adds a header such as X-Forwarded-For.
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
@@ -40,7 +40,10 @@ export async function checkProxies(
   return [check('proxy', 'warning', detail, step(text, 'raft-p2p join <topic> --require-token'))]
 }
 
-/** Whether the node refuses its own user without a token. Returns false if this process runs as another user, which always needs one. */
+/**
+ * Whether the node refuses its own user without a token. Returns false if that cannot be tested: the node does not answer, or this process runs as
+ * another user, which always needs a token.
+ */
 async function demandsToken(node: NodeDirectory, timeoutMs: number): Promise<boolean> {
   if (node.endpoint === null || ownerOf(node.path) !== process.geteuid?.()) return false
   const { adminToken: _, ...endpoint } = node.endpoint
@@ -57,7 +60,7 @@ function ownerOf(path: string): number | undefined {
   return statSync(path, { throwIfNoEntry: false })?.uid
 }
 
-/** Returns only the worker processes: the nginx master runs as root and forwards nothing. */
+/** Lists the running proxies, without those that are the parent of another: the nginx master runs as root and forwards nothing. */
 function runningProxies(): Proxy[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   const all = pids.flatMap((pid) => proxyOf(Number(pid)) ?? [])

@@ -42,7 +42,10 @@ export const topic: Run = async (invocation) => {
   return report(invocation, { topic: made }, [made])
 }
 
-/** Prints an invitation: the topic, the cluster id and, if the cluster has rotated its secret, an expiring key. */
+/**
+ * Prints an invitation, which a new machine passes to `join`: the topic, the cluster id and, if the cluster has rotated its secret, an expiring
+ * key. Only a running node issues that key, so an invitation made from a stopped node's data has none.
+ */
 export const invite: Run = async (invocation) => {
   const named = await topicOfCluster(invocation)
   const options = {
@@ -61,7 +64,7 @@ export const invite: Run = async (invocation) => {
     const why = 'they need a running node, and a secret that `raft-p2p token rotate` has renewed'
     warn(invocation.io, `--once and --valid have no effect on this invite: ${why}`)
   }
-  // The topic is resolved again: if it can be parsed in two ways, connecting to the cluster has just settled which one applies.
+  // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting has just shown which reading this cluster uses.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))
   return report(invocation, { invite: made, clusterId }, [made])
 }
@@ -95,7 +98,7 @@ export const token: Run = async (invocation) => {
   if (action !== undefined) throw new UsageError('token takes no argument, or rotate')
   const role = roleOf(invocation)
   const named = await topicOfCluster(invocation)
-  // Only a running node knows whether the secret was rotated. Without one, the token is derived as if it never was.
+  // Only a running node knows whether the secret was rotated. If none runs on this machine, the token is derived as if it never was.
   const answer = await askLocalNode(invocation, (client) => client.admin('token', { role }))
   const made =
     answer === null

@@ -1,4 +1,4 @@
-/** The screens of `status` and `top`. All text from a node goes through `escapeControls` before it is coloured. */
+/** The screens of `status` and `top`. Text from a node is untrusted, and must go through `escapeControls` before it is coloured. */
 import colors from 'picocolors'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'

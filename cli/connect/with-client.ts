@@ -1,4 +1,7 @@
-/** Connects to the cluster that the command line names, for the duration of one command, and builds the View that the command prints to. */
+/**
+ * Connects to the cluster that the command line names, for the duration of one command. It also builds the command's View, through which the
+ * command prints and asks for confirmation.
+ */
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
@@ -13,7 +16,7 @@ export { durationOf, timeoutOf } from '../../locate/wanted.ts'
 
 export interface ClientTarget
   extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {
-  /** Omitted if the command does not know the topic. */
+  /** Supplies what the client needs to authenticate with the topic instead of a token. Omitted if the command does not know the topic. */
   readonly proof?: Target['proof'] | undefined
   /** The role to request when authenticating with the topic. A token carries its own role. */
   readonly role: ClientRole
@@ -72,8 +75,8 @@ export async function openNode(
 }
 
 /**
- * Runs `work` against a local node of this user, or returns null if none runs. Containers that share a volume also see each other's nodes, so it
- * uses the first node that answers with the expected key.
+ * Runs `work` against a local node of this user, or returns null if none listens. Containers that share a volume also see each other's nodes, so it
+ * uses the first node that answers with the expected key. If none does, it throws the last failure.
  */
 export async function askLocalNode<T>(
   invocation: Invocation,
@@ -135,7 +138,7 @@ export function viewOf(invocation: Invocation): View {
     width: () => io.stdout.columns,
     print: (text) => new Promise((resolve) => io.stdout.write(text, () => resolve())),
     remark: (line) => void io.stderr.write(`${line}\n`),
-    // A getter, because `isAsked` opens stdin.
+    // A getter, so that stdin is opened only by commands that ask for confirmation.
     get confirm() {
       if (!isAsked(invocation)) return null
       return (what: readonly string[]) => confirmOnTerminal(invocation, what).then(() => true)

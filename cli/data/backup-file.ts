@@ -33,7 +33,7 @@ export function damaged(message: string): CommandError {
   return new CommandError('corrupt-snapshot', message, hint)
 }
 
-/** Throws CommandError `corrupt-snapshot`, or StorageError. */
+/** Parses the header and computes the file's SHA-256. Throws CommandError `corrupt-snapshot`, or StorageError. */
 export async function readBackup(
   invocation: Invocation,
   path: string,

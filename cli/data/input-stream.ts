@@ -5,11 +5,13 @@ import { CommandError, type Io, UsageError } from '../command.ts'
 export interface InputStream {
   /** The name used in messages. */
   readonly name: string
-  /** Throws CommandError `io`. */
+  /** Iterating throws CommandError `io` if a read fails. */
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
-/** Returns null for a regular file. Throws CommandError `no-data` if the path is missing or is a directory. */
+/**
+ * Returns null for a regular file. Throws CommandError `no-data` if the path is missing or is a directory, and UsageError for stdin on a terminal.
+ */
 export function inputStream(io: Io, file: string): InputStream | null {
   if (['-', '/dev/stdin', '/dev/fd/0'].includes(file)) {
     if (io.stdin.isTTY === true)

@@ -18,7 +18,10 @@ import {
 import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
 import { CommandError, dataFlag, type Invocation } from '../command.ts'
 
-/** Returns the only directory that `fits` accepts, or throws CommandError. `isNamed` tells `fits` whether `--data` named the directory. */
+/**
+ * Returns the one directory that `fits` accepts, or throws CommandError. A node name in the first argument narrows the choice, and a node of this
+ * container wins over those of others. `isNamed` tells `fits` whether `--data` named the directory.
+ */
 export async function theDirectory(
   invocation: Invocation,
   kind: string,
@@ -95,7 +98,10 @@ function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
   return new CommandError('locked', `the node of ${path} is running`, hint)
 }
 
-/** Returns the command that restarts the node of this directory. `join` finds a default directory (a slot) by the topic; others need `--data`. */
+/**
+ * Returns the command that restarts the node of this directory. `join` finds a directory in the default location by the topic; others need
+ * `--data`.
+ */
 export function joinCommand(path: string, topic = '<topic>'): string {
   const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
   return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
@@ -110,11 +116,14 @@ export function identityOf(path: string): IdentityRecord | null {
   }
 }
 
-/** Returns the topic that the user named, or else the only topic that has data on this machine. */
+/**
+ * Returns the topic that the user named, or else the one topic of this machine's nodes. Stopped nodes count only if none runs. Throws CommandError
+ * `no-topic` if there are none or several.
+ */
 export async function topicOf(invocation: Invocation): Promise<string> {
   const named = await topicHere(invocation)
   if (named !== null) return named
-  // The nodes of this machine may belong to another cluster than the addresses of a context.
+  // A context (saved connection flags) with addresses may name another cluster than that of the local nodes, so their topic is not used.
   if (invocation.flags.context !== undefined && namesAddresses(invocation)) {
     const hint = 'Run this on a machine of that cluster, or with --context local for this machine'
     throw new CommandError('no-topic', `the context ${invocation.flags.context} has no topic`, hint)

@@ -109,7 +109,7 @@ async function wantedDirectory(
   invocation: Invocation,
 ): Promise<{ data: string } | { dataRoot: string; discoveryKey: string }> {
   const data = textFlag(invocation, 'data')
-  // A mistyped topic is an error even when `--data` names the directory.
+  // Read the topic first, so that a malformed one is an error even when `--data` names the directory.
   const topic = await topicHere(invocation)
   if (data !== null) return { data }
   if (topic === null) {

@@ -38,7 +38,7 @@ export const save: Run = async (invocation) => {
   ])
 }
 
-/** The timeout is for the snapshot to be ready. The transfer of the bytes has no limit. */
+/** Requests the snapshot. The timeout covers only the wait until it is ready; the transfer of the bytes has no time limit. */
 async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
   try {
     return await client.snapshot({ timeoutMs })

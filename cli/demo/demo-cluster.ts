@@ -1,6 +1,6 @@
 /**
- * The three nodes of a demo: real processes of this executable, on loopback, with their data in one temporary folder. Each node exits when its
- * pipe from this process closes (lifeline.ts), so that nothing is left behind however the demo ends.
+ * The three nodes of a demo: real processes of this executable, on loopback, with their data in one temporary folder. A running node exits and
+ * removes the folder when its pipe from this process closes (lifeline.ts), so it cleans up even after a kill -9 of the demo.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
@@ -19,7 +19,7 @@ import { ownCommand } from '../own-command.ts'
 import { LIFELINE_ENV, PAUSED_FILE } from './lifeline.ts'
 
 const NODES = 3
-/** The examples of the README name this port. */
+/** The first node's port, if it is free. The examples of the README name it. */
 const FIRST_PORT = 7700
 const PROBE_MS_MAX = 5000
 const START_MS_MAX = 20_000
@@ -189,7 +189,7 @@ export class DemoCluster {
   async #listening(node: DemoNode): Promise<void> {
     const endMs = performance.now() + START_MS_MAX
     while (node.url === null) {
-      // Another program may have taken the port in the meantime.
+      // The node has exited, perhaps because another program took its port. Try once more on any free port.
       if (node.state === 'killed' && node.port !== 0 && this.#closing === null) {
         node.port = 0
         this.#launch(node)
@@ -232,7 +232,7 @@ export class DemoCluster {
   }
 }
 
-/** The user's own settings do not apply to the demo: it is the same everywhere, and on loopback only. */
+/** Drops the user's RAFT_P2P_* variables from the nodes' environment, so that the demo is the same everywhere, and on loopback only. */
 function demoEnvironment(folder: string): NodeJS.ProcessEnv {
   const others = Object.entries(process.env).filter(([name]) => !name.startsWith('RAFT_P2P_'))
   return { ...Object.fromEntries(others), RAFT_P2P_DATA_ROOT: folder, [LIFELINE_ENV]: folder }

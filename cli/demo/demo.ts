@@ -1,6 +1,6 @@
 /**
- * `raft-p2p demo`: three real nodes on this machine with the shell attached. It never leaves a process or a file behind: after a kill -9
- * of the demo its nodes clean up (lifeline.ts).
+ * `raft-p2p demo`: three real nodes on this machine with the shell attached. It removes its processes and files when it ends. After a kill -9 of
+ * the demo, the nodes that still run do that instead (lifeline.ts).
  */
 import { rmSync } from 'node:fs'
 import type { Client } from '../../client/client.ts'
@@ -13,7 +13,7 @@ import { attachShell } from '../shell/repl.ts'
 import type { DotCommand } from '../shell/shell.ts'
 import { DemoCluster } from './demo-cluster.ts'
 
-/** Founding waits 2 s for others by design; a loaded machine may take several times that. */
+/** How long to wait for the first leader. Founding waits 2 s for further nodes by design; a loaded machine may take several times that. */
 const LEADER_MS_MAX = 30_000
 const CALL_MS = 10_000
 
@@ -110,7 +110,7 @@ function nodeLines(cluster: DemoCluster): string[] {
 function demoCommands(cluster: DemoCluster, client: Client): Record<string, DotCommand> {
   const names = cluster.nodes.map(({ name }) => name)
   const all = ['leader', ...names]
-  /** Builds a dot command that takes one node. `act` returns the message to print. */
+  /** Builds a shell command such as `.kill`, which takes a node's name or `leader`. `act` returns the message to print. */
   const about = (
     usage: string,
     help: string,

@@ -7,7 +7,7 @@ import { basename, dirname, join } from 'node:path'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { DEMO_FOLDER_PREFIX } from '../../locate/demo-folders.ts'
 
-/** The demo sets this for its nodes only: the path of its folder. */
+/** The environment variable with the path of the demo's folder. Only `demo` and `dev` set it, for the nodes that they start. */
 export const LIFELINE_ENV = 'RAFT_P2P_DEMO_FOLDER'
 /** A file in the demo's folder with the process ids of its paused nodes, which cannot notice the end themselves. */
 export const PAUSED_FILE = 'paused'
@@ -23,7 +23,7 @@ export function onLifelineEnd(ended: (demoFolder: string) => void): void {
   process.stdin.resume().once('end', once).once('error', once)
 }
 
-/** Each node cleans up for the demo that has ended. Refuses a folder whose name is not that of a demo. */
+/** Resumes the paused nodes and removes the folder of a demo that has ended. Does nothing if the folder's name is not that of a demo. */
 export function removeDemoData(folder: string): void {
   if (!basename(folder).startsWith(DEMO_FOLDER_PREFIX) || dirname(folder) === folder) return
   try {
@@ -34,7 +34,7 @@ export function removeDemoData(folder: string): void {
   }
 }
 
-/** SIGCONT does nothing to a process that runs, so an outdated id does no harm. */
+/** Resumes the paused nodes, so that they notice the end too. SIGCONT does nothing to a process that runs, so an outdated pid does no harm. */
 function wakePaused(folder: string): void {
   const text = new TextDecoder().decode(nodeDisk.read(join(folder, PAUSED_FILE)) ?? undefined)
   for (const pid of text.split('\n').map(Number)) {

@@ -1,4 +1,7 @@
-/** `raft-p2p simulate`: prints the address of the simulator's page, or replays one of its links. */
+/**
+ * `raft-p2p simulate`: prints the URL of the simulator's page. Given a scenario in the format of that page's URLs, it replays the run and checks
+ * it.
+ */
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { seconds } from '../../node/testing/scenario/journal.ts'

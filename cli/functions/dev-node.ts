@@ -1,6 +1,6 @@
 /**
- * The throwaway node of `dev`: a process of this executable, alone and on loopback. It is tied to `dev` as the nodes of a demo are, so it ends
- * and deletes its data even when `dev` is killed.
+ * The throwaway node of `raft-p2p dev`: a process of this executable, alone and on loopback. It exits and deletes its data when its stdin, a pipe
+ * from `dev`, closes, so it goes away even when `dev` is killed.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -38,7 +38,7 @@ interface Session {
   readonly path: string
   readonly access: Access
   readonly triggers: Choices
-  /** The function's name and port. The first deploy fixes both for the rest of the session. */
+  /** The function's name and port. The first deploy fixes both until `dev` ends. */
   name: string | null
   port: number | null
   /** Identifies the running version's code, schedules and settings. Empty before the first deploy. */
@@ -146,7 +146,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const choices = { crons, ...session.triggers, settings, port: session.port, hosts: [] }
   const { record, notes } = await release(access, project, choices)
   let nodes = await rollout(access, record)
-  // The host announces itself a moment after its start.
+  // The function host, which runs in this process, registers itself in the store a moment after its start. Until then the list is empty.
   while (nodes.length === 0) nodes = await rollout(access, record)
   if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
   session.fingerprint = fingerprint

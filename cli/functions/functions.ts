@@ -164,7 +164,10 @@ async function remove(invocation: Invocation, access: Access, name: string): Pro
   return report(invocation, { name }, [`removed ${name}`])
 }
 
-/** Waits until the hosts serve the version, then prints the result. */
+/**
+ * Waits until each `serve` process runs the version, has failed or has timed out, then prints the result. Version 0 has no code yet, so it skips
+ * the wait.
+ */
 async function served(
   invocation: Invocation,
   access: Access,

@@ -1,4 +1,4 @@
-/** Checks the flags that `serve` and `join --functions` have for the host of functions. */
+/** Checks the flags with which `serve` and `join --functions` configure how deployed functions run. */
 import { networkOf } from '../../functions/caller.ts'
 import type { FunctionSettings } from '../../functions/host/deployed-function.ts'
 import { NOT_ON_BUN } from '../../functions/store/record.ts'

@@ -6,7 +6,7 @@ import { statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
 const POLL_MS = 150
-/** The pause is at least this many times as long as a poll, so that polling many assets takes at most a tenth of the time. */
+/** The pause between polls is at least this many times as long as a poll, so that polling many assets takes at most a tenth of the time. */
 const PAUSE_FACTOR = 10
 
 export class ReadFiles {

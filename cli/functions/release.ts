@@ -7,14 +7,14 @@ import { UsageError } from '../command.ts'
 import { checkAddressesAreFree } from './addresses.ts'
 import type { Project } from './project/project.ts'
 
-/** The settings of a deploy. An omitted field keeps its value from the current version. */
+/** The settings of a deploy. An omitted field comes from the wrangler file if that sets it, and otherwise from the current version. */
 export type Choices = Partial<
   Pick<FunctionRecord, 'crons' | 'watch' | 'port' | 'hosts' | 'settings'>
 >
 
 const HANDLERS = ['fetch', 'scheduled', 'changed']
 
-/** Throws UsageError before anything is written. */
+/** Checks the project and stores it as a new version. A failed check throws UsageError before anything is written. */
 export async function release(
   access: Access,
   project: Project,
@@ -57,13 +57,13 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
   )
 }
 
-/** Loads the function locally as the hosts will, so that a version that cannot run is refused. Returns notes for the user. */
+/** Loads the function locally as `serve` will, so that a version that cannot run is refused. Returns notes for the user. */
 async function tryOut(
   { path: given, config, source }: Project,
   draft: Planned,
   choices: Choices,
 ): Promise<string[]> {
-  // The trial is skipped on Bun, which cannot sandbox the module. The hosts still report a version that does not start.
+  // The trial is skipped on Bun, which cannot sandbox the module. The `serve` processes still report a version that does not start.
   if ('Bun' in globalThis) return []
   const { name, bindings, settings, secrets } = draft
   const path = config === null ? given : name

@@ -1,4 +1,4 @@
-/** Waits until the hosts serve a new version, and reports those that do not. */
+/** Waits until the hosts (the `serve` processes, which run functions beside a node) serve a new version, and reports those that do not. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
@@ -14,7 +14,7 @@ export interface HostOutcome {
   readonly reason: string | null
 }
 
-/** A process may take 15 s to start. */
+/** How long to wait for a host's report. A function's process alone may take 15 s to start. */
 const WAIT_MS_MAX = 25_000
 /** How long to wait for a host whose link is down. It may lack a link only to this client's node, and still reach the leader. */
 const DOWN_MS_MAX = 2000
@@ -40,7 +40,7 @@ export async function rollout(access: Access, record: FunctionRecord): Promise<H
   }
 }
 
-/** Returns null if the host has not yet started or failed this version. */
+/** Returns the host's outcome for this version, or null while the host has neither started it nor reported a failure. */
 export function outcomeOf(
   host: Presence,
   record: FunctionRecord,
@@ -54,7 +54,7 @@ export function outcomeOf(
     reason: reason || null,
   })
   const shared = [`${url}/fn/${record.name}/`]
-  // Scripts written for 0.1.0 expect the first URL of a plain module to be the one under /fn/.
+  // Scripts written for raft-p2p 0.1.0 expect the first URL to be the one under /fn/, so a function that 0.1.0 could run reports that URL.
   const isAsOfOld = runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
   if (functions === undefined) {
     return isAsOfOld ? outcome(shared, '') : outcome([], 'it runs raft-p2p 0.1.0: upgrade it')
@@ -78,12 +78,13 @@ export function outcomeOf(
  * it over when that one stops.
  */
 function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionRecord): boolean {
-  // Hosts on different machines can both report 127.0.0.1. Then their shared ports usually match too, so equal URLs are excluded.
+  // Hosts on different machines can both report 127.0.0.1. They then usually listen on the same port too, so a host with an equal URL does not
+  // count.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
   return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
 }
 
-/** Prints the result of a command that created a version. Returns an error code if a host failed to start it. */
+/** Prints the result of a command that created a version. Returns exit code 1 if a host's outcome is `failed`, and otherwise 0. */
 export function reportVersion(
   invocation: Invocation,
   record: FunctionRecord,

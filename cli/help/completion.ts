@@ -85,7 +85,7 @@ function flagOffers(spec: CommandSpec | undefined): Offer[] {
   return Object.entries(flags).map(([flag, help]) => [`--${flag.split(' ')[0]}`, help])
 }
 
-/** The next word of each group, command and form that begins with `typed`. */
+/** Returns the words that can follow `typed` in a command or in one of its usage variants, each with its help text. */
 function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]): Offer[] {
   const forms = [
     ...Object.entries(GROUPS),
@@ -101,7 +101,7 @@ function wordsAfter(commands: readonly CommandSpec[], typed: readonly string[]):
   return [...offers]
 }
 
-/** Returns the literal words at the start of a form: `members add` for `members add <id>`. */
+/** Returns the literal words at the start of a usage line: `members add` for `members add <id>`. */
 function fixedWords(form: string): string[] {
   const words = form.split(' ')
   const end = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word))

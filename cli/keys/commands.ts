@@ -266,7 +266,7 @@ interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'ope
   readonly shellAliases?: readonly string[]
 }
 
-/** A write to a single key: `put <key> <value...>`. */
+/** Declares a write command whose first argument is a key, such as `put <key> <value...>`. */
 function writeCommand(command: WriteCommand): CommandSpec {
   const { name, argument, flags: specs = [], shellAliases = [], ...shared } = command
   const takesBytes = argument === '<value...>'

@@ -7,7 +7,7 @@ import { tellingOutages } from '../output/outages.ts'
 import type { Action, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
-/** A write echoes a value up to this size. For a larger value it prints only the size. */
+/** A write echoes a value up to this size. For a larger value it prints only the size, except with --json. */
 const ECHO_BYTES_MAX = 200
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
@@ -65,7 +65,7 @@ export const get: Action<GetArguments> = async (client, { key, ...options }, vie
     throw new CommandError('not-found', `there is no key ${wordFor(encodeUtf8(key))}`)
   if (view.json) await view.print(jsonLine(itemJson(item)))
   else if (view.isTerminal) await view.print(`${shown(item.value, 'layout')}\n`)
-  // A script gets the bytes of the value and nothing else.
+  // A pipe or file gets the exact bytes of the value. Only the shell adds a newline.
   else await view.print(view.isShell ? Buffer.concat([item.value, NEWLINE]) : item.value)
   return EXIT.ok
 }
@@ -121,7 +121,7 @@ export const cas: Action<Exchange> = async (client, { key, expected, value }, vi
 
 export interface WatchArguments {
   readonly prefix: BytesLike
-  /** The first revision or a cursor. Null starts at the next change. */
+  /** The first revision to report, or a cursor: the position of a change, after which the watch resumes. Null starts at the next change. */
   readonly from: number | string | null
   readonly hasCursors: boolean
   /** The number of changes after which the watch ends. With null it runs until it is interrupted. */

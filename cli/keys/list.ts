@@ -12,7 +12,7 @@ const PAGE = 1000
 /** The default limit when the shell prints a table on a terminal. */
 const LIMIT_ON_TERMINAL = 100
 const NEWLINE = Uint8Array.of(10)
-/** Where the library and deployed functions keep their records. */
+/** The prefixes of the internal keys, in which locks, elections, `once`, schedules and deployed functions keep their records. */
 const INTERNAL_PREFIXES = ['election/', 'functions/', 'lock/', 'once/', 'schedule/']
 
 export interface ListArguments extends Pick<ListOptions, 'from' | 'to' | 'atRevision'> {

@@ -1,6 +1,6 @@
 /**
- * Runs a child command while this process holds a lock or a leadership, and terminates it if that is lost. It returns only when the command and
- * all its descendants have exited, because the caller then releases the lock.
+ * Runs a child command while this process holds a lock or a leadership, and terminates it if that is lost. It returns only when the whole job has
+ * exited, because the caller then releases the lock. The job is the command and its descendants, except those that called setsid.
  */
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -15,14 +15,14 @@ import { processTable } from './process-table.ts'
  * left, so the command is dead before another process can get the lock.
  */
 const END_SHARE = 0.05
-/** After a signal, processes that outlive the command have this long to clean up before SIGKILL. */
+/** If this process was sent a signal, processes that outlive the command have this long between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000
 /** The intervals between scans of the job's processes: while the command runs, and at most after it has exited. */
 const RUNNING_LOOK_MS = 1_000
 const LEFT_LOOK_MS_MAX = 200
 const SIGNALED = 128
 
-/** The fatal signals that `onEndingSignal` does not cover. Node cannot safely catch SIGSEGV, SIGBUS, SIGFPE and SIGILL. */
+/** The fatal signals that are forwarded besides SIGTERM, SIGINT and SIGHUP. Node cannot safely catch SIGSEGV, SIGBUS, SIGFPE and SIGILL. */
 const OTHER_SIGNALS = [
   ...(['SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGVTALRM', 'SIGPROF', 'SIGXCPU'] as const),
   ...(['SIGABRT', 'SIGTRAP', 'SIGSYS', 'SIGIO', 'SIGPWR', 'SIGSTKFLT'] as const),
@@ -32,7 +32,10 @@ interface HeldCommand {
   readonly client: Client
   /** The file and its arguments. */
   readonly command: readonly string[]
-  /** The lock or leadership. It must be acquired with `outlivesProcess`, because the command may keep running if this process is killed. */
+  /**
+   * The lock or leadership. It must be acquired with `outlivesProcess`, so that the node does not free it as soon as this process dies: the command
+   * may still be running then.
+   */
   readonly held: Held
   readonly ttlMs: number
   /** The environment variable that passes the fencing token to the command. */
@@ -57,7 +60,7 @@ export async function runHeldCommand(
     job.kill('SIGCONT')
     timers.push(setTimeout(() => job.kill('SIGKILL'), graceMs))
   }
-  // Install the handlers before the command starts, so that no signal can end this process while the command runs.
+  // Install the handlers before the command starts, so that a catchable signal does not end this process while the command runs.
   onEverySignal((signal) => {
     given.add(signal)
     if (!mayBeFromKeyboard(signal)) job.kill(signal)

@@ -1,8 +1,8 @@
 /**
- * A command and the processes that it starts. They stay in the caller's process group, because Node can create a group only together with a new
- * session. That would cut the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the group. The group may
- * also hold unrelated processes, such as the other end of a pipe. So the job's processes are found by ancestry, and orphans by an inherited
- * environment variable. A process that starts its own session is a daemon, and has left the job.
+ * A job is a command and the processes that it starts. They stay in the caller's process group, because Node can create a group only together with
+ * a new Unix session. That would cut the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the group. The
+ * group may also hold unrelated processes, such as the other end of a pipe. So the job's processes are found by ancestry, and orphans by an
+ * inherited environment variable. A descendant that starts its own session is a daemon, and has left the job.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

@@ -1,4 +1,7 @@
-/** `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership for as long as another command runs. */
+/**
+ * `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership while another command runs, or without a command until a signal arrives. `lock
+ * list`, `lock break` and `elect` without a value are dispatched from here too.
+ */
 import type { Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, switchFlag, UsageError } from '../command.ts'

@@ -5,13 +5,13 @@ import { readdirSync, readFileSync } from 'node:fs'
 export interface ProcessRow {
   readonly pid: number
   readonly parent: number
-  /** The session id. The `ps` of macOS shows none, so there it is the process group id. */
+  /** The Unix session id. The `ps` of macOS shows none, so there it is the process group id. */
   readonly session: number
   /** The start time, which distinguishes the process from a later one with the same pid. */
   readonly start: string
   /** Whether it is in the terminal's foreground process group, which receives Ctrl-C. */
   readonly isForeground: boolean
-  /** Contains `NAME=value` for each variable that it started with. Empty for a process of another user. */
+  /** Contains `NAME=value` for each variable that the process started with. The variables of another user's process are usually unreadable. */
   readonly environment: () => string
 }
 
@@ -48,7 +48,7 @@ export function tableOfPs(): ProcessRow[] {
   })
 }
 
-/** Empty when the process has ended meanwhile, or belongs to another user. */
+/** Reads a file of /proc. Returns '' if that fails, as when the process has ended meanwhile or belongs to another user. */
 function readText(path: string): string {
   try {
     return readFileSync(path, 'latin1')

@@ -40,7 +40,10 @@ function rowsOf({ kind, name, holders, waiters, count }: Queue): string[][] {
   ]
 }
 
-/** Breaks the lock by revoking the holder's lease, so that a new holder that took over since the query is not affected. */
+/**
+ * Removes the holder, or the holder or waiter with the fencing token `token`, by revoking its lease. A caller that has taken the lock since the
+ * query has another lease, and so is not affected.
+ */
 async function breakLock(
   client: ShellClient,
   { name, token }: { readonly name: string; readonly token: number | null },

@@ -7,14 +7,14 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
 
-/** Low-level events that are hidden, because the sentences summarise them. `--log pretty` shows them. */
+/** Low-level info events that are hidden, because the sentences summarise them. `--log pretty` shows them. */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
 export interface StoryParts {
-  /** Gets one line with its newline. */
+  /** Prints one line, which includes its newline. */
   readonly write: (line: string) => void
   readonly color: boolean
-  /** Gets the events that have no sentence. */
+  /** The ordinary log. It receives the events that have no sentence and are not hidden. */
   readonly log: Log
 }
 
@@ -23,11 +23,11 @@ export class JoinStory {
   readonly log: Log
   readonly #parts: StoryParts
   readonly #colors: ReturnType<typeof pc.createColors>
-  /** Null until the node is ready, and while it stops. */
+  /** Returns the node's status. Null until the node is ready, and while it stops. */
   #status: (() => NodeStatus) | null = null
   /** The last sentence printed on each subject, so that a repeated event does not print it again. */
   readonly #told = new Map<string, string>()
-  /** The highest number of founders seen since a peer last disconnected. */
+  /** The highest count of nodes ready to found the cluster since a peer last disconnected. */
   #mostFounders = 0
 
   constructor(parts: StoryParts) {
@@ -61,13 +61,13 @@ export class JoinStory {
         this.#say(`Its data is in ${fields.data}`)
         return true
       case 'cluster.waiting':
-        // The count dips for a moment while a new node links to the others.
+        // Skip a lower count: it dips for a moment while a new node links to the others.
         if (Number(fields.have) < this.#mostFounders) return true
         this.#mostFounders = Number(fields.have)
         return this.#news('cluster', waitingText(fields))
       case 'founding.waiting':
       case 'founding.cluster-seen':
-        // `cluster.waiting` counts the founders. The other texts tell which cluster is awaited.
+        // Skip the text that counts the founders, which `cluster.waiting` prints already. The other texts tell which cluster is awaited.
         return /founders are here/.test(`${fields.text}`) || this.#news(event, `${fields.text}`)
       case 'cluster.founded':
         return this.#news('cluster', 'Founded a new cluster.')
@@ -124,7 +124,7 @@ export class JoinStory {
 }
 
 function waitingText({ have, need, missing }: LogFields): string {
-  // A node with an invitation does not count itself, because it never founds.
+  // A node that was started with an invitation to an existing cluster does not count itself, because it never founds.
   if (have === 0) return 'Looking for a member of the cluster.'
   const lacking = Number(need) - Number(have)
   if (lacking <= 0) return 'Enough nodes are here to found a cluster.'

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr, and stdout stays empty. Here are the options, the
- * signals and the end of the process; the node itself is node.ts.
+ * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr. This file handles the options, the signals and the end of
+ * the process; node/local-node.ts assembles the node itself.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -118,7 +118,7 @@ interface Prepared {
   readonly options: NodeOptions
   readonly parsed: ParsedTopic
   readonly log: Log
-  /** Null when the node writes an ordinary log instead of the sentences of JoinStory. */
+  /** Prints progress on a terminal as plain sentences. Null when the node writes an ordinary log instead. */
   readonly story: JoinStory | null
 }
 
@@ -138,7 +138,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const starting = ownMachine(options, log).then((machine) =>
     whenDiskHasSpace(log, () => startNode(options, { log, machine })),
   )
-  // A signal during the start stops the node as soon as it runs: only then can it remove its lock.
+  // After a signal during the start, the node is stopped as soon as it runs: only a running node can remove the lock on its data directory.
   const node = await Promise.race([starting, ending.ended])
   if (!('stop' in node)) {
     starting.catch(() => {})
@@ -223,7 +223,7 @@ class Ending {
     if (this.#reason !== null) this.#perform(stop, this.#reason)
   }
 
-  /** Idempotent. Even if the start hangs, on a slow disk for example, the process ends within `stopMsMax`. */
+  /** Begins the shutdown; later calls do nothing. Even if the start hangs, on a slow disk for example, the process ends within `LIMITS.stopMsMax`. */
   end(reason: string): void {
     if (this.#reason !== null) return
     this.#reason = reason

@@ -15,7 +15,7 @@ import { confirmOnTerminal } from '../output/confirm.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
-/** A stopping node hands over leadership, flushes and closes its links. Each of these steps has its own timeout. */
+/** How long `stop` waits for the node to end. The node hands over leadership, flushes and closes its links, each step with its own timeout. */
 const STOP_MS_MAX = 10_000
 const LEAVE_MS_MAX = 15_000
 const POLL_MS = 25
@@ -149,7 +149,7 @@ export const rejoin: Run = (invocation) =>
         `Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
       ])
     }
-    // Suggest an invitation, because a blank node with the bare topic could take part in founding a second cluster.
+    // Suggest `<topic>.<clusterId>`, which only joins that cluster. A blank node with the bare topic could take part in founding a second one.
     const topic = clusterId === null ? '<topic>' : `<topic>.${clusterId}`
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path} now lies in ${archived}.`,

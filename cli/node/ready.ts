@@ -6,7 +6,10 @@ import { localNodes } from '../../locate/find-cluster.ts'
 import { CommandError, type Run, report } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 
-/** The address to try when no node is found. A node with `--data` is not registered if it cannot write to the user's data folder. */
+/**
+ * The default address, tried when no node is found. A node with `--data` cannot be found if it was unable to record its directory in the user's
+ * default data folder.
+ */
 const UNRECORDED_URL = 'ws://127.0.0.1:7700'
 
 export const checkReady: Run = async (invocation) => {

@@ -20,7 +20,7 @@ export interface Beside {
   readonly log: Log
 }
 
-/** Throws UsageError for what `serve` would refuse, so that the node does not start without its functions. */
+/** Returns the flags for `serve`. Throws UsageError for options that `serve` would refuse, so that the node does not start without its functions. */
 export function serveFlags(options: NodeOptions): string[] {
   const { functionsTrustProxy: proxies, functionsIdleMs, functionsUnconfined: unconfined } = options
   hostSettings({ proxies, unconfined }, '--functions-')
@@ -31,7 +31,10 @@ export function serveFlags(options: NodeOptions): string[] {
   ]
 }
 
-/** Starts `serve`, and restarts it whenever it exits. Returns a function that stops it and resolves once another machine can take over its work. */
+/**
+ * Starts `serve`, and restarts it whenever it exits. Returns a function that stops it and resolves when it has exited, so that another machine can
+ * take over its work.
+ */
 export function serveBeside({ directory, listen, flags, log }: Beside): () => Promise<void> {
   const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
   const address = listen.port === undefined ? host : `${host}:${listen.port}`

@@ -28,7 +28,7 @@ export function markWhenLeft(node: LocalNode, log: Log): void {
   }
 }
 
-/** If this host's node has left its cluster, waits for a signal and returns true. `data` is the value of `--data`. */
+/** If a marker file says that this host's node has left its cluster, waits for a signal and returns true. `data` is the value of `--data`. */
 export async function idleIfLeft(data: string | null, log: Log): Promise<boolean> {
   const directories = data === null ? await listSlots(nodeDisk, dataRoot()) : [{ path: data }]
   const mark = directories

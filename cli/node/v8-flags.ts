@@ -5,7 +5,7 @@
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
-/** The young generation has two semi-spaces of this size. */
+/** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
 /** The headroom that the heap gets before the next full collection. More would not help: V8 also collects after this many bytes of new buffers. */
 const HEAP_ROOM_BYTES = 64 * 1024 * 1024
@@ -53,15 +53,16 @@ export class V8Flags {
   }
 
   start(): void {
-    // Commands are long-lived during a log replay or a burst. V8 would then pretenure all later ones into the old generation, where they would
-    // keep their buffers alive until a full collection.
+    // The objects of clients' writes are long-lived during a log replay or a burst. V8 would then allocate all later ones in the old generation
+    // (pretenuring), where they would keep their buffers alive until a full collection.
     this.#set('pretenuring', '--no-allocation-site-pretenuring')
     for (const flag of EARLY_OPTIMISATION) this.#set(flag.slice(0, flag.indexOf('=')), flag)
   }
 
   /**
-   * Called after each collection, to cap the young generation. It grows only during a collection, and shrinks when the node is idle. Under load
-   * Node 24 would grow it to 128 MiB, four times as much as Node 20, and retain dead buffers correspondingly longer.
+   * Called after each collection. Stops the young generation from growing once it nears its cap, and lets it grow again after it has shrunk, as it
+   * does on an idle node. Under load Node 24 would grow it to 128 MiB, four times as much as Node 20, and retain dead buffers correspondingly
+   * longer.
    */
   collected(semiSpaceBytes: number): void {
     const mayGrow = semiSpaceBytes < SEMI_SPACE_BYTES_MAX * 0.75
@@ -71,8 +72,9 @@ export class V8Flags {
   }
 
   /**
-   * Keeps full collections rare when values are large. V8 counts new buffers against the heap's headroom, which is about 8 MiB for a small heap
-   * with few new objects. It then collects after every fifty writes of 64 KiB, which takes half of a node's CPU time.
+   * Called after each full collection. While those are frequent, it raises the heap's headroom to about HEAP_ROOM_BYTES. V8 counts new buffers
+   * against that headroom, which is about 8 MiB for a small heap with few new objects. It would then collect after every fifty writes of 64 KiB,
+   * which takes half of a node's CPU time.
    */
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN

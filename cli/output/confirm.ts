@@ -22,8 +22,8 @@ export async function confirm(
 }
 
 /**
- * Asks for confirmation before a node or a member is removed permanently. It asks only on a terminal and without `--yes`; a script is never
- * asked. Throws CommandError `not-confirmed`.
+ * Asks the user to type `yes` before a step such as removing a member. It asks only if stdin is a terminal and `--yes` is absent; a script is never
+ * asked. Throws CommandError `not-confirmed` for any other answer, and with `--json` in place of the question.
  */
 export async function confirmOnTerminal(
   invocation: Invocation,
@@ -40,7 +40,7 @@ export function isAsked(invocation: Invocation): boolean {
   return invocation.io.stdin.isTTY === true && !switchFlag(invocation, 'yes')
 }
 
-/** Asks on stderr when stdout is a file or a pipe. */
+/** Prints `what`, and throws unless the user then types `word`. Uses stderr when stdout is a file or a pipe. */
 async function ask(io: Io, word: string, what: readonly string[]): Promise<void> {
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
   for (const line of what) output.write(`${line}\n`)

@@ -8,7 +8,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { ShellClient, View } from './types.ts'
 
 const PAUSE_MS = 1000
-/** The timeout of a probe. It is longer than the client needs to fail over to another node. */
+/** The timeout of the status request that probes for an outage. It is longer than the client needs to fail over to another node. */
 const ANSWER_MS_MAX = 3000
 /** Error codes that come from a node that answers, and so do not indicate an outage. */
 const ANSWERED: readonly string[] = ['unauthorised', 'forbidden-origin', 'bad-request']

@@ -11,7 +11,7 @@ export function isStdout(file: string): boolean {
   return ['-', '/dev/stdout', '/dev/fd/1'].includes(file)
 }
 
-/** The file is opened before `work` begins, so a wrong path fails first. Throws CommandError `unwritable`. */
+/** Runs `work` with a writer for `file`. The file is opened before `work` begins, so a wrong path fails first. Throws CommandError `unwritable`. */
 export async function withOutput<T>(
   { io }: Invocation,
   file: string,

@@ -39,7 +39,7 @@ export function tableText(
   return `${table.toString()}\n`
 }
 
-/** The width that narrow columns do not need, for the wide ones. */
+/** Returns the terminal width that is left when each column takes at most `room` characters. Wide columns may use it. */
 function spareRoom(
   view: View,
   head: readonly string[],

@@ -5,12 +5,12 @@ import type { Client } from '../../client/client.ts'
 /** A client that commands borrow and must not close. */
 export type ShellClient = Omit<Client, 'close'>
 
-/** A command that only this shell has, such as the demo's `.kill`. */
+/** An extra command, with a leading dot in its name, that the caller adds to the shell, such as the demo's `.kill`. */
 export interface DotCommand {
   readonly help: string
   /** Defaults to the command's name. */
   readonly usage?: string
-  /** Returns what is printed. What it throws is shown with its `hint`; `code` decides the exit code. */
+  /** Returns the lines to print. An error that it throws is shown with its `hint`, and the error's `code` decides the exit code. */
   // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing is meant.
   run(args: readonly string[]): Promise<string | readonly string[] | void>
   /** Completes the last of `words`, which are those after the command's name. */
@@ -24,7 +24,7 @@ export interface ShellOptions {
   readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean }
   readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number }
   readonly errorOutput: NodeJS.WritableStream
-  /** The cluster's name in the prompt: a phrase, or a masked topic. */
+  /** The cluster's name in the prompt: a masked form of the topic, or a label such as `demo`. It must not be the secret topic itself. */
   readonly topic: string
   /** The history file, or null for none. It contains keys and values, so only the user may read it. */
   readonly historyFile: string | null
@@ -60,7 +60,7 @@ export interface View {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Does and prints what a command asks for. Resolves with the exit code, and throws what failed. */
+/** Runs a command with its parsed arguments and prints the result. Resolves with the exit code, and throws on failure. */
 export type Action<Arguments> = (
   client: ShellClient,
   given: Arguments,

@@ -1,6 +1,7 @@
 /**
- * How a line of the shell is read. A word ends at white space. A word with white space, quotes or bytes that are not UTF-8 is written
- * "...", with \" \\ \n \r \t \xNN \u{N} in it. The last argument of PUT and CAS is the rest of the line, exactly as it stands.
+ * Splits a line of the interactive shell into words, and formats bytes for it. A word ends at a space or tab. A word with white space, quotes or
+ * bytes that are not UTF-8 is written "...", with \" \\ \n \r \t \xNN \u{N} in it. The last argument of PUT and CAS is the rest of the line,
+ * exactly as it stands.
  */
 
 import { UsageError } from '../../base/command-error.ts'
@@ -16,7 +17,7 @@ export interface Word {
 
 const ENCODER = new TextEncoder()
 const LOSSY = new TextDecoder()
-/** No-break spaces, the zero-width space and ESC. In pasted text they make a word differ from how it looks. */
+/** No-break spaces, the zero-width space and ESC. An unquoted word with one is refused: in pasted text they make it differ from how it looks. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape of a colour code is meant.
 const DECEPTIVE = /[\u00a0\u202f\u200b\x1b]/
 const WORDS_MAX = 65_536
@@ -42,7 +43,7 @@ export class LineReader {
     return this.#at >= this.#line.length
   }
 
-  /** The next word, or null at the end. Throws UsageError on a quote that is not closed. */
+  /** The next word, or null at the end. Throws UsageError for a malformed word, such as one with an unclosed quote or an unknown escape. */
   word(): Word | null {
     if (this.atEnd) return null
     const word = this.#line[this.#at] === '"' ? this.#quoted() : this.#bare()
@@ -187,7 +188,10 @@ function escapeBytes(bytes: Uint8Array): string {
     .join('')
 }
 
-/** Formats bytes for a terminal: as text if they are valid UTF-8, and otherwise with escapes. */
+/**
+ * Formats bytes for a terminal: as text if they are valid UTF-8, and otherwise with \xNN escapes. Control characters are escaped; `layout` keeps
+ * the line breaks and tabs of valid text.
+ */
 export function shown(bytes: Uint8Array, kept: 'none' | 'layout' = 'none'): string {
   const text = decodeIfUtf8(bytes)
   return text === null ? escapeBytes(bytes) : escapeControls(text, kept)

@@ -9,7 +9,7 @@ const TIMEOUT_MS = 500
 const KEYS_MAX = 20
 
 export interface Completion {
-  /** Each begins with `partial`. */
+  /** The candidates. Each begins with `partial`. */
   readonly hits: readonly string[]
   /** The part of the line that a hit replaces. */
   readonly partial: string
@@ -17,7 +17,7 @@ export interface Completion {
 
 const NOTHING: Completion = { hits: [], partial: '' }
 
-/** `line` ends where the cursor stands. Never rejects. */
+/** Returns the completions for `line`, which is the text before the cursor. Never rejects. */
 export async function complete(
   line: string,
   {

@@ -1,4 +1,4 @@
-/** Reads the folder of static assets into a manifest and the blobs that it names. */
+/** Reads a project's folder of static assets into blobs (the files' contents, named by hash) and a manifest that maps each URL path to its blob. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import ignore from 'ignore'
@@ -18,7 +18,9 @@ const FILES_MAX = 20_000
 /** The limit on a function's assets in total. Every member holds up to five versions of them in memory. */
 const TOTAL_BYTES_MAX = 128 * MIB
 const IGNORE_FILE = '.assetsignore'
-/** Files that are never served. With `"directory": "."` wrangler would publish them, secrets included. */
+/**
+ * Files that are left out, unless a `!` line in .assetsignore brings them back. With `"directory": "."` wrangler would publish secrets among them.
+ */
 const NEVER_SERVED = [
   `/${IGNORE_FILE}`,
   '/_headers',

@@ -28,7 +28,7 @@ interface MainModule {
 }
 
 export interface Bundle extends Source {
-  /** The text of the main module, if it is JavaScript that needs no other file and no `cloudflare:` module. */
+  /** The text of the main module, if it is a JavaScript ES module that needs no other file and no `cloudflare:` module. Otherwise null. */
   readonly plain: string | null
   readonly warnings: readonly string[]
 }
@@ -48,7 +48,7 @@ const LOADERS: Readonly<Record<string, Loader>> = {
   '.tsx': 'tsx',
 }
 
-/** `mode` becomes `process.env.NODE_ENV`. Throws UsageError. */
+/** `mode` becomes `process.env.NODE_ENV`. Throws UsageError if the build fails, and CommandError `no-bundler` if esbuild does not run. */
 export async function bundle(
   { path: main, text }: MainModule,
   { root, rules, esbuild: own }: BundleOptions,
@@ -183,7 +183,7 @@ function failureOf({ errors, message }: BuildFailure, root: string): CommandErro
   return new UsageError(lines.join('\n'), lacksPackage ? "Install the project's packages" : null)
 }
 
-/** Formats an esbuild message as `src/index.ts:3:7: text`, followed by the source line and a caret under the column. */
+/** Formats an esbuild message as `src/index.ts:3:7: text`, followed by the source line, unless it is long, and a caret under the column. */
 function describe({ location, text }: Message, root: string): string {
   if (location === null) return text
   const { file, line, lineText } = location

@@ -1,4 +1,7 @@
-/** Interprets the keys of a wrangler file. Each key is either used, known to be safe to ignore, or refused by name. */
+/**
+ * Interprets the keys of a wrangler file, the configuration of a Cloudflare Workers project. A key that is neither used nor known to be safe to
+ * ignore is refused by name, unless its value is empty.
+ */
 import { dirname, resolve } from 'node:path'
 import { distance } from '../../../base/options/nearest.ts'
 import type { Assets, Compatibility, Cron } from '../../../functions/store/record.ts'
@@ -8,7 +11,7 @@ import type { BundleOptions, ModuleRule } from './bundle.ts'
 import { cloudflareCron } from './cron.ts'
 import { type Kind, LIST, oneOf, SWITCH, Table, TEXT, TEXTS, tableOf } from './wrangler-file.ts'
 
-/** A parsed wrangler file. All paths are absolute. */
+/** A parsed wrangler file. Paths are absolute, except the esbuild options in `bundling`, which are relative to its `root`. */
 export interface Config {
   readonly name: string | null
   /** The main module, or null for a project that has only assets. */
@@ -19,7 +22,7 @@ export interface Config {
   /** KV namespace ids by binding name. The id is null if the file gives none. */
   readonly kv: Readonly<Record<string, string | null>>
   readonly assets: (Omit<Assets, 'manifest'> & { readonly directory: string }) | null
-  /** Null if the file does not set them. The deployed version's are then kept. */
+  /** `crons` and `hosts` are null if the file does not set them. A deploy then keeps those of the current version. */
   readonly crons: readonly Cron[] | null
   readonly hosts: readonly string[] | null
   readonly compatibility: Compatibility

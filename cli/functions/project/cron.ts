@@ -1,6 +1,6 @@
 /**
- * Cron expressions of `--cron` and of a wrangler file. Cloudflare's follow Quartz: weekdays go from 1 (Sunday) to 7, `6L` is the last Friday,
- * `5/15` counts from 5, and a range may wrap around.
+ * Validates the cron expressions of `--cron` and of a wrangler file, and translates the latter from Cloudflare's dialect. That follows Quartz:
+ * weekdays go from 1 (Sunday) to 7, `6L` is the last Friday, `5/15` counts from 5, and a range may wrap around.
  */
 import { Cron as Croner } from 'croner'
 import { ticksOf } from '../../../client/coordination/ticks.ts'
@@ -23,7 +23,7 @@ const FIELDS: readonly Field[] = [
   WEEKDAY,
 ]
 
-/** Throws UsageError. */
+/** Translates one of Cloudflare's expressions for the croner package. Throws UsageError. */
 export function cloudflareCron(text: string): Cron {
   const fields = text.trim().toUpperCase().split(/\s+/)
   try {

@@ -41,7 +41,9 @@ export interface Project {
 }
 
 const VARS_BYTES_MAX = 256 * 1024
-/** The limit on the code after JSON escaping. The function's record, with its secrets, must fit into a value of 1 MiB. */
+/**
+ * The limit on code that is stored inside the function's record, after JSON escaping. The record, with its secrets, must fit into a value of 1 MiB.
+ */
 const ESCAPED_CODE_BYTES_MAX = 980_000
 const ASSETS_ONLY: Source = {
   code: 'export default { fetch: (request, env) => env.ASSETS.fetch(request) }',
@@ -93,7 +95,10 @@ export async function buildProject(request: BuildRequest): Promise<Project> {
   return { name, path, config, source, stored, blobs, warnings }
 }
 
-/** A module that needs no bundling is stored as it is, so that hosts of 0.1.0 run it too. */
+/**
+ * Builds a module without a wrangler file. If it needs no bundling and is small enough, its text goes into the function's record as it is, so that
+ * machines with raft-p2p 0.1.0 run it too.
+ */
 async function buildModule({
   path,
   name,

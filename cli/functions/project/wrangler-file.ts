@@ -8,7 +8,7 @@ import { UsageError } from '../../command.ts'
 
 /** In wrangler's order of precedence. */
 const NAMES = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
-/** Cloudflare's Vite plugin writes a configuration for its output, and names it here. */
+/** Cloudflare's Vite plugin generates a wrangler file for its output, and stores the path in this file. That wrangler file then takes precedence. */
 const REDIRECT = '.wrangler/deploy/config.json'
 
 /** Called before a file or folder is read, so that `dev` can watch it. */
@@ -129,7 +129,7 @@ export class Table {
     return [...own.map((key) => this.#path + key), ...this.#inner.flatMap((one) => one.unread())]
   }
 
-  /** Returns the keys that were looked up, including nested ones. */
+  /** Returns the keys that were looked up or ignored, including nested ones. */
   known(): string[] {
     const own = [...this.#read].map((key) => this.#path + key)
     return [...own, ...this.#inner.flatMap((one) => one.known())]

@@ -1,12 +1,12 @@
 /**
- * The signals that stop a node. cli.ts imports this file before all others, because a signal without a handler ends the process as a
- * failure. A service manager that stops a node while it starts must see exit code 0.
+ * Handles the signals that stop a command: SIGTERM, SIGINT and SIGHUP. cli.ts imports this file before all others, because a signal without a
+ * handler ends the process as a failure. A service manager that stops a node while it starts must see exit code 0.
  */
 import { isatty } from 'node:tty'
 
 /**
- * Node undoes the SIG_IGN that `nohup` sets. But `nohup` leaves no terminal on stdout and stderr, nor on Linux on stdin, so a process without
- * one ignores SIGHUP. `lock` and `elect` pass it on to their command.
+ * A process without a terminal ignores SIGHUP, so that `nohup` works although Node undoes its SIG_IGN: `nohup` leaves no terminal on stdout and
+ * stderr, nor on Linux on stdin. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child process.
  */
 const ignoresHangUp =
   !(isatty(1) || isatty(2) || (process.platform === 'linux' && isatty(0))) &&
@@ -20,13 +20,13 @@ const cleanUps = new Set<() => void>()
 let end: (signal: NodeJS.Signals) => void = () => process.exit(0)
 let isListening = false
 
-/** From now on these signals call `ended`. */
+/** Makes `ended` the handler of the stop signals, in place of the previous one. */
 export function onEndingSignal(ended: (signal: NodeJS.Signals) => void): void {
   end = ended
   listen()
 }
 
-/** `cleanUp` runs once: when the returned function is called, or else before the process exits or dies of one of these signals. */
+/** `cleanUp` runs once: when the returned function is called, or else before the process exits or dies of a stop signal. */
 export function atAnyEnd(cleanUp: () => void): () => void {
   const run = (): void => {
     process.off('exit', run)

@@ -37,7 +37,7 @@ export function standardOutput(): NodeJS.WriteStream {
   return file as NodeJS.WriteStream
 }
 
-/** NFS reports a full disk or an exceeded quota only at the close. Returns the error, if any. */
+/** Closes stdout if it is a file, and returns the error, if any. NFS reports a full disk or an exceeded quota only at the close. */
 export function closeOutput(): Error | null {
   try {
     if (fstatSync(STDOUT).isFile()) closeSync(STDOUT)
@@ -52,7 +52,7 @@ export function needWholeOutput(): void {
   isWholeOutputNeeded = true
 }
 
-/** Whether the error only means that the reader closed the pipe early, as `head` does, and the output may be truncated. */
+/** Whether the error only means that the reader closed the pipe early, as `head` does, and truncated output is acceptable. */
 export function isHarmless(error: Error): boolean {
   return (error as NodeJS.ErrnoException).code === 'EPIPE' && !isWholeOutputNeeded
 }

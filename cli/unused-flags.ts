@@ -1,4 +1,4 @@
-/** Flags that apply to only some forms of a command. In the other forms they cause a warning or an error. */
+/** Flags that apply to only some forms of a command, as `--follow` does to `functions logs`. Elsewhere they cause a warning or an error. */
 import { type Invocation, UsageError, warn } from './command.ts'
 
 interface Use {
@@ -66,7 +66,7 @@ const USES: readonly Use[] = [
   },
 ]
 
-/** Throws UsageError. */
+/** Warns of each flag that this form of the command does not use. Throws UsageError for one that must not be ignored. */
 export function checkUnusedFlags(name: string, { args, flags, io }: Invocation): void {
   for (const use of USES.filter(
     ({ command, isUsed }) => command === name && !isUsed(args, flags),

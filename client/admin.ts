@@ -29,7 +29,7 @@ export interface ClusterConfig {
 
 /** A `Client` with the admin role: `connect(url, { topic, role: 'admin' })`, or the token of `raft-p2p token --role admin`. */
 interface AdminClient {
-  /** See `Client.admin`. */
+  /** Sends the admin operation `name` to the connected node, as `Client.admin` does. */
   admin(name: string, args?: unknown, options?: CallOptions): Promise<unknown>
 }
 

@@ -14,7 +14,7 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Reads the keys as they were at this revision. Fails with `compacted` if it is older than the history, and with `unsupported` on a 0.1.0 node. */
+  /** Reads the keys as they were at this revision. Fails with `compacted` if it predates the watch history, and `unsupported` on a 0.1.0 node. */
   readonly atRevision?: number | undefined
 }
 

@@ -154,7 +154,7 @@ export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
 
 /** The default timeout of a call in milliseconds, retries included. */
 export const TIMEOUT_MS_DEFAULT = 10_000
-/** The timeout of the long poll for a claim's status. A node answers well before it. */
+/** The timeout of the long poll that waits for a lock. A node answers well before it. */
 const CLAIM_POLL_MS_MAX = 30_000
 
 /** What `cas` expects of a key: a value, null for an absent key, a revision, or `{ exists: true }` for any value. */
@@ -437,7 +437,7 @@ export class Client implements OperationMethods {
    *     })
    *
    * All changes share one revision. `get` and `list` see the state before the transaction. No key may be written twice. An unknown
-   * field that could be a guard or a list of steps is a TypeError.
+   * field that looks like a condition or a list of steps is a TypeError.
    */
   async txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
     transaction: TransactionInput<Do, Else>,
@@ -508,8 +508,8 @@ export class Client implements OperationMethods {
    *
    *     await db.lock('billing', async ({ token, signal }) => { ... })
    *
-   * If this process is cut off or frozen for longer than `ttlMs`, another caller gets the lock. The signal aborts before that, and the call
-   * fails with `lock-lost` when the work has ended.
+   * If this process is cut off or frozen for longer than `ttlMs`, another caller gets the lock. The signal aborts before that, or in a frozen
+   * process once it runs again. The call then fails with `lock-lost` when the work has ended.
    */
   async lock<T>(
     name: string,
@@ -653,7 +653,7 @@ export class Client implements OperationMethods {
     return listing((range) => this.#page('listBytes', prefix, range, options), options, copyOf)
   }
 
-  /** @internal For `raft-p2p export`. */
+  /** @internal Lists all keys of a prefix as of one revision, for `raft-p2p export`. */
   async consistentList(prefix: Uint8Array): Promise<ConsistentList> {
     this.#needKeys()
     return consistentList(this.#dispatcher, prefix)
@@ -753,7 +753,7 @@ export class Client implements OperationMethods {
     return { ...info, chunks: chunks() }
   }
 
-  /** Returns the leader that a node last reported to this client, or null before the first report. */
+  /** Returns the leader that a node last reported for the highest known term, or null before the first report. */
   leader(): LeaderInfo | null {
     return this.#dispatcher.leaderInfo
   }

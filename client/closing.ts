@@ -22,7 +22,7 @@ export class Closing {
     return this.#ended.signal
   }
 
-  /** Makes `close` wait for this work. Returns a promise of the same result. */
+  /** Delays `ended` until this work has settled, within the time limit. Returns a promise of the same result. */
   async waitFor<T>(work: Promise<T>): Promise<T> {
     this.#pending++
     try {

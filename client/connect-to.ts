@@ -27,8 +27,8 @@ export interface ConnectOptions extends CommonOptions {
   /** The certificates to trust for wss:// addresses. The default is the runtime's own list of certificate authorities. */
   readonly tls?: TlsTrust | undefined
   /**
-   * The cluster's topic, as text or as the bytes of a topic file, or its link capability (32 bytes). Node and client authenticate each other with
-   * it and encrypt the connection, without a token or a certificate. It replaces `token`, `tls` and `WebSocket`.
+   * The cluster's topic, as text or as the bytes of a topic file, or its link capability, the 32-byte key derived from it. Node and client
+   * authenticate each other with it and encrypt the connection, without a token or a certificate. It replaces `token`, `tls` and `WebSocket`.
    */
   readonly topic?: string | Uint8Array | undefined
   /** The `host:port` of the bootstrap nodes of a private DHT, like `--bootstrap` of `join`. It is used only with a topic and no addresses. */
@@ -125,14 +125,15 @@ function openerWith(trust: TlsTrust): OpenSocket {
   return (url, protocols, shown) => {
     const fingerprint = shown?.fingerprint
     const known = fingerprint === undefined ? trust : { fingerprints: [fingerprint] }
-    // With TLS the certificate identifies the listener, so only ws:// needs this check. Bun and Deno do not report when the socket is connected.
+    // Before a local node's token is sent, `isStillThere` checks that this node still owns the port. With TLS the certificate proves that.
+    // Bun and Deno skip the check, because they do not report when the socket is connected.
     const mayAsk = url.startsWith('ws:') && !('Bun' in globalThis || 'Deno' in globalThis)
     const more = shown && mayAsk ? { finishRequest: sendingIf(shown.isStillThere) } : {}
     return new NodeWebSocket(openTls(known), more, url, protocols) as unknown as Socket
   }
 }
 
-/** Holds the handshake back until the socket is connected, and `isWanted` agrees. */
+/** Holds the WebSocket handshake back until the socket is connected. Then it is sent if `isWanted` returns true, and fails otherwise. */
 function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) => void {
   return (request) => {
     const decide = async (): Promise<void> => {

@@ -56,8 +56,8 @@ export async function consistentList(
     for (let after: Uint8Array | undefined; ; ) {
       const { items, more } = await pageAfter(after)
       const unchanged = items.filter((item) => item.revision <= revision)
-      // A replaced item is yielded only if no page has it. Keys up to `after` are done, and a change after this page was read replaces an item that
-      // it has.
+      // An old item from the history is yielded only if no page has it. Earlier rounds covered the keys up to `after`. A key that changed after
+      // this page was read is in `unchanged` already.
       const isMissing = ({ key, revision: written }: KvItem): boolean =>
         written <= revision &&
         (after === undefined || compareBytes(key, after) > 0) &&

@@ -5,7 +5,7 @@ import type { Client } from './client.ts'
 const KEEP_MS_MIN = 60 * 60 * 1000
 
 export interface RunCoordinator {
-  /** Resolves with true for exactly one caller. `key` names a job and its tick. */
+  /** Resolves with true for at most one caller while the tick is remembered. `key` names a job and its tick. */
   shouldRun(key: string, ttlMs: number): Promise<boolean>
 }
 

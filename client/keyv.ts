@@ -7,7 +7,7 @@
  *   NAMESPACE:KEY      a key that came with its namespace
  *   NAMESPACE:\0KEY    a bare key, which came without
  *   KEY                a key without a namespace, or a bare key of any namespace that 0.1.0 wrote: only those have no media type
- *   \0NAMESPACE        the namespace was cleared at this revision, which hides the older bare keys of 0.1.0 from it
+ *   \0NAMESPACE        a marker of `clear`: the namespace ignores bare keys of 0.1.0 that are older than this marker
  */
 
 import { checkOptions, type Rules, TEXT } from '../base/options/check.ts'
@@ -35,7 +35,7 @@ export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvS
 
 /** Keyv's store interface. Made by `keyvStore`; only Keyv calls it. */
 export class KeyvStore {
-  /** Keyv 5 offers an iterator only for stores of the dialects that it knows. This store claims etcd, whose keys are ordered too. */
+  /** Keyv 5 offers an iterator only for stores of the dialects that it knows. This store poses as etcd, whose keys are ordered too. */
   readonly opts = { dialect: 'etcd', url: '' }
   #namespace: string | undefined
   /** Every namespace that was set. Several instances of Keyv may share a store, and each sets its own. */
@@ -99,7 +99,7 @@ export class KeyvStore {
     await this.#leases.put(this.#prefix + BARE + namespace, '')
   }
 
-  /** The entries of the namespace, in the order of the keys. */
+  /** Yields the entries of the namespace in the order of their stored keys, without the bare keys that 0.1.0 wrote. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
     const prefix = this.#prefixOf(namespace)
     for await (const { key, value } of this.#db.list(prefix)) {

@@ -16,7 +16,7 @@ export interface UnstorageDriverOptions {
 }
 
 interface SetOptions {
-  /** The TTL in seconds; with 0 the item does not expire. It is deleted less than a second late. */
+  /** The TTL in seconds; with 0 the item does not expire. It is deleted no earlier, and normally less than a second later. */
   readonly ttl?: number | undefined
 }
 

@@ -23,7 +23,7 @@ import { NOT_NEEDED, onAbort } from './signals.ts'
 const PAUSE_MS = 250
 /** The timeout of a watch request. A node answers every few seconds, so only an outage takes this long. */
 export const ANSWER_MS_MAX = 30_000
-/** The credit of one request. A watch that is not read buffers at most this much, plus the last answer. */
+/** How many bytes a node may push for one request. A watch that is not read buffers at most this much, plus the last answer. */
 const CREDIT_BYTES = 256 * 1024
 const NO_EVENTS: readonly KvEvent[] = []
 

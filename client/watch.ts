@@ -85,9 +85,9 @@ const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
 }
 
 /**
- * Starts a watch. Without `from` it fails when it cannot start within the client's timeout. With `from`, and once it has started, only a
- * permanent error ends it: `compacted`, `aborted`, `unauthorised`; or `no-leader`, when the only node that the client reaches is cut off from a
- * working majority.
+ * Starts a watch. Without `from` it first reads the current revision, and the values for `initial`; these reads can fail at the client's timeout.
+ * After that, only a permanent error ends it, such as `compacted`, `aborted` or `unauthorised`; or `no-leader`, when the only node that the
+ * client reaches is cut off from a working majority.
  */
 export function watchKeys(
   dispatcher: Dispatcher,
@@ -109,7 +109,7 @@ export function watchKeys(
   })
 }
 
-/** Makes the events of one watch: the present values, then copies of the changes that it shares with equal watches. */
+/** Makes the events of one watch: the present values, then copies of the changes that it shares with other watches of the same keys. */
 class Events implements Producer<WatchEvent> {
   /** The initial items that are still to be delivered, in reverse order. */
   readonly #items: KvItem[]
@@ -194,7 +194,7 @@ class Source {
     this.#position = positionAt(this.#cursor)
   }
 
-  /** The position of the first change that the watch will deliver. Events that are held back count as undelivered. */
+  /** The position of the first change that the watch will deliver. Events of a revision that has arrived only in part count as undelivered. */
   get start(): WatchPosition {
     const { from, skip, held } = this.#position
     return { from, skip: skip - held.length }

@@ -12,7 +12,7 @@ const OF_CLUSTER: readonly string[] = [
   ...['even-voters', 'applicants-waiting', 'not-admitted', 'no-quorum', 'no-leader', 'unreachable'],
   ...['limit-state', 'limit-leases', 'limit-sessions', 'limit-idempotency-keys', 'limit-members'],
 ]
-/** The alarm kinds that the findings about links supersede. */
+/** The alarm kinds that are left out when members' reports are available, because links.ts then makes better findings. */
 const OF_LINKS: readonly string[] = ['voter-lost', 'voter-unreachable']
 export const OUTAGE_ALARMS: readonly string[] = ['no-quorum', 'no-leader']
 
@@ -38,7 +38,7 @@ export function alarmFindings(status: NodeStatus): Finding[] {
     .map((alarm) => findingOf(status, alarm))
 }
 
-/** Prefers a text with the address of the refused peer. */
+/** Picks the alarm to show among those of one kind: the first whose text has a peer's URL, or else the first. */
 function clearest(all: readonly Raised[], kind: string): Raised | undefined {
   const alike = all.filter((alarm) => alarm.kind === kind)
   return alike.find(({ detail }) => detail.includes('://')) ?? alike[0]
@@ -141,7 +141,7 @@ const NAME_COPY = step(
 )
 
 function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
-  // To the copy, the original looks like the duplicate. Only the other members can tell.
+  // A node and its copy each take the other for the duplicate. The members refuse the copy, so a node without direct links may be the copy.
   if (!status.members.some(({ link }) => link === 'direct')) {
     return {
       severity: 'critical',
@@ -161,7 +161,7 @@ function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> 
   }
 }
 
-/** Adds steps only to this node's own alarm. Another member's alarm already has the remedy in its text. */
+/** Returns the advice for the alarm `unreachable`, if this node raised it. Another member's alarm already has the remedy in its text. */
 function unreachable(status: NodeStatus, alarm: Raised): Partial<Finding> {
   const { name, network } = status
   const others = overdueOf(status)
@@ -199,7 +199,7 @@ function quorumLost(status: NodeStatus): Partial<Finding> {
   const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
   const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
   const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
-  // The others run and refuse this node. `recover` would split the cluster.
+  // With these alarms the others run and refuse this node. `recover` is not advised, because it would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
     return { severity: 'critical', problem, steps: [ask] }
   }

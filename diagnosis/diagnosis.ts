@@ -28,7 +28,7 @@ export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 export interface Diagnosis {
   /** `waiting` means waiting for founders, for admission or for an election. `down` means that writes fail on this node. */
   readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
-  /** Example: "2 of 3 votes alive: one more failure stops writes". */
+  /** What the next failure of a voter does. Example: "2 of 3 votes alive: one more failure stops writes". */
   readonly nextFailure: string
   /** How many more voters may fail, whichever they are, while writes go on. */
   readonly toleratedFailures: number
@@ -58,13 +58,13 @@ function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['
   if (findings.some(({ kind }) => OUTAGE_ALARMS.includes(kind))) return 'down'
   if (hasAlarm(status, 'refused-copy')) return 'down'
   if (status.leaderId === null) return 'waiting'
-  // The leader keeps its leadership while its followers answer, even if they store nothing.
+  // A known leader does not prove that writes work: it keeps its leadership while its followers answer, even if they store nothing.
   const hasStopped = status.reports?.some((report) => storesNothing(status, report))
   if (hasStopped && votesAlive(status) < status.quorum.needed) return 'down'
   return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
 }
 
-/** The voters that the leader reaches and that can store a write. */
+/** Returns the *able* voters: those that the leader reaches and that can store a write. */
 function ableVoters(status: NodeStatus): MemberStatus[] {
   const { members, reports = [], leaderId } = status
   return members.filter((to) => {
@@ -108,12 +108,12 @@ function nextFailure(status: NodeStatus): string {
   return `${alive}: writes go on if ${spare === 1 ? 'one fails' : `${spare} fail`}`
 }
 
-/** Returns the findings about a cluster that is not complete yet. */
+/** Returns the finding for a cluster that is not founded yet or has a single voter, or for a node that waits for admission. */
 function startFindings(status: NodeStatus): Finding[] {
   const { founding, members, name, nodeId } = status
   if (founding !== null) return [notFounded(status, founding)]
   if (awaitsAdmission(status)) {
-    // The finding `no-quorum` says why it waits.
+    // The finding `no-quorum` already says why this node is not admitted.
     if (status.lostQuorum !== undefined) return []
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
     const steps = [step(text, admitCommand(nodeId))]

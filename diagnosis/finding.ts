@@ -44,7 +44,7 @@ export function memberOf(status: NodeStatus, memberId: number | null): MemberSta
   return status.members.find((member) => member.memberId === memberId)
 }
 
-/** Returns how a command should refer to the member: by name, or by memberId if the name is not unique or looks like a number or a key. */
+/** Returns how a command should refer to the member: by name, or by memberId if the name is ambiguous or unsafe in a shell. */
 export function idOf({ members }: NodeStatus, { memberId, name }: MemberStatus): string {
   const isUnique = members.filter((member) => member.name === name).length === 1
   return isUnique && !/^[\da-f]+$/i.test(name) ? shellWord(name, `${memberId}`) : `${memberId}`

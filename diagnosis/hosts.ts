@@ -1,4 +1,4 @@
-/** Findings about the disk, the clock and the progress of each member that reports. */
+/** Findings about the disk, the clock and the progress of each member whose report is in the status. */
 import type { MemberReport, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { backlogOf, behindFinding } from './catch-up.ts'
 import {
@@ -17,7 +17,7 @@ import {
 export const FSYNC_MS_SLOW = 100
 /** The fewest fsyncs from which a disk is judged: one slow fsync in an idle cluster says little. */
 const FSYNCS_MIN = 3
-/** Free space is low below four log segments, plus the room that the next snapshot needs. */
+/** The size of four log segments. Free space counts as low below this plus the size of the state, which the next snapshot needs. */
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
 const CLOCK_OFFSET_MS_MAX = 2000
 const STALLED_MS_MAX = 10_000
@@ -45,7 +45,7 @@ export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string)
   return alarms.some((alarm) => alarm.kind === kind)
 }
 
-/** A member on a busy link is not stuck: version 0.2.0 reports no progress while a single large entry arrives. */
+/** Whether the member has made no progress for STALLED_MS_MAX. A busy link excuses it: 0.2.0 reports none while one large entry arrives. */
 function isStuck(status: NodeStatus, report: MemberReport): boolean {
   return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true
 }
@@ -117,7 +117,7 @@ function stuckFinding(
   })
 }
 
-/** A clock is wrong when a majority agrees on another time. Without a majority all are in doubt. */
+/** A clock is wrong when a majority agrees on another time. Without such a majority, one finding names all members that report a clock. */
 function clockFindings(status: NodeStatus): Finding[] {
   const clocks = (status.reports ?? []).flatMap(({ memberId, clockOffsetMs: offsetMs }) => {
     const name = memberOf(status, memberId)?.name

@@ -14,7 +14,7 @@ import {
 import { successorsOf } from './lost-disks.ts'
 import { reachSteps, unreachedOf } from './reach.ts'
 
-/** Members notice a loss at different moments. Their reports agree after this time. */
+/** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
 
 /** Returns whether this node deliberately makes no links. Then missing links say nothing about the others. */
@@ -35,7 +35,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     if (unreached?.isRunning) continue
     const applicant = waiting.get(member)
     if (applicant !== undefined) {
-      // Without a leader the finding `no-quorum` names it.
+      // A blank node with this member's key, address or name waits for admission. Without a leader the finding `no-quorum` says so.
       if (status.leaderId !== null) findings.push(diskLostUnadmitted(member, applicant.nodeId))
       continue
     }
@@ -68,14 +68,14 @@ function isSettled(link: MissingLink | null | undefined): boolean {
   return (link?.forMs ?? 0) >= SETTLED_MS
 }
 
-/** Returns whether no member reaches `to`, as far as this node knows. */
+/** Returns whether this node has no link to `to`, and no member reports one. Within SETTLED_MS of the loss, the others' reports are ignored. */
 function isGone(status: NodeStatus, to: MemberStatus): boolean {
   if (to.link !== 'down') return false
   if (!isSettled(missingLink(status, { from: status, to }))) return true
   return !status.members.some((from) => from !== to && missingLink(status, { from, to }) === null)
 }
 
-/** Returns whether the link between two members is cut: each of them that this node can hear reports it as missing. */
+/** Returns whether the link between two members is cut: each of them that this node hears has missed it for SETTLED_MS. */
 function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boolean {
   const heard = [
     { from: one, to: other },
@@ -179,7 +179,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
   }
 }
 
-/** Returns the step that replaces the first of the lost members. There is none without a leader, since membership cannot change then. */
+/** Returns the step that replaces the first lost member, or removes it if it is a learner. Without a leader there is no such step. */
 function replacement(status: NodeStatus, [first]: readonly MemberStatus[]): Step[] {
   const { leaderId, members } = status
   if (leaderId === null || first === undefined) return []
@@ -229,7 +229,7 @@ function linkBroken(
   })
 }
 
-/** The leader that another member follows. */
+/** Returns the memberId of a leader that another member reports, or null. */
 export function leaderElsewhere({ reports = [], memberId }: NodeStatus): number | null {
   return reports.find((one) => one.memberId !== memberId && one.leaderId !== null)?.leaderId ?? null
 }

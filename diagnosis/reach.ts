@@ -15,7 +15,7 @@ export interface Speaker {
   readonly network: NetworkStatus
 }
 
-/** Example: "relayed via n1". */
+/** Describes how a member is linked. Example: "relayed via n1". */
 export function linkText(link: Pick<MemberStatus, 'link' | 'carrier' | 'relay'>): string {
   return link.relay == null ? (link.carrier ?? link.link) : `relayed via ${link.relay}`
 }
@@ -39,7 +39,7 @@ export function natText({ name, network: { nat, outsideAddress } }: Speaker): st
   }
 }
 
-/** `others` must not be empty. */
+/** Says which nodes the speaker cannot reach, and the likely cause. `others` must not be empty. */
 export function unreachedProblem(
   { name, network }: Speaker,
   others: readonly UnreachedStatus[],
@@ -59,7 +59,7 @@ export function unreachedProblem(
     : `${start}. If ${they}, ${cause}, and no node relays between them.`
 }
 
-/** Returns two alternative steps. Either is enough, because a node that all can reach relays for the others. */
+/** Returns two remedies: open a port, or add a reachable node. Either is enough, because a node that all can reach relays for the others. */
 export function reachSteps({ name, network }: Speaker): Step[] {
   const { nat, port, localAddress } = network
   const open =

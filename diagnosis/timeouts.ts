@@ -2,7 +2,7 @@
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, step } from './finding.ts'
 
-/** The least timeout, in round trips: an election takes 2.5, and a lost packet delays the heartbeats after it by more than one. */
+/** A timeout below this many round trips is a finding: an election takes 2.5, and a lost packet delays later heartbeats by more than one. */
 const ROUND_TRIPS_MIN = 4
 /** With a timeout of fewer round trips than this, most elections cannot finish. */
 const ROUND_TRIPS_FAULTY = 2

@@ -27,7 +27,7 @@ const LEFT_FILE = 'left'
 export const RETIRED_PREFIX = 'retired-'
 const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
-/** Lists the folders of the embedding program, one per line. */
+/** Lists the *program's folders*, one per line: those that a program which embeds the node keeps in the data directory. */
 const FOLDERS_FILE = 'folders'
 const ARCHIVE_PREFIX = 'archive-'
 export const APPLICATION_FOLDER = 'raft-p2p'
@@ -93,8 +93,8 @@ export function dataRoot(
 
 /**
  * Takes `data` when it is given (StorageError `locked` when a live process has it), else the lowest slot of the topic
- * that no live process holds, so that a restart finds its old slot. `discoveryKey`: hex, at least 16 digits. `check` may refuse a
- * directory before anything in it is touched.
+ * that is not retired (RETIRED_PREFIX) and that no live process holds, so that a restart finds its old slot. `discoveryKey`: hex, at least 16
+ * digits. `check` may refuse a directory before anything in it is touched.
  */
 export async function takeDirectory(
   disk: HostDisk,
@@ -117,7 +117,7 @@ export async function takeDirectory(
   for (let slot = 1; slot <= SLOTS_MAX; slot++) {
     const path = `${topicFolder}/${slot}`
     makeDataDirectory(disk, path)
-    // Example: n1 has left. After a reboot n2 and n3 must take slots 2 and 3, and not the blank slot 1.
+    // A retired slot is skipped. Example: n1 has left slot 1. After a reboot n2 and n3 must take slots 2 and 3, and not the blank slot 1.
     if (disk.list(path).some((name) => name.startsWith(RETIRED_PREFIX))) continue
     await check?.(path)
     const lock = await acquireUnlessLocked(disk, path)
@@ -234,7 +234,7 @@ export function holdsNode(disk: HostDisk, directory: string): boolean {
 /** Names that may exist in the directory of a new node. */
 const HARMLESS = /^(lock|topic|endpoint\.json|archive-\d+|lost\+found)$/
 
-/** Returns the entries that a new node could mistake for its own, or destroy. `own` names the caller's files, which do not count. */
+/** Returns the entries that a new node could misread or destroy: all but harmless names, temporary files and `own`, the caller's files. */
 export function foreignNames(disk: HostDisk, directory: string, own: readonly string[]): string[] {
   if (disk.stat(directory) === null) return []
   return disk
@@ -322,12 +322,12 @@ export function openProgramFolders(
   disk.replace(`${directory}/${FOLDERS_FILE}`, new TextEncoder().encode(lines.join('')))
 }
 
-/** The topic is a secret, so the file has mode 0600, and the topic appears in no path name. */
+/** Stores the topic. It is a secret, so the file has mode 0600, and the topic appears in no path name. */
 export function writeTopic(disk: HostDisk, directory: string, topic: string): void {
   disk.replace(`${directory}/${TOPIC_FILE}`, new TextEncoder().encode(`${topic}\n`))
 }
 
-/** Returns null when the directory has no topic file. */
+/** Returns null when the topic file is missing or larger than 64 KiB. */
 export function readTopic(disk: HostDisk, directory: string): string | null {
   const bytes = readSmall(disk, `${directory}/${TOPIC_FILE}`)
   return bytes === null ? null : new TextDecoder().decode(bytes).replace(/\n$/, '')

@@ -1,7 +1,7 @@
 /**
  * The disk interface of storage, which the simulator replaces with one that injects faults. Each operation states what survives a crash in the
- * middle of it; nothing else may be relied on. Implementations throw or pass only StorageError: `disk-full` for ENOSPC or EDQUOT during a write,
- * and `io` for everything else. ENOSPC from a separate fsync is also `io`, because the fate of the earlier writes is then unknown.
+ * middle of it; nothing else may be relied on. Implementations throw or pass only StorageError: `disk-full` for ENOSPC or EDQUOT, and `io` for
+ * everything else. ENOSPC from a separate fsync is also `io`, because the fate of the earlier writes is then unknown.
  */
 import type { StorageError } from './storage-error.ts'
 
@@ -60,7 +60,7 @@ export interface Disk {
   replace(path: string, bytes: Uint8Array): void
   /** Overwrites bytes in place and makes them durable. A crash leaves any subset of the sectors written. */
   overwrite(path: string, position: number, bytes: Uint8Array): void
-  /** Atomic and durable. */
+  /** Renames a file or a directory, atomically and durably. */
   rename(from: string, to: string): void
   /** Durably removes a file, or a directory recursively. A missing path is not an error. A crash may leave a directory half removed. */
   remove(path: string): void
@@ -91,7 +91,7 @@ export interface Disk {
 
 /** Adds the file operations of the directory lock, which only a real host needs. The simulator has no use for them. */
 export interface HostDisk extends Disk {
-  /** Fails when there is something at `path`. Not durable: nothing that must survive a crash is made this way. */
+  /** Creates a directory, and fails when `path` exists. Not durable: nothing that must survive a crash is made this way. */
   makeEphemeralDirectory(path: string): void
   /**
    * Renames a directory onto one that is absent or empty, in one atomic step. Returns `occupied` when the target is not empty, and `vanished` when

@@ -1,14 +1,14 @@
 /**
  * Decides whether the holder of a lock is alive although its socket refuses connections. macOS also refuses while the listen backlog is full, which
  * soon happens to a suspended process. Linux lists every open socket; elsewhere the holder's process id decides. In doubt the holder counts as
- * alive.
+ * alive, unless its process id is needed and unknown.
  */
 import { uptime } from 'node:os'
 import { basename, dirname } from 'node:path'
 import { decodeJsonObject } from '../base/json.ts'
 import type { HostDisk } from './disk.ts'
 
-/** `ps` and some file systems count whole seconds. */
+/** The tolerance when a process's start time is compared with a file's time, because `ps` and some file systems count whole seconds. */
 const CLOCK_SLACK_MS = 2000
 const PS_MS_MAX = 5000
 
@@ -22,7 +22,7 @@ export function socketTable(disk: HostDisk): string | null {
   }
 }
 
-/** `path` is an entry of a lock folder, named `<pid>-<random>.<kind>`. Version 0.1.0 names it `<random>.sock`. */
+/** Whether the process that made this entry of a lock folder is alive. It is named `<pid>-<random>.<kind>`, or `<random>.sock` by 0.1.0. */
 export async function holderLives(disk: HostDisk, path: string): Promise<boolean> {
   const entry = disk.inode(path)
   if (entry === null) return disk.stat(path) !== null
@@ -40,7 +40,8 @@ function isListed(disk: HostDisk, table: string, path: string): boolean {
   const name = basename(path)
   const line = table.split('\n').find((one) => one.endsWith(`/${name}`))
   if (line === undefined) return false
-  // A copy of a running node's directory has a socket of the same name. The original was bound in `lock.<id>`, which is `lock` now.
+  // A copy of a running node's directory has a socket of the same name, so the inodes are compared. The kernel lists the path at the time of
+  // binding, in `lock.<id>`, and that folder was then renamed to `lock`.
   const bound = line.slice(line.indexOf('/'))
   const original = disk.inode(`${dirname(bound).replace(/\.\w+$/, '')}/${name}`)
   return original === null || original.id === disk.inode(path)?.id

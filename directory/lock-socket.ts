@@ -1,4 +1,4 @@
-/** The listening socket of lock.ts. It closes each connection, and keeps no process alive. */
+/** The listening unix socket that is a data directory's lock (lock.ts). It closes each connection, and keeps no process alive. */
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { inheritOwner } from '../base/files/owner.ts'
@@ -22,7 +22,7 @@ export async function listenAt(path: string): Promise<LockSocket> {
   const { Deno } = globalThis as { Deno?: DenoGlobal }
   const socket = Deno === undefined ? await listenOnNode(path) : listenOnDeno(Deno, path)
   try {
-    // If a command that runs as root is killed, the directory's owner could not probe the socket left behind, and would take it for live.
+    // The socket gets the directory's owner. Otherwise that user could not probe one that a killed root process left, and would take it for live.
     inheritOwner(path)
     return socket
   } catch (error) {
@@ -49,8 +49,8 @@ async function listenOnNode(path: string): Promise<LockSocket> {
 }
 
 /**
- * On Deno, a child process inherits a unix socket of `node:net`. It would hold the lock after a
- * crash of the node, and the next start would take a blank slot.
+ * Listens with Deno's own API, because on Deno a child process inherits a unix socket of `node:net`. The child would hold the lock after a
+ * crash of the node, and the next start would take another, empty data directory.
  */
 function listenOnDeno(deno: DenoGlobal, path: string): LockSocket {
   const listener = deno.listen({ transport: 'unix', path })

@@ -3,10 +3,10 @@
  * that ends, and works on Node, Bun and Deno, and between containers that share a volume on one kernel (not over NFS). The lock must never be taken
  * from a live process.
  *
- * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A starter listens in a directory `lock.<id>`, and renames that directory
- * onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of many starters wins. A dead socket in `lock` is
- * removed first, *by its own name*: a starter that is suspended between its probe and the removal cannot remove a newer socket. With one fixed name
- * that remove could hit the next holder's socket.
+ * The socket is `lock/<pid>-<id>.sock`, the id random for each attempt. A *starter*, a process that wants the lock, listens in a directory
+ * `lock.<id>`, and renames that directory onto `lock`: the kernel does that in one step, and only when `lock` is absent or empty, so one of many
+ * starters wins. A dead socket in `lock` is removed first, by its unique name. With one fixed name, a starter that is suspended between its probe
+ * and the removal could remove the next holder's socket.
  *
  * On macOS a refused connection does not prove that the holder is dead (lock-holder.ts), but 0.1.0 assumes so and removes the socket. There a
  * guard, `<pid>-<id>.held`, is created beside the socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
@@ -25,7 +25,7 @@ const SOCKET = '.sock'
 const GUARD = '.held'
 /** sun_path holds 108 bytes on Linux, 104 on macOS. Node truncates a longer path silently, Deno throws. */
 const SOCKET_PATH_BYTES_MAX = 100
-/** A round is lost only when another process takes the lock first. Losing this many in a row means that something else is wrong. */
+/** An attempt is repeated only after a race with another process. Losing this many in a row means that something else is wrong. */
 const ROUNDS_MAX = 1_000
 
 export interface DirectoryLock {
@@ -223,7 +223,7 @@ async function withShortPath<T>(
   }
 }
 
-/** Removes the files of killed starters. A starter that still lives fails to rename, and tries again. */
+/** Removes the `lock.<id>` folders of killed starters. If that hits a live starter which does not listen yet, it tries again. */
 async function removeStrays(disk: HostDisk, dataPath: string): Promise<void> {
   for (const name of disk.list(dataPath)) {
     if (!name.startsWith(`${LOCK_FOLDER}.`)) continue

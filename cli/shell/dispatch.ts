@@ -1,4 +1,7 @@
-/** Finds the command that a line of the shell names: one of the table, one of the shell's own, or a dot command. */
+/**
+ * Finds the command that a line of the shell names: one shared with the command line, such as GET, a built-in, such as HELP, or a dot
+ * command, which the program that opens the shell adds, such as the demo's `.kill`.
+ */
 import pc from 'picocolors'
 import { EXIT, UsageError } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -62,7 +65,7 @@ export type Found =
   | { readonly type: 'leave'; readonly remark?: string }
   | { readonly type: 'run'; readonly run: Work; readonly remark?: string }
 
-/** Reads one line. Throws UsageError. */
+/** Parses one line without running it. Throws UsageError for an unknown command or invalid arguments. */
 export function findCommand(typed: string, readers: LineReaders, dotCommands: DotCommands): Found {
   // Pasted text may be indented with no-break spaces, or begin with an invisible character.
   const text = typed.replace(/^[\s\p{Cf}]+/u, '')
@@ -111,7 +114,7 @@ function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
     throw new UsageError(`${usage.split(' ', 1)[0]} takes no --${flag} in the shell`, hint)
 }
 
-/** The command that a word names, in any case, also with a dot before it. */
+/** Returns the command that a word names, ignoring case and a leading dot. */
 export function commandOf(word: string): ShellCommand | undefined {
   const name = word.replace(/^\./, '').toUpperCase()
   return SHELL_COMMANDS.find((one) => nameOf(one) === name || one.aliases?.includes(name))

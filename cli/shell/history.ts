@@ -1,4 +1,4 @@
-/** The lines that the user typed, in a file that only the user may read. Errors of the file are ignored. */
+/** The lines that the user typed, in a file that only the user may read. Errors in reading or writing the file are ignored. */
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
@@ -46,6 +46,6 @@ function writeLines(path: string, lines: readonly string[]): void {
     makeOwnedDirectory(dirname(path))
     writeWhole(path, `${lines.join('\n')}\n`)
   } catch {
-    // The home folder may be read-only. The history stays in memory.
+    // The home folder may be read-only. Readline still keeps this shell's lines in memory.
   }
 }

@@ -1,4 +1,4 @@
-/** The shell on a terminal: a prompt that shows the leader, history, and completion. Ctrl-C cancels a command, or else leaves the shell. */
+/** The shell on a terminal: history, completion, and a prompt that shows the leader. */
 import { createInterface, type Interface } from 'node:readline'
 import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
@@ -113,7 +113,7 @@ class InteractiveShell {
     this.#readline.prompt()
   }
 
-  /** Cancels the running command, or clears the typed line, or leaves the shell. */
+  /** Handles Ctrl-C. It cancels a running command, or else clears the typed line. On an empty line, or while cancelling, it leaves the shell. */
   #interrupted(): void {
     const running = this.#running
     if (running !== null) {

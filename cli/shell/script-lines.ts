@@ -8,7 +8,7 @@ const BOM_BYTES_MAX = 3
 
 /**
  * Lines end with \n or \r\n: readline would also end them at a bare \r or at U+2028, and then part of a value would be run as a command.
- * Only a script without any \n that ends with \r is split at \r. Throws CommandError at a line that is too long or cannot be decoded.
+ * A script is split at \r only if it has no \n and ends with \r. Throws CommandError at a line that is too long or cannot be decoded.
  */
 export async function* linesOf(input: AsyncIterable<string | Uint8Array>): AsyncGenerator<string> {
   let parts: Uint8Array[] = []

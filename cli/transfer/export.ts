@@ -1,4 +1,4 @@
-/** `raft-p2p export [file]`: the keys as JSON Lines, page by page, so that a large store needs no memory. */
+/** `raft-p2p export [file]`: the keys as JSON Lines, page by page, so that memory use does not grow with the store. */
 import { fstatSync } from 'node:fs'
 import type { Client, KvItem } from '../../client/client.ts'
 import { deadlineOf, isSharedLease, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
@@ -28,10 +28,10 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
   const { revision, pages } = switchFlag(invocation, 'inconsistent')
     ? { revision: null, pages: livePages(client, prefix) }
     : await client.consistentList(prefix)
-  // A node without these fields has no keys with a time to live.
+  // The log time turns deadlines into remaining TTLs. A node that does not report it has no keys with a time to live.
   const { keys = null, logTimeMs = 0 } = await client.status()
   const copy = (advance: Advance) => writeLines({ pages, logTimeMs, write, advance }).catch(explain)
-  // Through a pipe the lines may reach the terminal that shows the progress bar.
+  // There is no progress bar when the keys go to a pipe or a terminal, because they could mix with the bar on the screen.
   const hasBar = !isStdout(file) || fstatSync(1).isFile()
   const task = { label: 'exporting', unit: 'keys', total: prefix.length > 0 ? null : keys } as const
   return { ...(await (hasBar ? withProgress(invocation, task, copy) : copy(() => {}))), revision }
@@ -59,7 +59,7 @@ async function writeLines(parts: {
   let leased = 0
   await write([{ kind: 'header' }])
   for await (const items of pages) {
-    // A granted lease belongs to a live client of this cluster. Imported without the lease, its key would never expire.
+    // Keys of a client's lease are left out: imported without it, they would never expire. A shared lease only stands for a key's own TTL.
     const lasting = items.filter(({ lease }) => lease === 0 || isSharedLease(lease))
     const lines = lasting.map(({ key, value, mediaType, lease }) => {
       const ttlMs =

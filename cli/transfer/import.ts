@@ -8,13 +8,13 @@ import { keysIn, type NumberedKey } from './key-file.ts'
 import { keysText } from './key-lines.ts'
 import { openTwice, type TwiceRead } from './twice-read.ts'
 
-/** The limits of the puts that are in flight at once. */
+/** The puts of one batch are in flight together. A batch ends when it reaches either limit. */
 const BATCH = { keys: 1000, bytes: 4 * 1024 * 1024 }
 
 export const importKeys: Run = async (invocation) => {
   const [file = '-'] = invocation.args
   const input = openTwice(invocation.io, file)
-  // Connects first: a stream may take long, and cannot be read again after a mistake in the flags.
+  // Connects before reading the input, so that a wrong address or token does not waste a long stream that cannot be read again.
   const keys = await withClient(invocation, 'write', async (client) => {
     const { total, ttlLine } = await check(invocation, input)
     if (ttlLine !== null && (await client.status()).featureLevel < KEY_TTL_LEVEL) {
@@ -46,7 +46,7 @@ function check(invocation: Invocation, input: TwiceRead) {
   })
 }
 
-/** Returns how many keys were put. Stops after the first batch with a failure. */
+/** Returns how many keys were put. Throws after the first batch with a failure. */
 async function putAll(client: Client, input: TwiceRead, advance: Advance): Promise<number> {
   let done = 0
   for await (const batch of batchesOf(keysIn(input.again(), input.name))) {

@@ -1,4 +1,4 @@
-/** Reads a file of key lines (key-lines.ts) as a stream, and refuses one that is damaged or cut. */
+/** Reads the input of `import`, a JSON object for each key (key-lines.ts), as a stream. Refuses input that is damaged or truncated. */
 import { isUtf8 } from 'node:buffer'
 import { encodingOf } from '../../base/text/decode.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
@@ -14,10 +14,13 @@ type Chunks = AsyncIterable<Uint8Array>
 
 const EDIT_HINT = 'To import an export that you have edited, remove its first and last line'
 
-/** Throws CommandError `bad-file`, with the number of the line. A cut or a change is noticed only after the keys before it were yielded. */
+/**
+ * Yields the keys. Throws CommandError `bad-file`, with the number of the line. An export ends in a trailer with its key count and checksum, so
+ * a truncated or edited one is noticed only after its keys were yielded.
+ */
 export async function* keysIn(chunks: Chunks, name: string): AsyncGenerator<NumberedKey> {
   const splitter = new RecordSplitter()
-  /** The export whose trailer has not come yet. */
+  /** The export whose header was read, and whose trailer has not come yet. */
   let open: { readonly line: number; readonly tally: Tally } | null = null
   let isEmpty = true
   try {
@@ -76,7 +79,7 @@ async function* recordsOf(chunks: Chunks, splitter: RecordSplitter): AsyncGenera
   yield* splitter.end()
 }
 
-/** Windows PowerShell saves the output of a command as UTF-16. */
+/** Converts UTF-16 input to UTF-8, because Windows PowerShell saves the output of a command as UTF-16. */
 async function* asUtf8(chunks: Chunks): Chunks {
   let decoder: InstanceType<typeof TextDecoder> | null | undefined
   const transcode = (chunk?: Uint8Array): Uint8Array => {

@@ -1,6 +1,6 @@
 /**
  * The format of `export` and `import` (docs/guide/export.md): a line of JSON for each key. An export puts them between a header and a
- * trailer, so that a file that was cut or changed is noticed. A file of bare key lines is valid too.
+ * trailer, so that a file that was cut or changed is noticed. A file without header and trailer is valid too.
  */
 import { createHash } from 'node:crypto'
 import { MalformedError } from '../../protocol/bytes.ts'
@@ -84,7 +84,7 @@ function jsonOf(text: string): unknown {
   }
 }
 
-/** Computes the trailer. It hashes content, not text, so another spelling of the same JSON keeps it valid. */
+/** Computes the trailer: a key count and a checksum. It hashes the parsed keys, so reformatting the JSON keeps the checksum valid. */
 export class Tally {
   readonly #hash = createHash('sha256')
   #count = 0

@@ -6,7 +6,7 @@
  */
 import { MalformedError } from '../../protocol/bytes.ts'
 
-/** The largest value that any node accepts, with each byte escaped as \u0001, and room to spare. */
+/** The size limit of one object. It fits the largest value that any node accepts, even with each byte escaped as \u0001. */
 export const RECORD_BYTES_MAX = 32 * 1024 * 1024
 
 const [TAB, LF, CR, SPACE, QUOTE, HASH, COMMA, SLASH, BACKSLASH] = Buffer.from('\t\n\r "#,/\\')
@@ -76,7 +76,7 @@ export class RecordSplitter {
     this.#depth = 1
   }
 
-  /** A JSON string has no line ends, so one there ends a record that was cut. */
+  /** Whether this byte ends the record. A JSON string cannot span lines, so a line end inside one ends the record, which is then invalid. */
   #ends(byte: number, isLineEnd: boolean): boolean {
     if (this.#state === 'object') {
       if (byte === QUOTE) this.#state = 'string'

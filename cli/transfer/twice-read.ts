@@ -21,7 +21,7 @@ export interface TwiceRead {
   again(): AsyncIterable<Uint8Array>
 }
 
-/** A file stays open, so a new export that takes its name does not change what is read. Throws CommandError. */
+/** Opens a file or stdin. A file stays open for both reads, so renaming another file onto its path changes nothing. Throws CommandError. */
 export function openTwice(io: Io, file: string): TwiceRead {
   const stream = inputStream(io, file)
   if (stream !== null) return spooled(stream)

@@ -32,7 +32,7 @@ export function namedUrl(address: unknown): string | null {
   }
 }
 
-/** Uses a loop, because a regular expression would take quadratic time on many slashes, and the address may come from a node. */
+/** Strips trailing slashes with a loop. A regular expression would take quadratic time on many slashes, and a node may send the address. */
 function withoutSlashesAtEnd(path: string): string {
   let end = path.length
   while (path[end - 1] === '/') end--
@@ -98,7 +98,7 @@ export class Addresses {
     this.#nodeKeys = nodeKeys
   }
 
-  /** Returns where to dial the leader. It prefers the source's address, because a leader behind NAT reports a private one. */
+  /** Returns where to dial the leader. It prefers the address from discovery, because a leader behind NAT reports a private one. */
   ofLeader({ leaderId, leaderUrl }: LeaderInfo): string | null {
     const nodeKey = this.#nodeKeys.get(leaderId)
     const better = typeof nodeKey === 'string' ? this.#source?.urlOfNode(nodeKey) : null

@@ -10,12 +10,15 @@ import type {
 } from '../../protocol/protocol.ts'
 import type { Session } from '../../protocol/session.ts'
 
-/** A watch whose changes the node pushes. Each push advances `cursor` and reduces `creditBytes`, so that a retry resumes from there. */
+/**
+ * A watch whose changes the node pushes. `creditBytes` is how much the node may still push for this request. Each push reduces it and advances
+ * `cursor`, so that a retry resumes from there.
+ */
 export interface StreamRequest {
   readonly type: 'stream'
   readonly cursor: WatchCursor
   readonly creditBytes: number
-  /** Gets encoded Changes. Throws MalformedError. */
+  /** Receives each push, as encoded Changes. Throws MalformedError when it cannot be decoded. */
   pushed(body: Uint8Array): void
 }
 

@@ -35,7 +35,7 @@ export interface Socket {
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null
   send(frame: Uint8Array): void
   close(code?: number, reason?: string): void
-  /** Only the package `ws` has this method. */
+  /** Ends the socket without a closing handshake. A browser's WebSocket lacks this method. */
   terminate?(): void
   /** The underlying TCP socket, which only the package `ws` has. */
   readonly _socket?: { readonly bytesRead?: number } | null
@@ -49,13 +49,13 @@ const DIAL_MS = 5_000
 const SILENCE_MS = 500
 /** If the probe is unanswered for this long, the client looks for another node. TCP would not notice: a stopped process keeps its connections. */
 const SUSPECT_MS = 250
-/** An estimate of what TCP carries per round trip at 1% packet loss. It matters because the probe queues behind the requests in the socket. */
+/** An estimate of what TCP carries per round trip at 1% packet loss. The probe's timeout allows for the requests that queue ahead of it. */
 const BYTES_PER_ROUND_TRIP = 16 * 1024
 /** After this much further silence, the client ends the connection. */
 const GONE_MS = 2_750
 /**
- * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's clients, so that a node gets at most about 500
- * probes a second. At the maximum it gets none, because it answers each watch within 6 s even if nothing has changed.
+ * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's number of clients, so that a node gets at most
+ * about 500 probes a second. At the maximum it gets none, because it answers each watch within 6 s even if nothing has changed.
  */
 const WATCHING_MS_MIN = 1_000
 const WATCHING_MS_PER_CLIENT = 2
@@ -68,7 +68,7 @@ const CLOSE_MS = 1_000
 const FRAME_BYTES = 4096
 /** The requests of one event-loop turn share a frame, which is sent early when it reaches this size. Nodes limit the size of a frame. */
 const FRAME_BYTES_MAX = 1024 * 1024
-/** Bytes of requests without an answer on one connection. */
+/** No further request is sent while the unanswered ones on a connection have this many bytes. */
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 /**
  * A request id is `round * SLOTS + slot`. The slot indexes the pending calls, and the round tells the request from earlier ones in that slot.
@@ -116,7 +116,7 @@ export class Connection {
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** How many clients the node had when it last said so. */
   clients = 0
-  /** The node knows `stream` requests. A node of 0.1.0 would close the connection. */
+  /** Whether the node supports `stream` requests, watches whose changes it pushes. A node of 0.1.0 would close the connection at one. */
   hasStreams = false
   /** When the last message came, by performance.now(). */
   heardMs = 0
@@ -314,7 +314,7 @@ export class Connection {
 
   #take(answer: Answer): void {
     if (answer.type === 'leader') {
-      // Before its introduction a node may be of any cluster; the introduction names the leader too.
+      // The leader is ignored until the node's first status has arrived, because the node may be of another cluster. That status names it too.
       const news = decodeJsonObject(answer.json)
       if (typeof news?.clients === 'number') this.clients = news.clients
       this.hasStreams = news?.streams === true
@@ -410,7 +410,7 @@ export class Connection {
     return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
   }
 
-  /** The bytes received so far. It is always 0 in browsers, which do not report it. */
+  /** The bytes received so far. It is always 0 where the socket does not report it, as in browsers. */
   get #arrivedBytes(): number {
     return this.#socket.receivedBytes ?? this.#socket._socket?.bytesRead ?? 0
   }
@@ -475,7 +475,7 @@ export class Connection {
   }
 }
 
-/** Returns a plain Uint8Array, never a Buffer, whose `slice` does not copy. */
+/** Returns a plain Uint8Array, never a Buffer, because a Buffer's `slice` does not copy. */
 function bytesIn(data: unknown): Uint8Array {
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
   if (data instanceof ArrayBuffer) return new Uint8Array(data)
@@ -503,7 +503,7 @@ function untrusted(message: string): ConnectionFailure {
   return { code: 'untrusted', message, refused: true, tooBig: false }
 }
 
-/** HTTP answers to the upgrade, as far as the runtime shows them: `ws`, Bun and Deno do, browsers hide them. */
+/** The error codes for HTTP statuses that refuse the WebSocket upgrade. `ws`, Bun and Deno show the status, and browsers hide it. */
 const REFUSALS: Readonly<Record<string, RaftErrorCode>> = {
   401: 'unauthorised',
   403: 'forbidden-origin',

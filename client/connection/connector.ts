@@ -1,7 +1,8 @@
 /**
  * Keeps one usable connection to the cluster. It dials the known nodes one after another, and reconnects with back-off and jitter. In the
- * background it moves to the leader, or away from a node that cannot serve. A move first drains the old connection for up to DRAIN_MS, so that no
- * call is sent twice or reordered. It does not wait for a node that is silent or stalled.
+ * background it moves to the leader, or away from a node that cannot serve. A move first waits up to DRAIN_MS for the old connection's answers, to
+ * avoid resending and reordering calls. It does not wait for a node that is silent (fails a liveness probe) or stalled (completes no call that
+ * needs a majority). While its node is in trouble, the client opens *scouts*: extra connections that look for a better node (scouts.ts).
  */
 
 import type { Answer } from '../../protocol/protocol.ts'
@@ -67,7 +68,7 @@ export class Connector implements ConnectionOwner {
   /** A dial to the leader while `#current` serves. */
   #candidate: Connection | null = null
   readonly #scouts: Scouts
-  /** Dials of the present round, and the addresses still to dial in it. */
+  /** A round dials each known address once. These are its open dials, and the addresses that it has still to dial. */
   readonly #dials = new Set<Connection>()
   #round: string[] = []
   #failures: ConnectionFailure[] = []
@@ -116,7 +117,7 @@ export class Connector implements ConnectionOwner {
     this.#startRound()
   }
 
-  /** Ends the delay of `#afterJitter`, because the client has a call or the delay is over. */
+  /** Ends an idle client's random delay (RETURN_MS), and reconnects or follows the leader at once. Does nothing when no delay runs. */
   stopWaiting(): void {
     if (this.#returnTimer === null) return
     this.#stopReturnTimer()
@@ -142,7 +143,7 @@ export class Connector implements ConnectionOwner {
     return unanswered
   }
 
-  /** Whether another node is being dialled or is about to take over. */
+  /** Whether the client may still get another node: it is moving, has no connection, or has addresses that have neither answered nor failed. */
   get isSearching(): boolean {
     return this.#next !== null || this.#current === null || this.#scouts.mayFindMore(this.#current)
   }
@@ -326,8 +327,8 @@ export class Connector implements ConnectionOwner {
   }
 
   /**
-   * Remembers the term if this connection is to its leader. The URL is compared too: a leader that lost its disk may be back there without a
-   * memberId.
+   * If this failed connection is to the leader, remembers the term, so that the client does not go back. The URL is compared too: a leader that
+   * lost its disk may be back there without a memberId.
    */
   #noteFailure({ memberId, url }: Connection): void {
     const leader = this.#leader
@@ -360,7 +361,7 @@ export class Connector implements ConnectionOwner {
     this.#moveTo(scout)
   }
 
-  /** Whether the scout's node knows a leader that the current node does not. That is never so when the leader is merely busy, so its clients stay. */
+  /** Whether the scout's node knows a leader that the current node lacks, or is the leader itself. The clients of a merely busy leader stay. */
   #knowsBetter(scout: Connection, current: Connection): boolean {
     const { leaderId, term } = scout.leader
     if (leaderId === null) return false

@@ -1,5 +1,5 @@
 /**
- * Drives each call to its answer: gives writes a sequence number in the session, sends calls in order while the window has room, retries calls
+ * Drives each call to its answer: gives writes a sequence number in the session, sends calls in order while flow control allows, retries calls
  * that were lost or temporarily refused, and gives up at the deadline. A write is retried only with the same session and sequence, so that it
  * runs once, however often it is sent (thesis 6.3).
  */
@@ -38,7 +38,7 @@ import { requireSendable, sizeOfRequest } from './request-size.ts'
  */
 const ATTEMPT_MS = 4_000
 /**
- * An attempt gets another ATTEMPT_MS for each this many unanswered bytes, because on a slow link each retry would be replicated again. The
+ * Each time this many bytes are unanswered, an attempt gets another ATTEMPT_MS, because on a slow link each retry would be replicated again. The
  * timeout grows in whole steps, because a node batches only adjacent requests with the same timeout.
  */
 const BYTES_PER_ATTEMPT = 64 * 1024
@@ -80,7 +80,7 @@ export class Dispatcher implements ConnectorEvents {
   #pauses = 0
   #pauseTimer: ReturnType<typeof setTimeout> | null = null
   #closed = false
-  /** While it is true, only clean-up calls are accepted. */
+  /** While it is true, only clean-up calls are accepted, such as the release of a lock (closing.ts). */
   #isClosing = false
   /** The reason of the signal that closed the client. */
   #closeCause: unknown
@@ -244,7 +244,7 @@ export class Dispatcher implements ConnectorEvents {
     if (call.signal !== undefined) this.#unlisten(call, call.signal)
     if (call.command !== null) call.session?.forget(call.command.sequence)
     if (call.inFlight) call.unwatch?.()
-    // The session's window may have room for another write.
+    // A session limits its unanswered writes, and may have room for another one.
     this.flushSoon()
   }
 

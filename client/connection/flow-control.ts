@@ -1,13 +1,13 @@
 /**
- * Limits how many requests a client has in flight. An overloaded node refuses some as `overloaded`, and a refusal costs it half as much as an
- * answer. Clients that resent everything would keep it busy with refusals. So the window halves when a request is refused, and grows with each
- * answer, like TCP's congestion window.
+ * Limits how many requests a client has in flight: its *window*. An overloaded node refuses some as `overloaded`, and a refusal costs it half as
+ * much as an answer. Clients that resent everything would keep it busy with refusals. So the window halves when a request is refused, and grows
+ * with each answer, like TCP's congestion window.
  *
  * Example: 200 clients with 1,000 open writes each meet a node that accepts 20,000. After a few round trips each client sends about 100 at a time
  * and queues the others. When the other clients leave, its window is back at the maximum after about 70 round trips.
  */
 
-/** The largest window: a full session window of writes, and as many reads. */
+/** The largest window: as many writes as a session may have unanswered, and as many reads. */
 export const WINDOW_MAX = 2048
 /** A full window of answers grows the window by one request plus this fraction of its size. */
 const GROWTH = 1 / 16

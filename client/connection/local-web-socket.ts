@@ -5,7 +5,7 @@
 import { TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
 import type { Socket, WebSocketConstructor } from './connection.ts'
 
-/** The address and credentials that a running node has written to its data directory. */
+/** A *pass*: the address and credentials that a running node has written to its data directory. */
 export interface LocalPass {
   /** The node's exact address. For `localhost` that is 127.0.0.1, because another program may have the same port on ::1. */
   readonly url: string

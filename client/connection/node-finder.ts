@@ -12,7 +12,7 @@ export interface NodeFinder extends AddressSource {
    * Node's types.
    */
   punch(url: string): object | null
-  /** Reports that a connection was made or has ended. Without a connection the finder searches eagerly, because nodes may have appeared or moved. */
+  /** Tells the finder that a connection began or ended. Without a connection the finder searches eagerly, because nodes may have appeared or moved. */
   connected(isUp: boolean): void
   /** Whether to keep connecting after the timeout, because a slow hole punch is under way. */
   needsMoreTime(): boolean

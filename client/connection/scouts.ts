@@ -1,6 +1,6 @@
 /**
- * Extra connections to other nodes while the client's own node does not serve. They carry no calls. Every node pushes each change of leader to
- * its clients, so the client hears of an election at once, even if its own node never does.
+ * *Scouts* are extra connections to other nodes while the client's own node does not serve. They carry no calls. Every node pushes each change of
+ * leader to its clients, so the client hears of an election at once, even if its own node never does.
  */
 import { type Addresses, namedUrl } from './addresses.ts'
 import type { Connection } from './connection.ts'
@@ -59,8 +59,8 @@ export class Scouts {
     this.#lingerTimer = setTimeout(() => this.close(), LINGER_MS)
     const nowMs = performance.now()
     const free = this.#others(own).filter((url) => !this.#connections.has(url))
-    // After a stall the leader is dialled first, because only this follower may be broken. A node that refuses may name a leader that has refused
-    // too.
+    // The leader is dialled first, because the fault may be in the client's own node alone. That does not hold after a refusal: the leader that
+    // the node names may have refused too.
     const leaderUrl = own.refusals === 0 ? namedUrl(own.leader.leaderUrl) : null
     const fresh = free.filter((one) => !this.#failedMs.has(one))
     const url =

@@ -13,7 +13,7 @@ import type { WebSocketConstructor } from './connection.ts'
 import type { NodeFinder } from './node-finder.ts'
 import { type TopicAccess, topicWebSocket } from './topic-web-socket.ts'
 
-/** `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability. */
+/** `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability, the 32-byte key derived from the topic. */
 export function connectByTopic<Client>(
   topic: string | Uint8Array,
   access: Omit<TopicAccess, 'capability'>,

@@ -25,11 +25,11 @@ import type { WebSocketConstructor } from './connection.ts'
 import type { NodeFinder } from './node-finder.ts'
 
 export interface TopicAccess {
-  /** The topic's link capability, 32 bytes. */
+  /** The link capability: the 32-byte key, derived from the topic, that both ends prove to know. */
   readonly capability: Uint8Array
   readonly role: ClientRole
   readonly operator?: boolean | undefined
-  /** The addresses that the user gave. Any other may be a private address of another network, which here leads to an unrelated machine. */
+  /** The addresses that the user gave. Only there is a wrong topic a refusal: a learned private address may lead to an unrelated machine. */
   readonly named?: readonly string[]
   readonly finder?: NodeFinder
 }
@@ -41,7 +41,8 @@ const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
-  // The client keys (client-key.ts) that nodes have sent, the newest first. All connections of a client share them.
+  // After a rotation of the cluster's secret, a client needs a client key besides the topic (client-key.ts). These are the keys that nodes have
+  // sent, the newest first. All connections of a client share them.
   const keys: Uint8Array[] = []
   return class extends TopicWebSocket {
     /** Tells the client that it may dial any learned address, because each node proves the topic. */
@@ -153,7 +154,7 @@ class TopicWebSocket {
     return false
   }
 
-  /** Waits for the node's welcome, and then opens the socket. The hello that the node sends for other nodes is ignored. */
+  /** Opens the socket if the message is the node's welcome, which admits this client. Others, such as its hello for peers, are ignored. */
   #await(channel: NoiseChannel, bytes: Uint8Array): void {
     if (!isClientWelcome(bytes)) return
     const socket = new WebSocketOverChannel(channel, { messageBytesMax: ANSWER_BYTES_MAX })

@@ -1,6 +1,6 @@
 /**
- * Puts one caller's claim into a queue (protocol/kv/claims.ts), and waits until it holds the lock. From feature level 2 the cluster does both.
- * Below that, the library puts the same key itself and lists the queue.
+ * Puts one caller's claim into a queue (protocol/kv/claims.ts), and waits until it holds the lock. From feature level 2 one write puts
+ * the claim, and a long poll waits. Below that, the library grants a lease, puts the same key itself, and lists the queue after each change.
  */
 import { RaftError } from '../../protocol/errors.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
@@ -18,7 +18,7 @@ import { listedClaims } from './queues.ts'
 import { isUnsupported } from './retry.ts'
 import type { Wait } from './wait.ts'
 
-/** The minimum interval between two long polls. A node that has no room for one answers at once. */
+/** The minimum interval between two long polls. It prevents a busy loop, because a node at its limit of polls answers at once. */
 const POLL_MS_MIN = 1_000
 
 export interface WantedClaim {
@@ -35,7 +35,7 @@ export interface Claim {
   readonly token: number
   /** Whether the answer to the claim already said that it holds the lock. */
   readonly isHeld: boolean
-  /** Waits until the claim is among the `places` oldest, or is gone. Abort the signal afterwards, to free the wait's resources. */
+  /** Waits until the claim is among the `places` oldest, or is gone; with 0, until it is gone. Abort the signal afterwards, to free resources. */
   settled(places: number, signal: AbortSignal): Promise<Exclude<ClaimStatus, 'waiting'>>
 }
 

@@ -6,11 +6,11 @@ const WAIT_MS_MAX = 2 ** 31 - 1
 
 /** An interface, so that tests can simulate time. */
 export interface Clock {
-  /** Returns the wall clock in milliseconds since the epoch. */
+  /** Returns the wall clock in milliseconds since the Unix epoch. */
   now(): number
   /** Starts a stopwatch. The returned function gives the milliseconds since then. */
   measure(): () => number
-  /** Ends early, without an error, when the signal aborts. */
+  /** Waits `ms`, but at most WAIT_MS_MAX. Ends early, without an error, when the signal aborts. */
   wait(ms: number, signal?: AbortSignal): Promise<void>
 }
 

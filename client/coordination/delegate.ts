@@ -9,7 +9,7 @@ import { electionQueue, type LockOptions, lockQueue, waitForLock } from './locks
 import { beginRun, finishRun, type OnceOptions } from './once.ts'
 import type { Result } from './result-values.ts'
 
-/** The lease that is handed to the caller, who must keep it alive. It has just been renewed. */
+/** The lease that is handed to the caller, who must keep it alive. It has just been granted or renewed. */
 export interface Handed {
   readonly lease: number
   readonly token: number

@@ -1,7 +1,7 @@
 /**
  * A lease that this process keeps alive, with a signal that aborts when the lease may have expired. Locks and `once` build on it. The lease's age
  * is measured from when the last successful keep-alive was *sent*: the cluster renewed the lease after that moment, and a lease never expires
- * early. A waiter ignores the age, and stays in its queue for as long as the cluster keeps the lease.
+ * early. A caller that still waits for a lock ignores the age, and stays in the queue for as long as the cluster keeps the lease.
  */
 
 import { RaftError } from '../../protocol/errors.ts'
@@ -18,7 +18,7 @@ const SAFE_SHARE = 0.9
 const KEEP_SHARE = 0.3
 /** If the lease is older than this fraction of the TTL, it is renewed before work begins. */
 const FRESH_SHARE = 0.5
-/** A delegate renews a lease that is older than this before handing it over, because the receiver cannot know its age. */
+/** A lease that is older than this is renewed before it is handed to another program (delegate.ts), which cannot know its age. */
 const HANDED_MS_MAX = 100
 /** The lease's age is checked after this fraction of the TTL, and at least every second, because timers may stop while the machine is suspended. */
 const LOOK_SHARE = 0.1
@@ -112,7 +112,7 @@ export class KeptLease {
     if (!this.signal.aborted) this.#end.abort(lost(why))
   }
 
-  /** Ends the lease and deletes its keys. Waits as long as the lease could live, and never fails. */
+  /** Ends the lease and deletes its keys. Waits for the first attempt, at most about as long as the lease could live, and never fails. */
   release(): Promise<void> {
     this.lose('was released')
     const timeoutMs = Math.max(this.#ttlMs - this.#elapsedMs(), this.#ttlMs * LOOK_SHARE)

@@ -35,7 +35,7 @@ export interface LockOptions {
 export interface Held {
   /** The fencing token, higher than that of every earlier holder. The protected resource should refuse lower ones. */
   readonly token: number
-  /** Aborts before another caller can get the lock. The work must then stop. */
+  /** Aborts when the lock is lost, and the work must then stop. It aborts before the lease can expire, unless this process is frozen. */
   readonly signal: AbortSignal
   /** A comparison for transactions: `if: [proof]` is true only while the lock is held, so that a late write changes nothing. */
   readonly proof: Compare
@@ -58,7 +58,7 @@ export interface Elected {
 
 type Work<T> = (held: Held) => T | Promise<T>
 
-/** What `waitForLock` returns. */
+/** A permit that this caller holds: what the work gets, and the lease that is kept alive for it. */
 export interface HeldPermit {
   readonly held: Held
   readonly kept: KeptLease
@@ -112,7 +112,7 @@ export async function elect(
   const resign = () => kept.release()
   onAbort(kept.signal, onAbort(options.signal, resign))
   onAbort(kept.signal, () => {
-    // Closing the client resigns, unless the work may go on in another process. Later abort listeners still run before the revocation is sent.
+    // Closing the client resigns, unless the work may go on in another process. The caller's abort listeners run before the revocation is sent.
     if (db.closed.aborted && options.outlivesProcess !== true) void resign()
   })
   return { ...held, resign, [Symbol.asyncDispose]: resign }
@@ -207,7 +207,7 @@ async function waitUntilHeld(claim: Claim, places: number, wait: Wait): Promise<
   }
 }
 
-/** Tells the holder at once when its lock is broken. If this fails, the next keep-alive tells it. */
+/** Aborts the holder's signal when its claim is gone, as after a forced release. If this poll fails, a keep-alive still notices an ended lease. */
 async function monitorClaim(claim: Claim, clock: Clock): Promise<void> {
   const { lease } = claim
   await clock.wait(UNMONITORED_MS, lease.signal)

@@ -51,8 +51,8 @@ const KEEP_MS_DEFAULT = 24 * 60 * 60 * 1000
 const FINISH_MS = 10_000
 
 /**
- * After a change of leader, others wait this long before they report `unfinished`. A live caller whose lease expired in the outage can retake its
- * mark meanwhile.
+ * After a change of leader, others wait this long before they report `unfinished`. Meanwhile a caller whose lease expired in the outage, before
+ * its function began, can recognise its own mark and start the run under a new lease.
  */
 const RETAKE_MS = 2_000
 
@@ -177,7 +177,10 @@ class Start {
     return null
   }
 
-  /** Removes this caller's marks and releases its lease, when it gives up before the function has begun. */
+  /**
+   * Removes this caller's marks and releases its lease, when it gives up before the function has begun. The marks stay if it has seen another
+   * caller's mark, because the function may have begun there.
+   */
   async takeBack(): Promise<void> {
     const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]
     const retry = { clock: this.#wait.clock, signal: db.ended }
@@ -229,7 +232,7 @@ class Start {
   }
 }
 
-/** Stores the result of the run with this token. Every error says that the function has run. */
+/** Stores the result of the run with this token. Fails with `lock-lost` if another run has taken over. The function has run in any case. */
 export async function finishRun(
   db: LeaseClient,
   { key, token, result }: { readonly key: string; readonly token: number; readonly result: Result },
@@ -250,7 +253,7 @@ export async function finishRun(
       const put = ['put', run, result.value, { mediaType: result.mediaType, ...expiry }] as const
       return db.txn({ if: condition, do: [put, ['delete', runner]] }, cleanUp)
     })
-  // A delegate cannot know whether its caller has sent this result before, so it assumes that it may be stored already.
+  // A node that acts for an HTTP caller (delegate.ts) cannot know whether that caller sent this result before, so it may be stored already.
   let isInDoubt = options.isDelegated === true
   const attempt = async (): Promise<boolean> => {
     if ((await store([[run, 'revision', '=', token]])).succeeded) return true
@@ -279,7 +282,7 @@ export async function finishRun(
   throw lost('had ended, and another caller ran the function again')
 }
 
-/** Runs a transaction whose put expires after `ttlMs`. Below feature level 2 this needs a lease, and a time above the longest lease never expires. */
+/** Runs a transaction whose put expires after `ttlMs`. Below feature level 2 this needs a lease, and a TTL above 24 hours means no expiry. */
 async function expiring<Outcome extends { readonly succeeded: boolean }>(
   db: LeaseClient,
   ttlMs: number,

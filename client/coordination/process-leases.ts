@@ -1,5 +1,5 @@
 /**
- * The leases that end with this process. The client tells them to the node, so that a node on the same machine ends them at once when the
+ * The leases that end with this process. The client reports them to its node, so that a node on the same machine ends them at once when the
  * process is gone (node/gateway/access/lease-holders.ts). Otherwise they end with their time to live.
  */
 import { encodeJson } from '../../base/json.ts'
@@ -10,7 +10,7 @@ const TOLD_MAX = 1_000
 
 export class ProcessLeases {
   readonly #pid: number
-  /** Resolves with whether the node can see this process. */
+  /** Sends a report. Resolves with true or HOLDS_CHANGES if the node can see this process. */
   readonly #send: (name: string, json: Uint8Array) => Promise<unknown>
   /** Maps each lease to the ids of the other processes that must also exit before it ends. */
   readonly #leases = new Map<number, readonly number[]>()
@@ -21,7 +21,7 @@ export class ProcessLeases {
   #connection = 0
   #isSeen = true
   #telling: Promise<void> | null = null
-  /** Resolves when the last report has been written to the socket. */
+  /** Resolves when the dispatcher has had the chance to write the last report to the socket. */
   #sent: Promise<void> = Promise.resolve()
 
   constructor(pid: number, send: (name: string, json: Uint8Array) => Promise<unknown>) {
@@ -29,12 +29,16 @@ export class ProcessLeases {
     this.#send = send
   }
 
-  /** Registers a lease. Resolves when the node has the report or is sure to read it, so that any later exit of the process is noticed. */
+  /**
+   * Registers a lease, and resolves when the report is on its way or answered, so that a later exit of the process is noticed. It also resolves
+   * when the report fails or the node cannot see this process; the lease then ends by its TTL.
+   */
   add(lease: number, others: readonly number[] = []): Promise<void> {
     this.#leases.set(lease, others)
     this.#note(lease)
     const told = this.#tell()
-    // A node that has verified this process reads the report even if the connection then closes. Other pids need the answer: it must find them alive.
+    // A node that has verified this process reads the report even if the connection then closes, so sending is enough. With other pids the
+    // answer is awaited, because the node must find those processes alive.
     return this.#takesChanges && others.length === 0 ? this.#sent : told
   }
 

@@ -1,4 +1,4 @@
-/** Reads the queues of locks and elections: from the node's index, or from the keys at a node of 0.1.0. */
+/** Reads the queues of locks and elections: with a query for queues, or by listing their keys at a node of 0.1.0, which lacks it. */
 import { decodeUtf8, toBytes } from '../../protocol/kv/transaction.ts'
 import { isClaim, type KvItem, type ListedQueue, queueLengthOf } from '../../protocol/protocol.ts'
 import type { ListOptions, ReadOptions } from '../call-options.ts'
@@ -26,7 +26,7 @@ export async function queuesUnder(
   }
 }
 
-/** Lists the claims under `prefix`, the oldest first. Paging is safe, because no claim older than the caller's can appear between two pages. */
+/** Lists the claims under `prefix`, the oldest first. A claim that is put between two pages may be missed, but it is younger than the caller's. */
 export async function listedClaims(
   db: LeaseClient,
   prefix: string,

@@ -8,7 +8,10 @@ import type { KvItem } from '../../protocol/protocol.ts'
 
 export type Result = Pick<KvItem, 'value' | 'mediaType'>
 
-/** Encodes a result. A value that JSON alters gets only a warning: the function has run, and an error would leave the run unfinished for good. */
+/**
+ * Encodes a result. A value that JSON alters gets only a warning: the function has run, and an error would leave the run unfinished for good.
+ * It throws for a result that is too large, or that JSON cannot encode at all, such as a BigInt.
+ */
 export function encodeResult(value: unknown): Result {
   const isBytes = value instanceof Uint8Array
   // `undefined` is stored as an empty value. Bytes are copied, so that this caller gets a plain Uint8Array like the others, not a Buffer.
@@ -39,7 +42,7 @@ function jsonOf(result: unknown): string {
   return JSON.stringify(result, check) ?? ''
 }
 
-/** Describes a value that does not survive a JSON round trip. Returns null for one that does. */
+/** Describes a value that JSON silently alters, such as a Date or NaN. Returns null for other values. */
 function changedKind(value: unknown, isInArray: boolean): string | null {
   if (value === undefined) return isInArray ? 'undefined in an array' : null
   if (typeof value === 'number') return Number.isFinite(value) ? null : `the number ${value}`

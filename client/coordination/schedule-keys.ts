@@ -1,7 +1,7 @@
 /**
- * The keys of a schedule. Each holds a time such as `2026-12-17T03:00:00.000Z`, and maybe a space and a note:
+ * The keys of a schedule. Each holds a *stamp*: a time such as `2026-12-17T03:00:00.000Z`, and maybe a space and a note.
  *
- *     schedule/NAME         the newest tick that was taken, and by whom; without a note, when the schedule was first registered
+ *     schedule/NAME         the newest tick that a process has taken to run, with its id as the note; without a note, the first registration
  *     schedule/NAME/since   when the current cron pattern, which is the note, took effect
  *
  * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the second key.

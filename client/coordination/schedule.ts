@@ -22,7 +22,7 @@ export type { Ticks } from './ticks.ts'
 export interface Tick {
   /** When the tick was due. */
   readonly at: Date
-  /** The last tick before it that a process took. Ticks between the two were skipped. */
+  /** The last tick before it that a process took, or else when the schedule's key was created. Ticks between the two were skipped. */
   readonly previous: Date
   /** A fencing token, higher than that of every earlier tick. A resource that the function changes should refuse lower ones. */
   readonly token: number
@@ -49,7 +49,7 @@ const LATE_MS_DEFAULT = 60_000
 const LOOK_MS = 30_000
 /** The tolerated clock skew. A stored time that is further in the future comes from a wrong clock. */
 const AHEAD_MS_MAX = 60_000
-/** The note of a key that was recreated after a deletion. Unlike the empty note of a first registration, it says that ticks were taken. */
+/** The note after the time in a key that was recreated after a deletion. Unlike a new key's empty note, it says that ticks were taken. */
 const RESTORED = 'restored'
 
 export async function schedule(
@@ -94,14 +94,14 @@ class Registrant {
   readonly #parts: RegistrantParts
   readonly #keys: ReturnType<typeof keysOfSchedule>
   readonly #own = crypto.getRandomValues(new Uint32Array(2)).join('-')
-  /** This process takes no tick at or before this time, whatever the key says. */
+  /** The *floor*: this process takes no tick at or before this time, whatever the key says. */
   #floorMs = 0
   #isRegistered = false
   /** The revision of the key when it last held a usable time. */
   #revision = 0
   /** The tick that this process tried to take without getting an answer. */
   #unanswered: Omit<Tick, 'token'> | null = null
-  /** The obstacles that were reported since the key last changed. */
+  /** The *obstacles*, reasons why a tick cannot run, that were reported since the key last changed. */
   readonly #told = new Set<Obstacle>()
 
   constructor(parts: RegistrantParts) {
@@ -144,7 +144,7 @@ class Registrant {
     const at = this.#next(previousMs === null ? clock.now() : this.#floorMs)
     if (at === null) return null
     const leftMs = at.getTime() - clock.now()
-    // A faulty parser may go back in time, as in the hour that daylight saving repeats.
+    // A tick at or before the floor is not taken. A faulty parser may return one, as in the hour that daylight saving repeats.
     if (leftMs > 0 || previousMs === null || at.getTime() <= this.#floorMs) {
       await clock.wait(leftMs > 0 ? Math.min(leftMs, LOOK_MS) : LOOK_MS, signal)
       return 'again'
@@ -174,7 +174,7 @@ class Registrant {
     }
   }
 
-  /** Creates the key at the current time. That holds after a deletion too, because another process may have taken the earlier ticks. */
+  /** Creates the key with the current time, or the floor if that is later. Earlier ticks are skipped: after a deletion they may have run. */
   async #create(absent: Stamp): Promise<'again'> {
     const { db, clock } = this.#parts
     const wasThere = this.#revision > 0

@@ -1,6 +1,6 @@
 /**
  * When a schedule is due. A cron parser reads an expression in UTC, and this file moves its ticks into a time zone by the rules of Vixie
- * cron. croner's own `timezone` loses the hour that daylight saving repeats.
+ * cron (see `isFixed`). croner's own `timezone` loses the hour that daylight saving repeats.
  */
 import { warn } from '../../base/options/warn.ts'
 
@@ -13,7 +13,7 @@ export interface Ticks {
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000
-/** No time zone changes its offset and changes it back within this time. */
+/** The step of the search for a change of offset. No time zone changes its offset and changes it back within this time. */
 const STEP_MS = 6 * DAY_MS
 /** Matches a single date with a UTC offset, which croner also accepts. It is the same instant in every time zone. */
 const HAS_OFFSET = /:.*(Z|[+-]\d\d:?\d\d)$/i
@@ -72,7 +72,10 @@ interface Zoned {
   readonly isFixed: boolean
 }
 
-/** Goes from one change of the offset to the next, until a tick lies before the change. */
+/**
+ * Returns the first tick after `afterMs`, or null when there is none. It computes the tick with the zone's UTC offset at the start. If the offset
+ * changes before that tick, as for daylight saving, it searches again from the change.
+ */
 function nextInZone(afterMs: number, { inUtc, offsetAt, isFixed }: Zoned): Date | null {
   for (let fromMs = afterMs; ; ) {
     const offsetMs = offsetAt(fromMs + 1)
@@ -86,13 +89,13 @@ function nextInZone(afterMs: number, { inUtc, offsetAt, isFixed }: Zoned): Date 
   }
 }
 
-/** Returns the latest local time that was shown up to `atMs`. It is ahead of the local clock after that was set back for daylight saving. */
+/** Returns the highest local time shown up to `atMs`. If the clock went back from 03:00 to 02:00, that is 02:59:59.999 for the next hour. */
 function latestLocalMs(atMs: number, offsetAt: OffsetAt): number {
   const beforeMs = (firstChange(atMs - DAY_MS, atMs, offsetAt) ?? atMs) - 1
   return Math.max(atMs + offsetAt(atMs), beforeMs + offsetAt(beforeMs))
 }
 
-/** The first moment up to `untilMs` with another offset than at `fromMs`. */
+/** Returns the first moment up to `untilMs` with another UTC offset than at `fromMs`, or null when there is none. */
 function firstChange(fromMs: number, untilMs: number, offsetAt: OffsetAt): number | null {
   const offsetMs = offsetAt(fromMs)
   for (let lowMs = fromMs; lowMs < untilMs; lowMs += STEP_MS) {

@@ -1,7 +1,7 @@
 /**
  * Puts the values of a cache with their TTL. A cluster below feature level 2 has no `ttlMs`, and a limited number of leases. There, values with a
- * similar TTL share a lease: each lives at least as long as its TTL, and at most four times as long. No lease lasts longer than 24 hours, so a
- * value with a longer TTL never expires there.
+ * similar TTL share a lease: each lives at least as long as its TTL, and at most four times as long, or about 2 s if that is more. No lease lasts
+ * longer than 24 hours, so a value with a longer TTL never expires there.
  */
 
 import { RaftError } from '../../protocol/errors.ts'

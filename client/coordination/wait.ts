@@ -1,4 +1,4 @@
-/** The wait for a lock, an election or a run of `once`. Only `waitMs`, the caller's signal and `close()` end it. */
+/** The wait for a lock, an election or a run of `once`. Only `waitMs`, the signal, `close()` or a permanent error makes it fail. */
 import { RaftError } from '../../protocol/errors.ts'
 import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
 import type { Clock } from './clock.ts'
@@ -51,7 +51,7 @@ export class Wait {
     return this.#end.signal
   }
 
-  /** Records that another caller is ahead in the queue. Throws when `waitMs` has already passed. */
+  /** Records that another caller is ahead in the queue. Throws when `waitMs` has passed or the wait was aborted. */
   blocked(): void {
     this.#isBlocked = true
     this.#failure = null

@@ -1,11 +1,11 @@
 /**
- * Tells whether something unknown in a transaction could be a guard or a list of steps. Ignoring those would write without the condition,
- * or leave out a write. Anything else, such as a label, is harmless.
+ * Tells whether an unknown field of a transaction could be a guard (a condition for its writes) or a list of steps. Ignoring those would write
+ * without the condition, or leave out a write. Anything else, such as a label, is harmless.
  */
 import { COMPARE_TARGETS } from '../../protocol/kv/comparisons.ts'
 import { STEP_TYPES } from '../../protocol/kv/operation-table.ts'
 
-/** A name with one of these words is a guard whatever its value, as in `ifRevision: 7`. */
+/** A name with one of these words is a guard with any value but null, as in `ifRevision: 7`. */
 const GUARD_WORD =
   /^(if|unless|guards?|(pre)?cond(itions?)?|compar(es?|isons?)|expect(s|ed)?|dry(run)?|nx|xx|absent|exists)$/
 /** A name with one of these words is a guard unless its value is a string, a number or a date, as in `when: new Date()`. */

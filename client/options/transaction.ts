@@ -1,4 +1,7 @@
-/** Checks a transaction as a program wrote it. A misspelt guard must not make a write without a condition, so it is refused. A harmless extra gets one warning. */
+/**
+ * Checks a transaction as a program wrote it. An unknown field that looks like a guard (a condition, such as a misspelt `if`) or like steps is
+ * refused, because ignoring it would change what is written. Any other unknown field gets one warning.
+ */
 
 import {
   ANY,
@@ -82,8 +85,8 @@ export function checkedTransaction(
 }
 
 /**
- * Validates the range of deleteRange. Without `to` an unknown field is an error, because a misspelt `to` would delete all later keys. In a
- * transaction step, a field that looks like a guard or a bound is an error too.
+ * Validates the range of deleteRange. Without `prefix` and `to` an unknown field is an error, because a misspelt `to` would delete all later
+ * keys. In a transaction step, a field that looks like a guard or a bound is an error too.
  */
 export function checkRange(range: RangeLike, isStep = false): void {
   if (typeof range !== 'object' || range === null) {

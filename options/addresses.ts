@@ -3,7 +3,7 @@
 import { URL_CHARS_MAX } from '../base/pure/shapes.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 
-/** Parses `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`; a missing host is `anyHost`. Returns null if the text is malformed. */
+/** Parses `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`; a missing host is `anyHost`. Returns null if the text is malformed, or there is no host. */
 export function parseHostPort(text: string, anyHost: string | null): Endpoint | null {
   const match = /^(?:(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]*)):)?(\d{1,5})$/.exec(text.trim())
   if (match === null) return null
@@ -14,7 +14,7 @@ export function parseHostPort(text: string, anyHost: string | null): Endpoint | 
 
 /**
  * Returns the normalised ws:// or wss:// URL, without a trailing slash. It also accepts http(s) and a missing scheme. Returns null if the URL is
- * malformed, or longer than peers accept.
+ * malformed, has credentials, a query, a fragment or port 0, or is longer than peers accept.
  */
 export function parseNodeUrl(text: string): string | null {
   const trimmed = text.trim()

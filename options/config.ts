@@ -1,7 +1,7 @@
 /**
- * The options of `join`, each with the reason for its default; limits.ts has the values that no flag sets. Flags override the environment, which
- * overrides `--config FILE`. Options are validated only here, and come out complete and in range, in milliseconds and bytes. This file reads no
- * file, clock or environment itself, and must never print an unmasked topic.
+ * The options of `join` and their defaults; limits.ts has the values that no flag sets. Flags override the environment, which overrides `--config
+ * FILE`. Options come out complete and in range, in milliseconds and bytes. This file reads no file, clock or environment itself, and must never
+ * print an unmasked topic.
  */
 
 import { UsageError } from '../base/command-error.ts'
@@ -56,7 +56,7 @@ const OPTIONS = {
     help: 'nodes that found the cluster together',
     default: '3',
   },
-  /** Node keys (64 hex digits, ascending) of the only allowed founding set; empty: any. */
+  /** The keys (64 hex digits, sorted) of the only nodes that may found the cluster. If empty, any nodes may. */
   founders: {
     flag: 'founders',
     ...list('KEY', 'node keys of 64 hex digits', (key) =>
@@ -93,7 +93,7 @@ const OPTIONS = {
     read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
     help: 'name of this node; by default derived from the host name',
   },
-  /** If null, the node takes the topic's first free default directory (slot). */
+  /** If null, the node takes the first of the topic's default directories that no other node uses. */
   data: {
     flag: 'data',
     ...text('DIR'),
@@ -133,7 +133,7 @@ const OPTIONS = {
     ...SWITCH,
     help: 'after leave, idle and do not exit; later starts under this host name idle too',
   },
-  /** A phrase defaults to a private DHT, because anyone who reads the public DHT could guess it. */
+  /** A phrase (a topic that a person made up) defaults to a private DHT, because anyone who reads the public DHT could test guesses of it. */
   dht: {
     flag: 'dht',
     ...choice('private', 'public', 'off'),
@@ -267,7 +267,7 @@ const OPTIONS = {
     ...list('NET', 'IP addresses or networks', (network) => network || null),
     help: "trust these proxies' X-Forwarded-For and X-Forwarded-Proto in requests to functions",
   },
-  /** A process takes about 50 MB, and starts in about 0.1 s. */
+  /** A function's process takes about 50 MB, and starts in about 0.1 s. */
   functionsIdleMs: {
     flag: 'functions-idle',
     ...duration(0, 24 * HOUR_MS),
@@ -280,7 +280,7 @@ const OPTIONS = {
     help: 'run functions on Bun, where they can read and write files and start processes',
   },
   topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
-  /** For nodes that share a disk. */
+  /** Lets nodes that share a disk agree on a topic: the first one writes a random topic to the file, and the others read it. */
   defaultTopicFile: {
     flag: 'default-topic-file',
     ...text('FILE'),
@@ -318,7 +318,7 @@ type OptionValues = {
 
 /** All options of a node. Durations are in milliseconds, sizes in bytes. */
 export interface NodeOptions extends OptionValues {
-  /** Topic, phrase or invite as given; parseTopic and deriveTopic take it apart. A secret: never logged. */
+  /** The topic or invite (a topic plus a cluster id) as given; parseTopic and deriveTopic take it apart. A secret: never logged. */
   readonly topic: string
   /** Flag names without dashes (`listen`, `no-lan`) that were given by flag, environment or file. */
   readonly explicit: ReadonlySet<string>
@@ -566,7 +566,7 @@ export function seedSettings(options: NodeOptions): Pick<NodeOptions, SettingNam
   return Object.fromEntries(settings) as Pick<NodeOptions, SettingName>
 }
 
-/** One warning for each flag that differs from the cluster's settings, which win. */
+/** One warning for each given flag that differs from the cluster's settings, which win. */
 export function overruledFlags(
   options: NodeOptions,
   settings: Readonly<Record<string, unknown>>,

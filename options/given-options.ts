@@ -1,4 +1,4 @@
-/** Loads the config file, and resolves the paths in a node's options for this machine. */
+/** Loads the config file, and expands `~` in the paths among a node's options. */
 import { existsSync } from 'node:fs'
 import { UsageError } from '../base/command-error.ts'
 import { expandHome, INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'

@@ -1,6 +1,6 @@
 /**
- * Refuses to run a node whose topic is a phrase where the internet may reach it: an attacker that guesses the phrase becomes a member. It
- * checks the node's own addresses. It does not know what a router forwards to them.
+ * Refuses to run a node whose topic is a phrase (text that a person made up) where the internet may reach it, unless `--allow-phrase` is given: an
+ * attacker that guesses the phrase becomes a member. It checks the node's own addresses. It does not know what a router forwards to them.
  */
 import { LOOPBACK, urlOf } from '../discovery/addresses.ts'
 import { internetHosts } from '../discovery/internet-hosts.ts'

@@ -68,7 +68,7 @@ export const SWITCH: Kind<boolean> = {
   read: readSwitch,
   absent: false,
 }
-/** `--no-lan` turns `lan` off. */
+/** A switch whose flag turns off an option that is on by default: `--no-lan` sets `lan` to false. */
 export const SWITCH_OFF: Kind<boolean> = {
   ...SWITCH,
   read: (given) => {

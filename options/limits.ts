@@ -3,7 +3,7 @@
  * GATEWAY_LIMITS, and the constants of founding.ts and sessions.ts. This file holds only numbers and imports nothing.
  */
 
-/** What never comes from a flag: sizes and times that protect the node, each with its reason. */
+/** Sizes and times that protect the node. Only `snapshotEntries` can be overridden by a flag. */
 export const LIMITS = {
   /**
    * The Raft core ticks once per heartbeat, within these bounds. Ticks are the main cost of an idle node, at 0.1 to 0.4 ms of CPU time per
@@ -42,7 +42,10 @@ export const LIMITS = {
 
   /** The default of `--snapshot-entries`: a snapshot starts after this many applied entries. One entry holds all writes of an event-loop turn. */
   snapshotEntries: 100_000,
-  /** Those entries must also reach this share of the last snapshot's size, so that the cost per write does not grow with the state. */
+  /**
+   * The bytes of those entries must also reach this share of the last snapshot's size, so that the cost per write does not grow with the state.
+   * Four times as many entries trigger a snapshot whatever their size.
+   */
   snapshotLogShare: 0.5,
   /** Fewer entries trigger a snapshot once they reach this multiple of the state's size (thesis 5.1.2), clamped to the two bounds below. */
   snapshotLogFactor: 8,
@@ -55,12 +58,12 @@ export const LIMITS = {
    */
   snapshotLargeLogFactor: 2,
   snapshotLargeLogBytesMax: 768 * 1024 * 1024,
-  /** The log tail kept after a snapshot covers it, so that a follower that was away briefly (a second at full load) needs no snapshot. */
+  /** How much of the log that a snapshot covers is kept anyway, so that a follower that was away briefly (a second at full load) needs no snapshot. */
   snapshotTailEntries: 10_000,
   snapshotTailBytes: 16 * 1024 * 1024,
   /** The log is kept for a follower that catches up from a snapshot, as long as the whole log is smaller than this. */
   snapshotPinnedBytesMax: 512 * 1024 * 1024,
-  /** The size of the chunk that a follower requests in one snapshot pull. */
+  /** The size of the chunk that a follower requests in one pull, which is a request for part of a snapshot. */
   snapshotChunkBytes: 64 * 1024,
   /** The limit on unanswered pulls. 32 saturate 100 Mbit/s at a 150 ms round trip, and bound what a transfer adds to the leader's queues. */
   snapshotPullsMax: 32,
@@ -70,7 +73,7 @@ export const LIMITS = {
   snapshotPatienceMs: 10_000,
   /** Pause after a failed snapshot: a full disk stays full for a while. */
   snapshotRetryMs: 10_000,
-  /** A file that is not pulled for this time is closed. */
+  /** A snapshot file that is not pulled for this time is closed. */
   snapshotSendIdleMs: 30_000,
   /** The snapshot file and the log are kept for a follower that is installing it, until it has caught up or made no progress for this time. */
   snapshotHoldMs: 300_000,

@@ -1,6 +1,6 @@
 /**
- * The log of a node: events with fields, as one JSON object a line or as coloured text. The names of events and fields are
- * stable. Callers must never pass a topic, a token or a secret key. The log never throws and never writes two lines for one event.
+ * The log of a node: events with fields, as one JSON object a line or as coloured text. The names of events and fields are stable. Callers must
+ * never pass a topic, a token or a secret key. A call of the log never throws (see `logInto`), and never writes two lines for one event.
  */
 import pc from 'picocolors'
 import type { LogFormat, LogLevel } from './config.ts'
@@ -39,7 +39,7 @@ export interface LogOptions {
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
 const UNKNOWN_NODE: LogContext = { node: '-', clusterId: null, term: 0 }
-/** The widest common event name, so that fields line up. */
+/** Event names are padded to this width, so that fields line up. */
 const EVENT_WIDTH = 18
 
 export function createLog(options: LogOptions): Log {
@@ -121,7 +121,10 @@ function prettyLine(line: Line, colors: Colors): string {
   return `${[...head, ...fields].join(' ')}\n`
 }
 
-/** Chooses an event's colour: by level for warnings and errors, and otherwise by prefix, so that `leader.changed` stands out. */
+/**
+ * Chooses an event's colour: red for errors and raised alarms, yellow for warnings and lost links, and otherwise by prefix, so that
+ * `leader.changed` stands out.
+ */
 function paintOf({ level, event }: Line, colors: Colors): (text: string) => string {
   if (level === 'error' || event === 'alarm.raised') return colors.red
   if (level === 'warn' || event === 'link.down') return colors.yellow

@@ -1,7 +1,7 @@
 /**
- * The grammar of a topic, and the keys that are derived from it (docs/internals/topic.md). The topic is a capability: a machine that
- * knows it can become a member. This file must never log, store or return it except as given, and touches neither disk nor network:
- * the cache of stretched phrases is handed in.
+ * The keys, tokens and invites that are derived from a topic (docs/internals/topic.md). The topic is a capability: a machine that knows it can
+ * become a member. This file must never log or store it, and touches neither disk nor network. A phrase (a topic that a person made up) is
+ * stretched with scrypt, and the caller hands in the cache for that.
  */
 
 import { createHmac } from 'node:crypto'
@@ -28,9 +28,9 @@ export {
 export const TOKEN_EPOCH_FIRST = 0
 
 export interface DerivedTopic {
-  /** 32 bytes, all that a DHT or a neighbour on the LAN ever sees. */
+  /** 32 bytes. A DHT or another machine on the LAN sees at most this key, never the topic. */
   readonly discoveryKey: Uint8Array
-  /** 32 bytes: the key both ends of a link prove to know, bound to its handshake. */
+  /** 32 bytes: the key that both ends of a link prove to know. The proof is bound to the link's handshake. */
   readonly linkCapability: Uint8Array
   readonly isPhrase: boolean
   /** A short form for logs and `status`. It is enough to recognise a known topic, but does not help to guess one. */
@@ -39,7 +39,10 @@ export interface DerivedTopic {
   tokens(role: ClientRole, epoch: number, secret?: string | null): string
 }
 
-/** The topic together with the cluster id. A node that joins with it never founds another cluster. */
+/**
+ * Returns an invite: the topic, the cluster id and, if given, the key of an expiring invitation. A node that joins with it never founds another
+ * cluster.
+ */
 export function inviteOf(
   topic: string,
   clusterId: string,

@@ -3,7 +3,7 @@
  * A reader checks every length against what is there before it allocates or slices.
  */
 
-/** Malformed input. The code that decoded it answers `bad-request`. */
+/** Malformed input. A node answers a request that causes it with `bad-request`. */
 export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
@@ -108,7 +108,10 @@ export class ByteWriter {
     return this.#bytes
   }
 
-  /** Returns a view of what was written from `start` on. Later writes do not change it. */
+  /**
+   * Returns a view of what was written from `start` on. Appending does not change it, but `patchU32` may, and so may the reuse of the buffer after
+   * `finish`.
+   */
   since(start: number): Uint8Array {
     return this.#bytes.subarray(start, this.#length)
   }
@@ -170,11 +173,14 @@ export function setU32(bytes: Uint8Array, at: number, value: number): void {
 }
 
 const BLOCK_BYTES = 16 * 1024
-/** Most requests fit into this. */
+/** The least free space for an encoding in the shared block. Most requests fit into it. */
 const ROOM_BYTES_MIN = 1024
 const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
-/** The free space that the block must have before an encoding. It follows the size of the last encoding, because growing a block copies it. */
+/**
+ * The free space that the shared block of `encodeBriefly` must have before an encoding. It follows the size of the last encoding, because growing a
+ * block copies it.
+ */
 let roomBytes = ROOM_BYTES_MIN
 
 /**

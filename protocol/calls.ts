@@ -1,7 +1,7 @@
 /**
- * Calls of the functions of a state machine that was made with `defineMachine` (node/state/defined/defined-machine.ts). A call is
- * `["name", ...arguments]`, the result `{"value": ...}` or `{"error": "message"}`, as JSON in ASCII: state machines have no decoder for
- * other text.
+ * Calls of the functions of a state machine that was made with `defineMachine` (node/state/defined/defined-machine.ts). A call is `["name",
+ * ...arguments]`, the result `{"value": ...}` or `{"error": "message"}`, as JSON with non-ASCII characters escaped, because the pure state machine
+ * has no UTF-8 decoder.
  */
 
 import { decodeJsonObject } from '../base/json.ts'
@@ -25,7 +25,7 @@ export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
   throw new RaftError({ code: 'too-large', message, retriable: false, maybeApplied: false })
 }
 
-/** Throws a RaftError with `command-failed` when the function threw. */
+/** Throws a RaftError with `command-failed` when the function threw, and with `internal` when the bytes are no such result. */
 export function readResult(bytes: Uint8Array): unknown {
   const result = decodeJsonObject(bytes)
   if (result !== null && 'value' in result) return result.value

@@ -55,8 +55,9 @@ export class RaftError extends Error {
 }
 
 /**
- * A watch cannot go on: its node is cut off from the leader of a cluster that has a majority, and the client reaches no other node. To
- * callers it is a `no-leader` like any other. The library's own loops do not wait it out, because changes would go unnoticed.
+ * A watch cannot go on: its node is cut off from the leader of a cluster that has a majority, and the client reaches no other node. To callers it
+ * is a `no-leader` like any other. Unlike other retriable errors, the library's watches and locks pass it on instead of retrying, because changes
+ * would go unnoticed meanwhile.
  */
 export class LeaderLostError extends RaftError {
   constructor(message: string) {
@@ -87,7 +88,7 @@ export class PutManyError extends RaftError {
 shareClass(RaftError, 'RaftError')
 shareClass(PutManyError, 'PutManyError')
 
-/** Reads the JSON of an error answer. What a node sends is not trusted: anything odd becomes `internal`. */
+/** Reads the JSON of an error answer. What a node sends is not trusted: an answer without a known code becomes `internal`. */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
   const feature = body?.code === 'bad-request' ? NEW_FEATURES.get(body.message) : undefined

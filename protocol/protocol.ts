@@ -2,9 +2,9 @@
  * The wire format between a client and any node, and the format of the commands that lie in the log. What a command asks of the
  * key-value machine is in kv/. Pure.
  *
- * A WebSocket message (binary) is a sequence of messages, each `u32 length, body`: all requests of one event-loop turn share
- * one frame, and so do the answers. A request's body is `u8 type, u32 requestId, ...`, an answer's likewise;
- * answers come in any order. Integers are big-endian, `bytes` is `u32 length` and the bytes.
+ * A frame, here one binary WebSocket message, is a sequence of requests or answers, each `u32 length, body`. Those of one event-loop turn share a
+ * frame, up to its limits. A request's body is `u8 type, u32 requestId, ...`, an answer's likewise; answers come in any order. Integers are
+ * big-endian, `bytes` is `u32 length` and the bytes.
  *
  *   1 command   u32 timeoutMs, rest = an encoded Command              -> result | error
  *   2 query     u32 timeoutMs, u8 consistency, rest = an encoded query -> result | error
@@ -27,12 +27,12 @@
  *
  *   u8 version (1), u8 kind, u64 session, 16 bytes session key, u64 sequence, u64 firstOutstanding, rest = operation
  *
- * kind 1 opens a session (session = sequence = 0): the body of the outcome is the session's id, u64. The client draws the session key
- * at random. Each later command of the session carries the same key, because the id alone can be guessed.
- * kind 2 is an operation of that session. `firstOutstanding` is the lowest sequence the client has no answer for
- * yet: replies below it may be forgotten (thesis 6.3). kind 3 closes the session. kind 4 is an operation without a
- * session (id and key are zeros) that has an idempotency key: 32 bytes SHA-256 of that key, 32 bytes SHA-256 of the request, then the operation.
- * Its `sequence` is how often log time had advanced, as the accepting node knew. A copy that arrives two advances later is not run.
+ * kind 1 opens a session (session = sequence = 0): the body of the outcome is the session's id, u64. The client draws the session key at random.
+ * Each later command of the session carries the same key, because the id alone can be guessed. kind 2 is an operation of that session.
+ * `firstOutstanding` is the lowest sequence the client has no answer for yet: replies below it may be forgotten (thesis 6.3). kind 3 closes the
+ * session. kind 4 is an operation without a session (id and key are zeros) that has an idempotency key: 32 bytes SHA-256 of that key, 32 bytes
+ * SHA-256 of the request, then the operation. Its `sequence` is the number of moves of log time that the accepting node had seen. A copy that is
+ * applied two or more moves later is not run.
  */
 import { ByteReader, ByteWriter, MalformedError, namesByCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
@@ -70,7 +70,10 @@ export const TOKEN_SUBPROTOCOL_PREFIX = 'token.'
 /** An admin tool offers this subprotocol too, to get a reserved connection slot at a full node. No node selects it. */
 export const OPERATOR_SUBPROTOCOL = 'raft-p2p.operator'
 export const CLIENT_PATH = '/v1/client'
-/** The admin operation that reports which leases end with the client's process. Unlike the others, every client that may write can use it. */
+/**
+ * The admin operation by which a client tells a node on its machine which leases to end as soon as the client's process is gone. It needs only the
+ * role `write`, not `admin`.
+ */
 export const HOLD_LEASES = 'leases.hold'
 /** A node answers HOLD_LEASES with this, instead of true, when later reports need to list only the changes. */
 export const HOLDS_CHANGES = 'changes'
@@ -124,7 +127,7 @@ const RETRIABLE: ReadonlySet<ErrorCode> = new Set([
   'unsafe',
 ])
 
-/** The phrase in the message of a refusal without effect. Clients match it, so it must not change. */
+/** Ends the message of an error after which nothing was applied. Clients search messages for this text, so it must not change. */
 export const UNCHANGED = 'nothing was changed'
 
 export function errorBody(code: ErrorCode, message: string, maybeApplied = false): ErrorBody {
@@ -428,7 +431,7 @@ export function commandFrom(reader: ByteReader): Command {
 
 const SEQUENCE_TOO_HIGH = `the sequence number of a write must be at most ${SEQUENCE_MAX}, but is larger`
 
-/** Gateway and members refuse the same sequences, because both decode commands here. */
+/** The gateway and the state machine refuse the same sequence numbers, because both decode commands here. */
 function checkSequence(sequence: number): void {
   if (sequence > SEQUENCE_MAX) throw new MalformedError(SEQUENCE_TOO_HIGH)
 }

@@ -75,7 +75,7 @@ export class Session {
     return this.#command('operation', sequence, operation)
   }
 
-  /** The answer to this write came, or the caller gave up. Either way it is not sent again. Idempotent. */
+  /** Marks a write as settled: its answer came, or the caller gave up. It must not be sent again. Idempotent. */
   forget(sequence: number): void {
     // This write was forgotten already, and its slot in the ring may belong to a later write.
     if (sequence < this.#firstOutstanding) return
@@ -88,7 +88,7 @@ export class Session {
     }
   }
 
-  /** The cluster answered a write that was sent at this time, so the session had not expired. */
+  /** Restarts the idle time from `sentMs`. Call it when a write sent at that time was answered, which shows that the session had not expired. */
   touch(sentMs: number): void {
     this.#usedAtMs = sentMs
   }

@@ -53,8 +53,8 @@ export interface NodeStatus {
   /** How many voters a write needs, and how many are alive as the leader sees it. Without a leader, `alive` counts those that this node reaches. */
   readonly quorum: { readonly needed: number; readonly alive: number }
   /**
-   * The progress of forming the cluster: how many nodes are present and needed, which are missing, and which pairs of present nodes have no link.
-   * It is null afterwards.
+   * The progress of forming the cluster: how many nodes are present and needed, which are missing, and up to three pairs of present nodes whose
+   * missing links prevent the forming. It is null afterwards.
    */
   readonly founding: {
     readonly have: number
@@ -93,7 +93,7 @@ export interface LostQuorum {
   readonly waiting: readonly string[]
   /** True when the voters that still have their disks are too few for a majority, so that waiting cannot help. */
   readonly isFinal: boolean
-  /** The linked member with the longest log; null when that is unknown. */
+  /** The member with the most up-to-date log, among this node and those linked to it; null when that is unknown. */
   readonly survivor: string | null
 }
 
@@ -110,7 +110,10 @@ export interface NetworkStatus {
   readonly localAddress: string | null
   /** The TCP port of this node: the one to forward. */
   readonly port: number
-  /** The nodes of the topic that have no link to this one, and that either are running, or are awaited and behind another router. */
+  /**
+   * The nodes of the topic that have no link to this one, and that are running. Members, and any nodes while the cluster forms, are also listed if
+   * they are behind another router or have just answered through the DHT.
+   */
   readonly unreached: readonly UnreachedStatus[]
 }
 

@@ -3,8 +3,8 @@
  * seconds with an advanced cursor. The cursor is the whole state of a watch, so any node can resume where another one stopped, and
  * a client that does not poll costs nothing. Pure.
  *
- * A `stream` is such a request with credit. The node pushes each answer as `changes`, moves the cursor past it and keeps waiting. It sends
- * the answer as the `result` that ends the request, instead, when that answer
+ * A `stream` is such a request with credit: a number of bytes that the node may push. The node pushes each answer as `changes`, moves the cursor
+ * past it and keeps waiting. It sends the answer as the `result` that ends the request, instead, when that answer
  *
  *   - uses up the credit (`costOfPush`), or comes more than STREAM_MS after the request;
  *   - has no events, or does not reach the node's newest revision: the client pulls a backlog at its own pace.
@@ -80,7 +80,7 @@ export function formatPosition({ from, skip }: WatchPosition): string {
   return `${from}:${skip}`
 }
 
-/** Parses the output of `formatPosition`. Returns null for any other text. */
+/** Parses the output of `formatPosition`. Returns null for any other text, and for revision 0. */
 export function parsePosition(text: string): WatchPosition | null {
   const match = /^([1-9]\d{0,14}):(\d{1,9})$/.exec(text)
   return match === null ? null : { from: Number(match[1]), skip: Number(match[2]) }
@@ -95,7 +95,7 @@ export function writeWatchCursor(writer: ByteWriter, cursor: WatchCursor): ByteW
   return writer.u64(cursor.from).u32(cursor.skip).u8(flags).raw(cursor.target)
 }
 
-/** The target is a copy, because a watch outlives its frame. Throws MalformedError. */
+/** The target is a copy, because a watch outlives the message that it came in. Throws MalformedError. */
 export function readWatchCursor(reader: ByteReader): WatchCursor {
   const from = reader.u64()
   const skip = reader.u32()

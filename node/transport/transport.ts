@@ -1,7 +1,7 @@
 /**
- * What the runtime sees of links. A link is one authenticated, encrypted, ordered stream of frames to one
- * peer. It exists only after Noise, the key comparison, the topic proof and the exchange of hellos, so the runtime
- * never sees an unproven peer. The WebSocket and the memory implementation pass one contract suite.
+ * What the runtime sees of links. A link is one authenticated, encrypted, ordered stream of frames to one peer. It exists only after the Noise
+ * handshake, the check for the expected node key, the topic proof and the exchange of hellos, so the runtime never sees an unproven peer.
+ * The WebSocket and the in-memory implementation pass the same contract tests.
  */
 import type { Hint } from '../../discovery/discovery.ts'
 import type { Carrier } from '../../protocol/carriers.ts'
@@ -102,29 +102,26 @@ export interface Transport {
   start(events: TransportEvents): void
   /** Adds an address to dial. Known ones are ignored; a dead one is retried with back-off and jitter. */
   hint(hint: DialHint): void
-  /**
-   * Remembers a peer that must stay connected (a member): redialled for as long as it is kept.
-   * Replaces the earlier list.
-   */
+  /** Sets the peers that must stay connected (the members), and replaces the earlier list. They are redialled for as long as they are listed. */
   keep(peers: readonly { nodeKey: string; urls: readonly string[] }[]): void
-  /** Number of hints whose first dial has not finished (with success or failure): founding waits for 0 (F9). */
+  /** How many addresses and node keys have not finished their first dial, with success or failure. Founding waits for 0 (rule F9). */
   readonly pendingDials: number
   /** All links up now. */
   readonly links: readonly Link[]
   /** Absent in a transport that has no relay. */
   readonly relaying?: RelayLoad
   /**
-   * Queues frames for a peer; all frames of one turn leave in one write, raft heartbeats first. Returns false when there is no link or
-   * its queue is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.
+   * Queues frames for a peer; the frames of one turn are written together, Raft heartbeats first. Returns false when there is no link or its queue
+   * is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.
    */
   send(peer: PeerIdentity, frames: readonly PeerFrame[]): boolean
-  /** The identity shown in hellos to later links changes when a node becomes bound; the peers on live links get a new hello. */
+  /** Call it when this node becomes bound. Later hellos carry the cluster id, and the peers on live links get a new hello. */
   setClusterId(clusterId: string): void
   /** The cluster uses this feature level: peers that support less are turned away. It only rises. */
   requireLevel(featureLevel: number): void
   /** This node runs on a copy of a data directory. It ends its links, accepts no more, and its hello tells the peers why. */
   withdrawAsCopy(): void
-  /** Closes the link. `refusal` is the reason that is sent to the other end. */
+  /** Closes the link. With `refusal`, the other end is told why. */
   disconnect(link: Link, reason: string, refusal?: RefusalReason): void
   /** Idempotent; resolves when every socket is closed. */
   close(): Promise<void>

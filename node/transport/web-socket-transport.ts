@@ -1,6 +1,6 @@
 /**
- * The Transport over WebSockets: accepts upgrades on the node's one port and dials ws:// and wss:// addresses. It must never decide
- * whether the other end may have a link.
+ * The Transport over WebSockets: accepts upgrades on the node's one port and dials ws:// and wss:// addresses. It must never decide whether the
+ * other end may have a link: PeerTransport does.
  */
 import { type LookupAddress, lookup } from 'node:dns'
 import type { IncomingMessage } from 'node:http'
@@ -39,9 +39,15 @@ const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
 }
 
 export interface WebSocketTransport extends Transport, Pick<PeerTransport, 'addNetwork'> {
-  /** For upgrades of the HTTP server on PEER_PATH. `proved` is called when the peer has proved the topic, or the key of a member. */
+  /**
+   * Takes a WebSocket upgrade that the HTTP server received on PEER_PATH. `proved` is called when the peer has proved the topic, or the key of a
+   * member.
+   */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
-  /** Returns how the last dial of this address failed. Returns null if it succeeded, failed more than `withinMs` ago, or failed in another way. */
+  /**
+   * Returns how the last dial of this address failed. Returns null if it succeeded, failed more than `withinMs` ago, or failed in a way that
+   * DialFailure does not name.
+   */
   dialFailure(url: string, withinMs: number): DialFailure | null
   readonly workingAddresses: WorkingAddresses
 }
@@ -127,10 +133,11 @@ class WebSocketNetwork implements Network {
         perMessageDeflate: false,
         maxPayload: MESSAGE_BYTES_MAX,
         handshakeTimeout: this.#handshakeMs,
-        // TLS is only an envelope here: inside it the other end proves its key and the topic.
+        // The certificate is not checked, because the other end proves its key and the topic inside the TLS connection.
         rejectUnauthorized: false,
         ...(isTrusted ? {} : { lookup: lookupElsewhere }),
-        // A zero mask costs nothing. Masks keep scripts from writing chosen bytes to the wire; these bytes are encrypted.
+        // The WebSocket mask stays zero, which saves a pass over the bytes. Masks keep scripts from choosing the bytes on the wire, but these are
+        // encrypted.
         generateMask: () => {},
         finishRequest: (request) => {
           request.on('socket', (tcp) => {
@@ -210,7 +217,10 @@ function routeAt({ localAddress, remoteAddress }: Route): Route {
   return { localAddress, remoteAddress }
 }
 
-/** Builds the route where the runtime does not expose its sockets. The local address is filled in later, from the kernel's routing table. */
+/**
+ * Builds a connection's route (its local and remote address) where the runtime does not expose its sockets. For an IPv4 host the local address is
+ * filled in later, from the kernel's routing table.
+ */
 function routeTowards(url: string): Route {
   const { hostname, port } = new URL(url)
   const route: Route = { remoteAddress: hostname }
@@ -222,7 +232,7 @@ function routeTowards(url: string): Route {
   return route
 }
 
-/** Resolves a name that a stranger gave. Refuses one that leads to this machine, which its text does not show. */
+/** Resolves a host name that came from another node or from discovery. Refuses a name that resolves to this machine. */
 export const lookupElsewhere: LookupFunction = (hostname, options, done) => {
   lookup(hostname, options, (error, found: string | LookupAddress[], family?: number) => {
     const addresses = typeof found === 'string' ? [found] : (found ?? []).map((one) => one.address)

@@ -1,4 +1,4 @@
-// Packages that ship no TypeScript types; only what this project uses is described.
+// Packages that ship no TypeScript types; their exports are `any`.
 declare module 'b4a'
 declare module 'cli-progress'
 declare module 'z32'

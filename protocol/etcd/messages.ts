@@ -74,7 +74,7 @@ export interface KeyValue {
   readonly lease: bigint
 }
 
-/** Every result has the revision for its header. */
+/** Every result has the store's revision, for etcd's response header. */
 export interface Revised {
   readonly revision: number
 }

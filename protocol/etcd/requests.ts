@@ -62,7 +62,7 @@ export function beginsLeaseTime(request: Uint8Array): boolean {
   return request[1] === KINDS.grant.code || request[1] === KINDS.keepAlive.code
 }
 
-/** Do not keep the result (see `encodeBriefly`). */
+/** Do not keep the result: it is a view that retains a larger shared buffer (`encodeBriefly`). */
 export function encodeEtcdRequest(request: EtcdRequest): Uint8Array {
   return encodeBriefly((writer) => writeRequest(writer.u8(ETCD_CODE), request), request)
 }
@@ -235,7 +235,7 @@ export function readList<T>(reader: ByteReader, read: (reader: ByteReader) => T)
 }
 
 /**
- * Writes a u8 tag: 0 for zero, 1 for a positive value followed by its u64, 2 for any negative value. The size of a negative revision or limit
+ * Writes a u8 tag: 0 for zero, 1 for a positive value followed by its u64, 2 for any negative value. The magnitude of a negative revision or limit
  * never matters.
  */
 function writeInteger(writer: ByteWriter, value: number): ByteWriter {

@@ -40,8 +40,8 @@ export type EtcdResult =
   | (Revisions & { readonly type: 'revisions' })
 
 /**
- * `misrouted` means that a query would have to write, or that an operation only reads and has a large answer. The request must be sent again as
- * the other kind.
+ * `misrouted` means that a request sent as a query (answered by one node) needs the log, or that one sent as an operation (through the log) only
+ * reads and has a large answer. The request must be sent again as the other kind.
  */
 export type EtcdFailure = EtcdReason | 'misrouted'
 

@@ -101,7 +101,7 @@ export function writeClaimRequest(writer: ByteWriter, request: ClaimRequest): By
   return writer.u64(request.lease).u64(request.token).u32(request.places).raw(request.queue)
 }
 
-/** The queue is a copy, because the wait outlives its frame. Throws MalformedError. */
+/** `queue` is copied, because the long poll outlives the message that it came in. Throws MalformedError. */
 export function readClaimRequest(reader: ByteReader): ClaimRequest {
   const [lease, token, places] = [reader.u64(), reader.u64(), reader.u32()]
   return { queue: reader.rest().slice(), lease, token, places }

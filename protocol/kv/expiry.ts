@@ -1,12 +1,12 @@
 /**
- * Keys with a time to live of their own. All keys with one deadline belong to one shared lease, whose id is a constant plus that
- * deadline in log time. So an item carries its deadline in the field that every release knows, and snapshots and hashes need nothing
- * besides the items. Pure.
+ * Keys with a time to live of their own. All keys with one deadline belong to one shared lease, whose id is a constant plus that deadline in log
+ * time. So an item carries its deadline in its `lease` field, which every release knows, and snapshots and hashes need nothing besides the items.
+ * Pure.
  */
 
 /** 100 years. */
 export const KEY_TTL_MS_MAX = 36_500 * 24 * 60 * 60 * 1000
-/** The feature level that brings `ttlMs`. */
+/** The feature level from which a put may have `ttlMs`. */
 export const KEY_TTL_LEVEL = 2
 
 /** Shared leases have ids above this. Granted leases count up from 1, and never get this far. */

@@ -64,7 +64,7 @@ export function skipItem(reader: ByteReader): Pick<KvItem, 'revision' | 'version
   return { revision, version, lease }
 }
 
-/** The longest `Content-Type` that is kept. */
+/** The longest `Content-Type` that an item can have. */
 export const MEDIA_TYPE_BYTES_MAX = 255
 
 /** Whether the text is short enough and has only printable ASCII, as in an HTTP header. */

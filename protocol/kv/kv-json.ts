@@ -1,5 +1,5 @@
 /**
- * Keys, values and transactions as JSON: one form for HTTP and for the commands. Bytes are text under `key` and `value`, and base64 under
+ * Keys, values and transactions as JSON: one form for HTTP and for the command line. Bytes are text under `key` and `value`, and base64 under
  * `keyBase64` and `valueBase64` where they are not UTF-8. docs/reference/http.md describes the form of a transaction.
  */
 import { isUtf8 } from 'node:buffer'

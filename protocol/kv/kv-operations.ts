@@ -199,7 +199,10 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   return { ...result, count }
 }
 
-/** Returns the Growth from the operation table, except that a put with a lease or TTL is `dense`. Operations of other state machines are `plain`. */
+/**
+ * Returns the class of how much an operation can grow the state per encoded byte (GROWTH_PER_BYTE). It comes from the operation table, but a put
+ * with a lease or TTL and an etcd request are `dense`, and any other unknown code is `plain`.
+ */
 export function growthOfOperation(operation: Uint8Array): Growth {
   const row = rowOfCode(operation[0])
   if (row?.scope === 'key' && ((operation[1] ?? 0) & (HAS_LEASE | HAS_TTL)) !== 0) return 'dense'

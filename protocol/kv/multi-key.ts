@@ -1,6 +1,6 @@
 /**
- * The operations on several keys or none: for each its type, its parts, its encoding and its result. An operation begins with its code
- * (operation-table.ts). A transaction embeds single-key operations and queries, so the functions that handle both scopes are here too. Pure.
+ * The operations on several keys or none: for each its type, its encoding and its result. An operation begins with its code (operation-table.ts). A
+ * transaction embeds single-key operations and queries, so the functions that handle both single-key and multi-key operations are here too. Pure.
  */
 import {
   ByteReader,
@@ -78,8 +78,8 @@ export const LEASE_TTL_MS_MAX = 24 * 60 * 60 * 1000
 export const LEASE_MS_DEFAULT = 10_000
 
 /**
- * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. A step of a transaction that is no query
- * counts as writing all its keys and ranges. A transaction has the parts of its comparisons, then those of `do` and of `else`.
+ * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. `apart` also uses them to find overlapping writes.
+ * A transaction lists those of its comparisons, then of `do` and of `else`. A claim lists a placeholder as long as its key can be.
  */
 export function partsOf(operation: Operation | KvQuery): Part[] {
   switch (operation.type) {
@@ -192,7 +192,10 @@ function readLeaseTime(reader: ByteReader): number {
   throw new MalformedError(`the TTL of a lease must be 1 second to 24 hours, but is ${ttlMs} ms`)
 }
 
-/** Returns the feature level that the operation needs. A malformed one needs only level 1, because it changes nothing on any version. */
+/**
+ * Returns the highest feature level that the operation's code, a TTL in it, or one of its steps needs. An unknown code needs only level 1, and the
+ * steps of a transaction that does not decode are not counted by type, because neither changes anything.
+ */
 export function levelOfKvOperation(operation: Uint8Array): number {
   const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)
   if (operation[0] !== OPERATIONS.transaction.code) return level
@@ -317,7 +320,7 @@ function areFewAndApart(steps: readonly TransactionStep[]): boolean {
 
 /**
  * `revision` is 0 when there was nothing to delete. `more` is true when keys remain in the range, because one command deletes at most
- * DELETED_KEYS_MAX.
+ * DELETED_KEYS_MAX keys.
  */
 export type RangeDeleteResult = Readonly<ReturnType<typeof decodeRangeDeleteResult>>
 

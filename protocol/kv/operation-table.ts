@@ -28,8 +28,8 @@ interface OperationRow extends Row {
 }
 
 /**
- * The most bytes that one byte in the log can add to the state. The worst case of `plain` is an empty key: 52 bytes in the log, and 64 in the
- * state. That of `dense` is a step that puts an empty value under a one-byte key with a lease: 20 bytes in the log, and 130 in the state.
+ * The most bytes that one byte in the log can add to the state. The worst case of `plain` is a put of an empty key: 52 bytes in the log, and 64 in
+ * the state. That of `dense` is a step that puts an empty value under a one-byte key with a lease: 20 bytes in the log, and 130 in the state.
  */
 export const GROWTH_PER_BYTE = { none: 0, plain: 1.3, dense: 6.5 } as const
 export type Growth = keyof typeof GROWTH_PER_BYTE
@@ -119,7 +119,7 @@ export function typesOfScope<Scope extends OperationRow['scope']>(
   return types as OperationTypeWith<{ scope: Scope }>[]
 }
 
-/** Whether `decodeMultiKeyOperation` reads it, and not `decodeKvOperation`. */
+/** Whether the encoded operation has scope `wide`, so that `decodeMultiKeyOperation` reads it and not `decodeKvOperation`. */
 export function hasMultiKeyCode(operation: Uint8Array): boolean {
   return rowOfCode(operation[0])?.scope === 'wide'
 }

@@ -9,7 +9,7 @@ export type KvQuery = Readonly<ReturnType<typeof decodeKvQuery>>
 
 export type ItemQuery = Extract<KvQuery, { readonly type: 'get' | 'list' }>
 
-/** The queues (claims.ts) whose names begin with `prefix`, with `limit` claims at most. */
+/** Lists the queues of locks and elections (claims.ts) whose key prefixes begin with `prefix`, with `limit` claims at most. */
 export type QueuesQuery = Extract<KvQuery, { readonly type: 'queues' }>
 
 export interface KvList {

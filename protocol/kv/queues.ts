@@ -28,7 +28,10 @@ export interface Claimant {
   readonly value: string
 }
 
-/** The value of a lock's claim. Only listings read it. */
+/**
+ * Returns the value of a lock's claim: the caller's name and the number of permits as JSON, or '' for one permit and no name. Only listings read
+ * it.
+ */
 export function lockNoteOf(places: number, caller: string | undefined): string {
   return places === 1 && caller === undefined ? '' : JSON.stringify({ caller, places })
 }

@@ -34,7 +34,7 @@ export function rangeOfKey(key: Uint8Array, revision: number): RangeQuery {
   return { type: 'range', from: key, to: keyAfter(key), revision, limit: 1, keysOnly: false }
 }
 
-/** Returns the error for a `revision` that is in the future or compacted, or null when the page shows it. */
+/** Returns the error for a `revision` that is in the future or compacted, or null when it can be read. */
 export function revisionMistake(
   { oldestRevision, latestRevision }: Omit<RangePage, keyof KvList>,
   revision: number,

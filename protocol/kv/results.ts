@@ -1,9 +1,9 @@
-/** The status byte that begins every result, an index into RESULTS, and the limits that cause refusals. Pure. */
+/** The status byte that begins the result of every operation, an index into RESULTS, and the limits that cause refusals. Pure. */
 import { type ByteReader, MalformedError } from '../bytes.ts'
 
 /**
- * `failed`: the condition did not hold. All after `done` are refusals: nothing changed, whatever the condition. `no-lease`: there is no
- * such lease, or it has ended. `claimed`: the key is a claim (claims.ts). Clients of 0.1.0 do not know this one, so nodes send an error instead.
+ * `failed`: the condition did not hold. All after `done` are refusals: nothing changed, whatever the condition. `no-lease`: there is no such lease,
+ * or it has ended. `claimed`: the key is a protected claim (claims.ts). Clients of 0.1.0 do not know `claimed`, so nodes send an error instead.
  */
 export const RESULTS = [
   'failed',

@@ -1,6 +1,6 @@
 /**
- * Transactions as a caller writes them, and their results as it gets them. Comparisons and steps are short lists that read like a sentence,
- * and the type of each result follows from its step.
+ * Transactions as a caller writes them, and their results as it gets them. Comparisons and steps are tuples such as `['put', key, value]`, and the
+ * type of each result follows from its step.
  */
 import { MalformedError } from '../bytes.ts'
 import { RaftError } from '../errors.ts'
@@ -123,7 +123,7 @@ export type TransactionOutcome<Do extends readonly Step[], Else extends readonly
 const ENCODER = new TextEncoder()
 /** A byte order mark is part of the text: what `get` returns must be what `put` was given. */
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
-/** Up to this length a loop is several times faster than the encoder. */
+/** Up to this length a loop over ASCII text is several times faster than the encoder. */
 const SHORT_CHARS = 64
 
 export function toBytes(value: BytesLike): Uint8Array {
@@ -164,7 +164,7 @@ export function toTransaction(
   }
 }
 
-/** Refuses a count that no node can accept. Below that ceiling, only the node knows its `--max-steps`. */
+/** Refuses a number of comparisons or steps that no node can accept. Below that ceiling, only the node knows its `--max-steps`. */
 function requireFew(count: number): void {
   if (count <= STEPS_MAX.ceiling) return
   const message =

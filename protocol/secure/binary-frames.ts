@@ -16,7 +16,7 @@ const COPIED_BYTES_MAX = 4000
 /** The chunks of a slowly arriving message are concatenated when there are this many, because each has a memory overhead. */
 const PIECES_MAX = 1024
 const NOTHING = Buffer.alloc(0)
-/** Bun has a `ws` of its own, and Deno its own sockets. */
+/** The fast path is only for Node: Bun has a `ws` of its own, and Deno its own sockets. */
 const IS_NODE = !('Bun' in globalThis || 'Deno' in globalThis)
 
 export interface FrameRules {
@@ -174,8 +174,8 @@ export class BinaryFrames {
 }
 
 /**
- * Puts the messages of an open WebSocket on the fast path. They arrive as Buffers, and the callback of `send` may come before it returns.
- * With `needsMask`, outgoing messages still go through `ws`, which masks them.
+ * Puts the messages of an open WebSocket on the fast path, if it is supported. They then arrive as Buffers, and the callback of `send` may come
+ * before it returns. With `needsMask`, outgoing messages still go through `ws`, which masks them.
  */
 export function useBinaryFrames(
   webSocket: WebSocket,

@@ -37,11 +37,11 @@ export interface Channel {
   readonly pendingBytes: number
   /** The bytes received on the raw stream so far, including those of an incomplete message. */
   readonly receivedBytes: number
-  /** Lifts the size limits for unauthenticated peers. Call it when the other end has proved the topic. */
+  /** Lifts the tight size limits that apply to an unauthenticated peer. Call it when the other end has proved the topic. */
   trust(): void
   /** Reads nothing more from the other end until `resume`. */
   pause(): void
   resume(): void
-  /** Closes the channel at once, and drops pending data. Idempotent. */
+  /** Closes the channel without waiting for pending data, which may be lost. Idempotent. */
   close(): void
 }

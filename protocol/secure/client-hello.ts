@@ -6,7 +6,7 @@
 
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 
-/** The size of a topic's link capability. */
+/** The size of the link capability: the key, derived from the topic, that both ends prove to know. */
 export const CAPABILITY_BYTES = 32
 
 /** What a client may do. Each role includes the rights of those before it. */
@@ -17,9 +17,12 @@ export const CLIENT_ROLES: readonly ClientRole[] = ['read', 'write', 'admin']
 export interface ClientHello {
   /** What the client means to do. With the topic it may have any role, and it asks for the least that it needs. */
   readonly role: ClientRole
-  /** Proofs of the newest client keys that the client has received, 64 hex digits each (client-key.ts). */
+  /**
+   * Proofs of the newest client keys that the client has received, 64 hex digits each. After a cluster has rotated its secret, it requires such a
+   * key besides the topic (client-key.ts).
+   */
   readonly proofs: readonly string[]
-  /** The `operator` option of `connect`. A node that does not know the field ignores it. */
+  /** Marks an admin tool, which may use a reserved connection slot at a full node. A node that does not know the field ignores it. */
   readonly operator?: boolean | undefined
 }
 

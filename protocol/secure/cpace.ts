@@ -69,7 +69,10 @@ export class CPace {
       .digest()
   }
 
-  /** The key confirmation of the draft: each end signs what it sent, with a key that both have only for the same secret. */
+  /**
+   * The key confirmation of the draft: each end computes a MAC of what it sent, with a key that both have only for the same secret. Returns null
+   * for an invalid share.
+   */
   tags(otherShare: Uint8Array): CPaceTags | null {
     const key = this.sessionKey(otherShare)
     if (key === null) return null
@@ -98,7 +101,7 @@ export class CPace {
 /** Derives the generator point from the secret, the channel and the session. */
 export function generatorOf({ secret, channel, session }: Omit<CPaceInputs, 'names'>): Uint8Array {
   const name = 'CPace255'
-  // The secret fills the first block of the hash, so that the time of hashing does not depend on its length.
+  // The secret is padded to fill the first block of the hash, so that the time of hashing does not depend on its length.
   const padding = Math.max(
     0,
     SHA512_BLOCK_BYTES - 1 - withLengths(secret).length - withLengths(name).length,
@@ -132,7 +135,7 @@ const PRIVATE_KEY_HEAD = Buffer.from('302e020100300506032b656e04220420', 'hex')
 /** Computes X25519. Returns null when the result is the neutral element, which the runtimes refuse. */
 export function multiply(scalar: Uint8Array, point: Uint8Array): Uint8Array | null {
   const x = Buffer.from(point).toString('base64url')
-  // As a JWK the private key would need its public one beside it, and Node 24 compares the two.
+  // The private key is imported as DER. As a JWK it would need its public key beside it, and Node 24 compares the two.
   const key = Buffer.concat([PRIVATE_KEY_HEAD, scalar])
   try {
     const product = diffieHellman({

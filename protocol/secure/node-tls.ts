@@ -7,7 +7,7 @@ import { isIP } from 'node:net'
 import { type ConnectionOptions, checkServerIdentity, connect, type TLSSocket } from 'node:tls'
 import type { TlsTrust } from './tls-trust.ts'
 
-/** As `createConnection` of node:http and ws take it: `done` gets the socket once it is safe to write to. */
+/** A function for the `createConnection` option of node:http and ws: `done` gets the socket once it is safe to write to. */
 export type OpenTls = (
   options: ConnectionOptions,
   done: (error: Error | null, socket?: TLSSocket) => void,

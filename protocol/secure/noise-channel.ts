@@ -1,4 +1,7 @@
-/** Noise over any byte stream. Until the other end is trusted, the size of its messages and its total bytes are tightly limited. */
+/**
+ * An encrypted channel: the Noise protocol over any byte stream. Until `trust` is called, after the other end has proved the topic, the size of
+ * incoming messages and their total bytes are tightly limited.
+ */
 import type { EventEmitter } from 'node:events'
 import SecretStream from '@hyperswarm/secret-stream'
 import { type Channel, type ChannelEvents, HELLO_BYTES_MAX } from './channel.ts'
@@ -86,9 +89,9 @@ export class NoiseChannel implements Channel {
       if (!this.#closed) this.#events?.sent?.()
     }
     raw.on('sent', sent)
-    // After a drain Noise flushes its queued messages, and the raw stream may take them without emitting `sent`.
+    // After a drain Noise flushes its queued messages, and the raw stream may take them without emitting `sent`. So it is reported here.
     raw.on('drain', () => queueMicrotask(sent))
-    // After a refusal the Noise stream may never report its end, so the end of the socket ends the channel.
+    // After a refused connection the Noise stream may never report its end, so the end of the socket ends the channel.
     raw.on('close', () => this.#ended(false))
   }
 

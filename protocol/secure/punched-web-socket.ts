@@ -1,4 +1,4 @@
-/** The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients. Node only. */
+/** The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients. It needs Node.js. */
 import type { Duplex } from 'node:stream'
 import { WebSocket } from 'ws'
 import { PEER_PATH } from '../protocol.ts'
@@ -26,7 +26,7 @@ export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
     createConnection: createConnection as never,
     perMessageDeflate: false,
     maxPayload: MESSAGE_BYTES_MAX,
-    // The mask stays zero, which saves a pass over the bytes. They are encrypted already.
+    // The WebSocket mask stays zero, which saves a pass over the bytes. They are encrypted already.
     generateMask: () => {},
   })
   return socket.once('open', () => stopWaiting()).once('close', () => stopWaiting())

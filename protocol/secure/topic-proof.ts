@@ -1,6 +1,6 @@
 /**
- * How two ends of a Noise stream prove to each other that they know the topic, before they exchange anything else. The end that dialled
- * proves first; the other end says nothing that depends on the topic until that proof was right. Four messages:
+ * How two ends of a Noise stream prove to each other that they know the topic, before they exchange anything else. The end that dialled proves
+ * first; the other end sends nothing against which a topic could be tested until that proof was right. Four messages:
  *
  *   dialler    share       a point that looks random
  *   responder  share       the same
@@ -26,12 +26,12 @@ export type ProofMessage = {
 }
 
 export type ProofStep =
-  /** `say` goes to the other end, which has to answer. */
+  /** The exchange goes on: send the bytes in `say` to the other end, and wait for its answer. */
   | { readonly outcome: 'wait'; readonly say: Uint8Array }
   /** The other end knows the topic. `say`, if there is one, proves the same to the other end. */
   | { readonly outcome: 'proved'; readonly say: Uint8Array | null }
   | { readonly outcome: 'wrong-topic'; readonly say: Uint8Array | null }
-  /** This includes another protocol version, so that an unauthenticated peer cannot raise a version alarm. */
+  /** Another protocol version counts as malformed too, so that an unauthenticated peer cannot raise a version alarm. */
   | { readonly outcome: 'malformed'; readonly say: null }
 
 const NO_BODY = new Uint8Array()
@@ -43,7 +43,7 @@ export class TopicProof {
   #tags: CPaceTags | null = null
 
   constructor(how: {
-    /** The topic's link capability, 32 bytes. */
+    /** The key of 32 bytes, derived from the topic, that both ends prove to know. */
     readonly capability: Uint8Array
     readonly handshakeHash: Uint8Array
     readonly isInitiator: boolean

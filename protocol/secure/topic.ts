@@ -1,7 +1,8 @@
 /**
  * The grammar of a topic, and the root key that stands for it (docs/internals/topic.md). The topic is a capability: a node that knows it becomes a
- * member, and a client that knows it may do everything. This file must never log, store or return it except as given, and touches neither
- * disk nor network: the cache of stretched phrases is handed in.
+ * member, and a client that knows it may do everything. This file must never log or store it, and touches neither disk nor network. A topic is
+ * either generated (a random key with a checksum) or a phrase that a person made up. A phrase is stretched into a key with scrypt, and the caller
+ * hands in the cache for that.
  */
 import { createHash, createHmac, randomBytes, scrypt } from 'node:crypto'
 import b4a from 'b4a'
@@ -99,12 +100,15 @@ export async function rootKeyOf(
   return root
 }
 
-/** Derives an independent key for each label. No derived key reveals anything about another one, or about the topic. */
+/**
+ * Derives an independent key for each label. A derived key reveals neither another one nor the root, though guesses of a phrase can be tested
+ * against it.
+ */
 export function deriveKey(root: Uint8Array, label: string): Uint8Array {
   return new Uint8Array(createHmac('sha256', root).update(`raft-p2p/v1/${label}`).digest())
 }
 
-/** What both ends of a link prove to know (topic-proof.ts). */
+/** The key that both ends of a link prove to know (topic-proof.ts). */
 export function linkCapabilityOf(root: Uint8Array): Uint8Array {
   return deriveKey(root, 'link')
 }

@@ -25,7 +25,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   #drainTimer: NodeJS.Timeout | null = null
   #destroyed = false
 
-  /** Call it as the socket opens. */
+  /** Create the stream as soon as the socket opens. */
   constructor(socket: WebSocket) {
     super()
     this.#socket = socket
@@ -94,7 +94,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
     })
   }
 
-  /** On Bun a message counts as sent while it still waits in memory. */
+  /** Whether the socket's own buffer is over the high-water mark. On Bun a message counts as sent while it still waits there. */
   get #buffered(): boolean {
     return this.#socket.bufferedAmount > HIGH_WATER_BYTES
   }

@@ -6,7 +6,7 @@
  *   2 end    the message, or the last part of it
  *   3 ping   4 pong
  *   5 close  u16 code, rest = the reason in UTF-8
- *   6 key    the new client key (client-key.ts), from a node only
+ *   6 key    the key that clients need after the cluster's secret was rotated (client-key.ts), from a node only
  */
 import { EventEmitter } from 'node:events'
 import type { Channel } from './channel.ts'
@@ -53,7 +53,7 @@ export class WebSocketOverChannel extends EventEmitter {
     return this.#channel.pendingBytes
   }
 
-  /** `taken` is called when the message has left. */
+  /** `taken` is called when the message has left this process. Once closing has begun, the message is dropped and `taken` is not called. */
   send(message: Uint8Array, _options?: unknown, taken: () => void = () => {}): void {
     if (this.#ended || this.#said !== null) return
     let at = 0
@@ -137,7 +137,7 @@ export class WebSocketOverChannel extends EventEmitter {
   }
 
   #onPart(body: Uint8Array, isLast: boolean): void {
-    // This end has said that it closes, and reads no more messages.
+    // This end has sent its close, and drops further messages.
     if (this.#said !== null) return
     this.#partBytes += body.length
     if (this.#partBytes > this.#messageBytesMax) {

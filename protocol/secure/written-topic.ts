@@ -1,6 +1,7 @@
 /**
- * Finds the topic in what a person wrote or pasted: in quotes, after a comment, in an assignment or in JSON. Any text is a valid phrase,
- * so a misread topic would silently be another cluster: what is damaged or ambiguous is refused. No message quotes the text.
+ * Finds the topic in what a person wrote or pasted: in quotes, after a comment, in an assignment or in JSON. A topic is either generated (a random
+ * key with a checksum) or a phrase. Almost any text is a valid phrase, so a misread topic would silently be another cluster: what is damaged or
+ * ambiguous is refused. No error message quotes the text.
  */
 import { failureOf } from '../../base/command-error.ts'
 import { decodeText } from '../../base/text/decode.ts'
@@ -24,13 +25,13 @@ export const FORMER_WARNING =
 const LITERAL = `${TOPIC_PREFIX}phrase:`
 const INVITE_END = String.raw`\.[0-9a-f]{32}(?:\.i[0-9a-f]{32})?`
 const TOKEN = new RegExp(`${LITERAL}[\\w%.-]+|${TOPIC_PREFIX}[a-z0-9]{58}(?:${INVITE_END})?`, 'gi')
-/** An invite appends the cluster id to the phrase as it is, outside of any quotes. */
+/** Matches the invite (a topic plus a cluster id) of a phrase that ends in a quote or other non-word character. Such a phrase is taken as it is. */
 const INVITE_OF_PHRASE = new RegExp(String.raw`[^\p{L}\p{N}]${INVITE_END}$`, 'u')
 
 /** Matches invisible characters, the NUL and U+FFFD that result from reading UTF-16 as UTF-8, and the DOS end-of-file mark. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are meant.
 const INVISIBLE = /[\p{Default_Ignorable_Code_Point}\0\x1a\ufffd]/gu
-/** Joiners and variation selectors are part of words and emoji, so a phrase keeps them. */
+/** The invisible characters that are removed from a phrase. Joiners and variation selectors stay, because they are part of words and emoji. */
 const INVISIBLE_IN_PHRASE = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]/g
 const COMMENT = /^\s*(#|\/\/|;|```)/
 const LABEL = /(topic|invite|join)[^\p{L}\p{N}]*$/iu
@@ -113,7 +114,7 @@ function topicIn(text: string): string {
     throw new TopicError(`the topic has more than ${INPUT_BYTES_MAX.topic} bytes`)
   }
   const visible = text.replaceAll(INVISIBLE, '').normalize('NFKC')
-  // A mail or a terminal may have wrapped the line.
+  // White space within a generated topic is ignored, because a mail or a terminal may have wrapped the line.
   const joined = visible.replaceAll(/\s/g, '')
   if (isGenerated(joined)) return joined
   const isLiteral = visible.includes(LITERAL)
@@ -127,7 +128,7 @@ function topicIn(text: string): string {
   return phrase
 }
 
-/** Returns the one generated topic or literal phrase outside of comments, or null when there is none. */
+/** Returns the one generated topic or literal phrase outside of comments, or null when there is none. Throws if it is damaged or ambiguous. */
 function tokenIn(text: string): string | null {
   const found = new Set<string>()
   for (const line of text.split(/[\r\n]/).filter((one) => !COMMENT.test(one))) {
@@ -135,7 +136,7 @@ function tokenIn(text: string): string | null {
       const [before, after] = [line.slice(0, index), line.slice(index + token.length)]
       if (/^[\p{L}\p{N}._-]/u.test(after)) throw damaged('characters follow its end')
       const isAlone = !WORDS.test(before + after.replace(/\s(#|\/\/).*/, ''))
-      // In `staging:<topic>` the other word may be meant to name another cluster.
+      // Other words are refused unless they are a label such as `topic:`. In `staging:<topic>` the word may be meant to name another cluster.
       if (!isAlone && !LABEL.test(before)) {
         throw new TopicError(`the topic stands among other words: give it alone. ${AS_PHRASE}`)
       }

@@ -1,12 +1,12 @@
 /**
- * The token of this tab, and the addresses that may get it. The two are replaced only together:
- * a link from a stranger must never add an address to a token that the tab has already.
+ * The token of this tab, and the addresses that may get it. A sign-in URL carries both, and replaces both together: a URL from a stranger must
+ * never add an address to a token that the tab has already.
  */
 
 export interface Credentials {
   /** When it is null, the page sends no token, which a node accepts from its own local user. */
   readonly token: string | null
-  /** The addresses that the token's link named, or that the user has allowed since. */
+  /** The addresses that the sign-in URL named, or that the user has allowed since. */
   readonly addresses: readonly string[]
 }
 

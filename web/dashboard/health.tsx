@@ -92,7 +92,7 @@ function Alarm({ finding: { severity, problem, since, steps } }: { finding: Find
 
 /** Offers to poll the other members too, so that the page keeps working when the node that served it fails. */
 export function Reach({ cluster }: { cluster: LiveCluster }) {
-  // A page from an https: address cannot call http: ones.
+  // Only addresses with the page's own scheme are offered, because a page from an https: address cannot call http: ones.
   const addresses = cluster.unasked.value.filter((one) => one.startsWith(location.protocol))
   if (addresses.length === 0) return null
   if (!cluster.hasToken) {

@@ -66,7 +66,7 @@ export function useChanges(
   useEffect(() => {
     const ended = new AbortController()
     let changes: readonly Change[] = []
-    // A cluster changes keys faster than a browser draws them.
+    // Changes are drawn on a timer, because a cluster changes keys faster than a browser draws them.
     const timer = setInterval(() => setValue(changes), DRAW_EVERY_MS)
     const follow = async (): Promise<void> => {
       for await (const { type, key, value, revision } of watch(ended.signal)) {

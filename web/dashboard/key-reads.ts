@@ -12,7 +12,7 @@ export interface Branch {
   readonly isFolder: boolean
 }
 
-/** Reads the first keys and folders directly below `prefix`. It skips over each folder, so one with a million keys costs one request. */
+/** Reads the first keys and folders directly below `prefix`. It skips over each folder, so even one with a million keys normally costs one request. */
 export async function readLevel(
   client: Client,
   prefix: Uint8Array,
@@ -42,7 +42,7 @@ export async function* historyOf(
   { key, revision }: { readonly key: Uint8Array; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  // A busy cluster may compact the oldest revision before the watch begins.
+  // A busy cluster may compact a revision before the watch begins. Then it starts at the key's last change, and failing that at its present value.
   for (const from of [await oldestRemembered(client, revision, signal), revision]) {
     try {
       yield* client.watch({ key }, { from, signal })
@@ -53,7 +53,10 @@ export async function* historyOf(
   yield* client.watch({ key }, { initial: true, signal })
 }
 
-/** Finds the oldest uncompacted revision by binary search up to `newest`, which exists. A probe never blocks, because each revision has a change. */
+/**
+ * Finds the oldest uncompacted revision by binary search up to `newest`, which the cluster has reached. Each probe is a watch of all keys. It does
+ * not wait for a write, because each revision has a change.
+ */
 async function oldestRemembered(client: Client, newest: number, signal: AbortSignal) {
   let [low, high] = [1, newest]
   for (let from = 1; low < high; from = Math.floor((low + high) / 2)) {

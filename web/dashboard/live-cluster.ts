@@ -1,6 +1,6 @@
 /**
- * Polls each allowed node for its status and its metrics. Each node has its own loop, so a frozen node delays no other. None of these requests
- * needs a leader.
+ * Polls the node that served the page, and each node that may get the token, for status and metrics. Each node has its own loop, so a frozen node
+ * delays no other. None of these requests needs a leader.
  */
 import { batch, computed, signal } from '@preact/signals'
 import { Client, type NodeStatus } from '../../client/client.ts'
@@ -24,7 +24,7 @@ export interface ClusterEvent {
 }
 
 export class LiveCluster {
-  /** The last status from the best informed node. It stays when no node answers. */
+  /** The last status from the node that `bestInformed` chose, normally the leader. It stays when no node answers. */
   readonly status = signal<NodeStatus | null>(null)
   readonly role = signal<ClientRole>('read')
   /** The time since which no node has answered; null while any does. */
@@ -32,9 +32,9 @@ export class LiveCluster {
   /** Whether no node answers and the node that served this page refuses the credentials. */
   readonly isRefused = signal(false)
   readonly points = signal<readonly Point[]>([])
-  /** The newest first. */
+  /** The changes of members, links and leader that the page has seen, the newest first. */
   readonly events = signal<readonly ClusterEvent[]>([])
-  /** The client for keys and watches. It is created at the first answer, and again when addresses are added. */
+  /** The client for keys and watches. It is created at the first answer, and again when addresses are added or the cluster changes. */
   readonly client = signal<Client | null>(null)
   /** The last status from each address, or null when the node does not answer. */
   readonly #answers = signal<ReadonlyMap<string, NodeStatus | null>>(new Map())
@@ -133,7 +133,8 @@ export class LiveCluster {
     const status = Array.isArray(given?.members) ? given : null
     if (status !== null && performance.now() - askedMs > OVERDUE_MS) this.#overdue.add(status)
     batch(() => {
-      // The node of this page decides which cluster it shows, after `recover` too.
+      // The node that served the page decides which cluster is shown, also when `recover` gives it a new id. Statuses of other clusters are
+      // dropped.
       const clusterId = (isHome && status?.clusterId) || this.status.value?.clusterId
       const answers = new Map(this.#answers.value).set(address, status)
       for (const [other, one] of answers) {

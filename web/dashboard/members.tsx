@@ -28,7 +28,7 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
   const { findings } = diagnose(status)
   const columns: Columns = {
     Member: ({ name, link }) => {
-      // After a lost disk two members have one name, and the new one is healthy.
+      // Findings are matched by name, so a shared name gets no tag: after a lost disk two members have one name, and the new one is healthy.
       const isUnique = status.members.filter((one) => one.name === name).length === 1
       const fault =
         isUnique && link !== 'down' && findings.find(({ members }) => members.includes(name))

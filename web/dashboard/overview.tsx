@@ -1,4 +1,4 @@
-/** The first view: the ring, the figures of the log, what has happened, and the charts. */
+/** The first view: the nodes drawn as a ring, the figures of the log, recent events, and the charts. */
 
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { missingLink } from '../../diagnosis/links.ts'
@@ -84,7 +84,10 @@ function Figures({ status }: { status: NodeStatus }) {
   )
 }
 
-/** Returns the load columns. Members report to each other, so they also cover the members that the page does not poll. */
+/**
+ * Returns the table columns for writes, reads and fsync time. Members report to each other, so the columns also cover the members that the page
+ * does not poll.
+ */
 function loadColumns({ reports }: NodeStatus): Columns {
   const of = (member: MemberStatus) => reports?.find(({ memberId }) => memberId === member.memberId)
   return {

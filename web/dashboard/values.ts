@@ -8,7 +8,10 @@ const PREVIEW_BYTES_MAX = 160
 const INDENT_DEPTH_MAX = 16
 const STRICT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Returns null when this format cannot show the bytes without loss. */
+/**
+ * Returns null for Text and JSON if the bytes are not UTF-8, for Text if they have control characters other than tab and line feed, and for JSON if
+ * they do not parse. JSON is re-indented, so its white space changes.
+ */
 export function formatValue(bytes: Uint8Array, format: Format): string | null {
   if (format === 'Hex') return hexOf(bytes).replace(/(.{47}) /g, '$1\n')
   const text = decode(bytes)
@@ -33,7 +36,10 @@ export function bestFormat(bytes: Uint8Array): Format {
   return formatValue(bytes, 'Text') === null ? 'Hex' : 'Text'
 }
 
-/** Formats bytes as one line. Invisible characters are written as escapes, so that no key passes for another. */
+/**
+ * Formats bytes as one line: as text with control and format characters escaped, so that they are visible, or in hex if they are not UTF-8.
+ * Different keys can still get the same label.
+ */
 export function labelOf(bytes: Uint8Array): string {
   const text = decode(bytes)
   if (text === null) return `0x${hexOf(bytes).replaceAll(' ', '')}`

@@ -140,7 +140,7 @@ function ringMessages(stage: Stage, fractionMs: number): RingMessage[] {
     const [look] = frames
       .map(lookOf)
       .sort((one, other) => KINDS.indexOf(one.kind) - KINDS.indexOf(other.kind))
-    // A message on a cut link ends at the cross in its middle.
+    // A message on a cut link disappears halfway, where the cut is drawn.
     if (look === undefined || (progress > 0.5 && stage.isCut(from, to))) return []
     return { from: from.name, to: to.name, progress, ...look }
   })

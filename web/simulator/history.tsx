@@ -1,4 +1,4 @@
-/** The recent calls of each client as bars in time, and the verdict on all answers so far. */
+/** The recent calls of each client as bars in time, and whether all answers so far are linearizable. */
 import { CLIENTS } from '../../node/testing/scenario/clients.ts'
 import type { Call } from '../../node/testing/scenario/counter-history.ts'
 import type { Props } from './player.ts'

@@ -1,4 +1,4 @@
-/** The cluster in a web page (docs/guide/simulator.md): its layout, its keyboard shortcuts, and the animation loop. */
+/** The simulator page (docs/guide/simulator.md): its layout, its keyboard shortcuts, and the animation loop. */
 import './node-globals.ts'
 import '../theme.css'
 import './page.css'
@@ -13,7 +13,7 @@ import { Player, type Props } from './player.ts'
 import { Share } from './share.tsx'
 import { Stories, showStories } from './stories.tsx'
 
-/** One frame counts for at most this much real time, so that a tab that was hidden resumes where it was. */
+/** One animation frame counts for at most this much real time, so that a tab that was hidden resumes where it was. */
 const FRAME_MS_MAX = 100
 
 function Page({ player }: Props) {

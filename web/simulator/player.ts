@@ -1,6 +1,7 @@
 /**
- * The state of the page: a scenario, its playback, and the clock that drives it. A button never
- * touches the cluster. It adds an action to the scenario, so that the link always repeats the run.
+ * The state of the simulator page: a scenario (a seed and timed actions, which fully determine a run), its playback, and the clock that drives it.
+ * A story is a scripted scenario, and a scene is one narrated moment of it. A button never touches the cluster. It adds an action to the scenario,
+ * so that the page's URL always repeats the run.
  */
 import { signal } from '@preact/signals'
 import { UsageError } from '../../base/command-error.ts'
@@ -22,7 +23,7 @@ const OPENING_MS = 2500
 /** While fast-forwarding to the next scene, the speed is the remaining time divided by this, so it slows down as the scene nears. */
 const HURRY_MS = 700
 const HURRY_SPEED_MIN = 0.08
-/** A step ends after this time if nothing happens. */
+/** "Step forward" runs to the next message or journal line, but at most for this simulated time. */
 const STEP_MS_MAX = 1000
 
 const calm = matchMedia('(prefers-reduced-motion: reduce)')
@@ -37,7 +38,7 @@ export class Player {
   readonly horizonMs = signal(0)
   /** All scenes of the story, including those still to come. */
   readonly scenes = signal<readonly Line[]>([])
-  /** Why the link or the last action was refused. */
+  /** Why the URL or the last action was refused. */
   readonly problem = signal<string | null>(null)
   readonly #playback = signal(new Playback(PLAIN))
 
@@ -123,13 +124,13 @@ export class Player {
     this.stopAt(playback.stage.nowMs)
   }
 
-  /** Fast-forwards to a scene. A second call while that runs jumps straight there. */
+  /** Fast-forwards to the next scene. It jumps straight to the given one on a second call meanwhile, or if the user prefers reduced motion. */
   goToScene({ atMs }: Line): void {
     if (calm.matches || this.motion.value === 'hurrying') this.stopAt(atMs)
     else this.motion.value = 'hurrying'
   }
 
-  /** Called for each frame, with the real time since the frame before. */
+  /** Called for each animation frame, with the real time since the frame before. */
   advance(realMs: number): void {
     if (this.motion.value === 'paused') return
     const { nextScene } = this

@@ -1,4 +1,4 @@
-/** The run as a link, and as the command that replays it in a terminal. */
+/** The simulated run as a URL, and as the command that replays it in a terminal. */
 import { useSignal } from '@preact/signals'
 import { useRef } from 'preact/hooks'
 import {
@@ -79,7 +79,7 @@ function Copyable({ name, text }: { name: string; text: string }) {
       await navigator.clipboard.writeText(text)
       copied.value = text
     } catch {
-      // A page from a plain http address has no clipboard.
+      // A page from a plain http address has no clipboard API, so the text is selected for copying by hand.
       if (shown.current !== null) getSelection()?.selectAllChildren(shown.current)
     }
   }

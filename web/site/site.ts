@@ -94,7 +94,7 @@ function withoutTags(html: string): string {
   return html.replace(/<[^>]*>/g, '')
 }
 
-/** Builds the navigation from each heading of the index, and the link that begins each table row. */
+/** Builds the navigation from each second-level heading of docs/README.md, and the link that begins each table row. */
 function navigation(present: string, linkTo: LinkTo): string {
   const lines = read(INDEX)
     .toString()

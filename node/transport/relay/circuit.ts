@@ -1,6 +1,6 @@
 /**
- * One end of a circuit through a relay, as the byte stream under Noise. It sends no more than the other end has given credit for, so
- * that a slow receiver slows the sender instead of filling the relay. It must never emit an event from inside a call of its owner.
+ * One end of a circuit through a relay, as the byte stream under Noise. It sends no more than the other end has given credit for, so that a slow
+ * receiver slows the sender instead of filling the relay. It must never emit an event from inside a stream method such as `write` or `destroy`.
  */
 import { EventEmitter } from 'node:events'
 import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'
@@ -14,14 +14,17 @@ import {
   signal,
 } from './relay-frames.ts'
 
-/** Credit is given in steps of this size: heartbeats alone cause hardly any. A step and the largest frame fit the first window. */
+/**
+ * Credit is sent once this many bytes were read, so heartbeats alone cause few credit frames. This plus the largest frame fits the initial
+ * flow-control window.
+ */
 const CREDIT_STEP_BYTES = 32 * 1024
 
 export interface CircuitParts {
   readonly clock: Clock
   /** Returns false when the message was dropped. */
   readonly send: (message: CircuitMessage) => boolean
-  /** Called once. The owner must pass no frames afterwards. */
+  /** Called once, when the circuit ends. No frames may be passed to the circuit afterwards. */
   readonly ended: () => void
 }
 
@@ -81,7 +84,7 @@ export class Circuit extends EventEmitter implements ByteStream {
   received(body: Uint8Array): void {
     this.#receivedBytes += body.length + DATA_COST_BYTES
     if (this.#receivedBytes > CIRCUIT_WINDOW_BYTES) return this.break('the window was exceeded')
-    // What has to wait is copied: a view would keep the whole batch in memory.
+    // A body that has to wait is copied: a view would retain the whole buffer in which it arrived.
     const { buffer, byteOffset, length } = this.#isPaused ? body.slice() : body
     this.#unread.push(Buffer.from(buffer, byteOffset, length))
     this.#deliver()
@@ -138,7 +141,7 @@ export class Circuit extends EventEmitter implements ByteStream {
     this.#readBytes = 0
   }
 
-  /** A byte stream cannot go on after a lost frame. */
+  /** Breaks the circuit if the message is dropped, because a byte stream cannot go on after a lost frame. */
   #send(message: CircuitMessage): void {
     if (!this.#parts.send(message)) this.break('the link to the relay is full or gone')
   }

@@ -10,10 +10,10 @@ import {
   u32,
 } from '../../raft/fields.ts'
 
-/** The feature level from which a peer reads these frames, and `leave`. */
+/** The feature level from which a peer reads these frames, and the `leave` frame, by which traffic moves to a better link. */
 export const CARRIERS_LEVEL = 2
 export const NEIGHBOURS_MAX = 128
-/** How many unread bytes one end of a circuit may send: initially, and at most after the relay has enlarged the window. */
+/** The flow-control window, which is how many unread bytes one end of a circuit may send: initially, and at most after the relay has enlarged it. */
 export const FIRST_WINDOW_BYTES = 128 * 1024
 export const CIRCUIT_WINDOW_BYTES = 2 * 1024 * 1024
 export const CIRCUIT_BODY_BYTES_MAX = 64 * 1024
@@ -63,7 +63,7 @@ export const RELAY_FRAMES = {
 
 export type RelayFrame = FrameOf<typeof RELAY_FRAMES>
 export type CircuitFrame = Exclude<RelayFrame, { type: 'neighbours' }>
-/** What one end says on its circuit. */
+/** A circuit frame without the fields that identify the circuit. */
 export type CircuitMessage = Pick<CircuitFrame, 'event' | 'creditBytes' | 'body'>
 
 const NO_BODY = new Uint8Array(0)
@@ -79,7 +79,7 @@ export function refusalOf(frame: CircuitFrame): CircuitFrame | null {
   return { ...frame, ...signal('break'), type, isOpener: !frame.isOpener }
 }
 
-/** The links over which circuits run. */
+/** The links over which circuits run. A neighbour is a node for which `has` is true. */
 export interface Neighbours {
   /** There is a link to the node that is not relayed, and the node knows these frames. */
   has(nodeKey: string): boolean

@@ -1,7 +1,7 @@
 /**
- * This node as a relay: forwards the frames of circuits between two of its neighbours. It bounds their number, the bytes that each has in
- * flight, and their total bandwidth. It must never look into a body, and never hold data back: it slows senders by passing their credit on
- * later.
+ * This node as a relay: forwards the frames of circuits between two of its neighbours (nodes to which it has a link that is not relayed). It bounds
+ * the number of circuits, the bytes that each has in flight, and their total bandwidth. It must never look into a body, and never hold data back:
+ * it slows senders by delaying the flow-control credit that their receivers grant.
  */
 import type { Clock } from '../clock.ts'
 import type { TransportLimits } from '../limits.ts'
@@ -30,11 +30,14 @@ export interface RelayOptions
 const PACE_MS = 20
 /** Unused bandwidth accumulates for at most this long (the burst of the token bucket). */
 const BURST_MS = 100
-/** A window holds this many ms of the bandwidth limit. With a larger initial window, a link would write pieces that delay its heartbeats. */
+/**
+ * A circuit's window is what the bandwidth limit allows in this time, clamped to FIRST_WINDOW_BYTES and CIRCUIT_WINDOW_BYTES. With a larger window,
+ * a link would write so much at once that its heartbeats are delayed.
+ */
 const WINDOW_MS = 500
 /**
- * A new circuit's first window bypasses the bandwidth limit. So a node cannot open another circuit while its closed ones owe more than this
- * many windows.
+ * A new circuit's first window bypasses the bandwidth limit. So a node cannot open another circuit while its closed ones have left more than this
+ * many windows of uncredited bytes. That debt shrinks at the rate of the bandwidth limit.
  */
 const DEBT_WINDOWS_MAX = 4
 
@@ -98,7 +101,7 @@ export class Relay {
     if (event === 'close' || event === 'break') return this.#end(passage, event, [receiver])
     if (event === 'open') return this.#end(passage, 'break', [sender, receiver])
     sender.sentBytes += body.length + DATA_COST_BYTES
-    // The body is copied, because a view would keep the whole batch in memory while it waits.
+    // The body is copied, because a view would retain the whole receive buffer while it waits in the send queue.
     const message = { event, creditBytes: 0, body: body.slice() }
     if (sender.sentBytes > this.#windowBytes || !this.#tell(passage, receiver, message)) {
       return this.#end(passage, 'break', [sender, receiver])

@@ -1,6 +1,6 @@
 /**
- * The relayed carrier: learns from each neighbour to which nodes it relays, opens circuits to them, and accepts circuits. It must never
- * believe a relay: Noise and the topic proof run from end to end, as over TCP.
+ * The relayed carrier: learns from each neighbour (a node with a link that is not relayed) to which nodes it relays, opens circuits to them, and
+ * accepts circuits. It must never believe a relay: Noise and the topic proof run from end to end, as over TCP.
  */
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { KeyedNetwork, KeyedNetworkEvents, Network } from '../carriers/network.ts'
@@ -31,7 +31,7 @@ type Address = Pick<CircuitFrame, 'peerKey' | 'circuitId' | 'isOpener'>
 
 /** What this node knows of one relay. */
 interface Route {
-  /** The nodes that it offers, each with the id of the last circuit that was opened to it through this relay. */
+  /** The nodes that it offers to relay to, each with the id of the last circuit that was opened to it through this relay, or 0. */
   offers: Map<string, number>
   readonly circuits: Map<string, Circuit>
 }
@@ -94,7 +94,7 @@ export class RelayedNetwork implements KeyedNetwork {
       const refusal = refusalOf(frame)
       if (refusal !== null) this.#options.neighbours.send(relayKey, refusal)
     } else if (this.#unconfirmed.has(circuit)) {
-      // The relay answers frames that crossed its `close` with `break`.
+      // Frames after `close` are ignored: the relay answers those that this end still sent with `break`, which would cut the confirmation short.
       return
     } else if (event === 'data') circuit.received(frame.body)
     else if (event === 'credit') circuit.credited(frame.creditBytes)
@@ -114,9 +114,9 @@ export class RelayedNetwork implements KeyedNetwork {
   }
 
   /**
-   * Accepts a `close` only if the other relays confirm it, because a closed link to the leader starts an election. Example: the relay n3
-   * reports that the leader n1 has closed its link. If n4 goes on offering n1, only the line between n1 and n3 has failed, and the circuit
-   * ends as if the relay were lost.
+   * Reports a `close` as a normal close only if, within CONFIRM_MS, no other relay offers the peer any more, because a closed link to the leader
+   * starts an election. Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on offering n1, only the line between n1
+   * and n3 has failed, and the circuit ends as if the relay were lost.
    */
   #closed(circuit: Circuit, closed: { peerKey: string; relayKey: string }): void {
     if (this.#isGone(closed)) return circuit.lose(null)

@@ -1,6 +1,7 @@
 /**
- * Connects relaying to the links: tells each neighbour to whom this node relays, and hands frames to the relay or to the circuits that
- * end here. It must never run a circuit over a relayed link, or send a frame of relaying to a node that does not know it.
+ * Connects relaying to the links: tells each neighbour (a node with a link that is not relayed) to whom this node relays, and hands frames to the
+ * relay or to the circuits that end here. It must never run a circuit over a relayed link, or send a frame of relaying to a node whose version does
+ * not know such frames.
  */
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { TransportLimits } from '../limits.ts'
@@ -32,7 +33,7 @@ export class Relaying {
   readonly #neighbours: Neighbours
   readonly #relay: Relay
   readonly #network: RelayedNetwork
-  /** The list that was last sent on each link. */
+  /** The list of neighbours that was last sent on each link. */
   readonly #told = new WeakMap<PeerLink, string>()
 
   constructor(options: RelayingOptions) {
@@ -68,20 +69,20 @@ export class Relaying {
     const { nodeKey } = link.hello
     if (frame.type === 'neighbours') this.#network.offered(nodeKey, frame.nodeKeys)
     else if (!this.#neighbours.has(nodeKey)) {
-      // The peer has moved to this link already, and this node has not.
+      // The peer has already moved its traffic to this link, while this node still uses a relayed one. So the frame is refused.
       const refusal = refusalOf(frame)
       if (refusal !== null) link.send([refusal])
     } else if (frame.type === 'toRelay') this.#relay.receive(nodeKey, frame)
     else this.#network.receive(nodeKey, frame)
   }
 
-  /** The link to this node has ended, and frames may be lost with it. */
+  /** Ends the circuits over a link to `nodeKey` that has ended, because frames may be lost with it. `isLast`: no other link to that node remains. */
   linkLost(nodeKey: string, reason: LinkDownReason, isLast: boolean): void {
     this.#relay.linkLost(nodeKey, isLast && GONE.has(reason))
     this.#network.linkLost(nodeKey, isLast)
   }
 
-  /** Sends the current list of neighbours to each neighbour that does not have it yet. */
+  /** Sends the list of neighbours (at most NEIGHBOURS_MAX, members first) to each one that does not have it yet, unless relaying is off. */
   announce(): void {
     const { table, limits, isMember } = this.#options
     if (limits.relayBytesPerSecond === 0) return

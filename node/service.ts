@@ -26,7 +26,7 @@ export type { WatchRead } from './replica/watch-history.ts'
 
 /** Encoded Commands (protocol/protocol.ts) that came from one client in one turn. */
 export interface CommandBatch {
-  /** The bytes never change, so the service may keep them. They fill at least half of their underlying buffer, so that wastes little memory. */
+  /** The bytes never change, so the service may keep them. That wastes little memory: they fill at least half of their underlying buffer. */
   readonly commands: readonly Uint8Array[]
   /** The same commands, if the caller has decoded them. */
   readonly decoded?: readonly Command[] | undefined
@@ -47,14 +47,14 @@ export interface Service {
     batch: CommandBatch,
     answer: (position: number, answer: ServiceAnswer) => void,
   ): () => void
-  /** Returns the changes after a cursor, as many as fit into one answer. */
+  /** Returns the changes of the cursor's keys from its revision on, as many as fit into one answer. */
   readChanges(cursor: WatchCursor): WatchRead | ErrorBody
   /**
    * After `readChanges` found nothing: calls `wake` once, when it is time to read again, from the revision `from` on. Returns a function
    * that cancels; null when there are too many watches.
    */
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
-  /** Returns the change history for etcd's watches, or null while this node has none. */
+  /** Returns the change history for etcd's watches, or null while this node has none, is stopping or is in quarantine. */
   watched?(): Watched | null
   /** Whether a claim is held, gone or still waiting, as far as this node has applied. */
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody
@@ -71,7 +71,7 @@ export interface Service {
   lagMs(): number | null
   /** Returns the revision of the last change of keys that this node has applied. */
   revision(): number
-  /** Returns how often log time has advanced in the applied log. A command with an idempotency key carries this count (protocol/protocol.ts). */
+  /** Returns the number of moves of log time (AppliedState.moves). A command with an idempotency key carries it, so that a late one is refused. */
   timeMoves(): number
   /**
    * Makes a backup of the whole state at one index, no older than the call. Answers once, usually within seconds; returns a function that cancels.
@@ -84,7 +84,7 @@ export interface Service {
 
 export interface Watched {
   readonly history: Pick<ChangeHistory, 'firstRevision' | 'etcdLeaseId'>
-  /** A watch that still waits has had no change up to this revision. */
+  /** Up to this revision, no change concerns a watch that is still waiting. */
   readonly revision: number
 }
 
@@ -93,7 +93,7 @@ export type Effect = 'read' | 'write'
 /** Makes one request. Returns a function that cancels it. */
 export type Ask = (answer: (answer: ServiceAnswer) => void) => () => void
 
-/** Puts spans around requests. Exists only when the embedding program collects spans. */
+/** Puts tracing spans around requests. Exists only when the embedding program collects spans. */
 export interface Traces {
   /** The headers may name the parent of the span. */
   ofHttp(effect: Effect, headers: object, ask: Ask): Ask

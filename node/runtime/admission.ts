@@ -1,7 +1,9 @@
 /**
- * Compares each linked peer with the committed configuration: a member, a node that asks to enter, or a removed node, which must be
- * told. Part of the runtime. It reports applicants to the replica, which alone decides on members, and it ends this node when this
- * node was removed.
+ * Compares each linked peer with the committed configuration: a member, a node that asks to enter (an *applicant*), or a removed node,
+ * which must be told of its removal. Part of the runtime. It reports applicants to the replica, which alone decides on members, and it ends
+ * this node when this node was removed.
+ *
+ * The *members' secret* is stored in the configuration (member-secret.ts). An *invitation* is a random key that lets a new node enter without it.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -52,7 +54,7 @@ export const REMOVED =
 
 /** A frame may be lost, so a removed node is told again after this many ticks. */
 const REMIND_TICKS = 40
-/** A new node resends its invitation at this interval, and is disconnected if it has not shown one within this time. */
+/** A new node resends its invitation at this interval, and a peer that needs one is disconnected if it shows no valid one within this time. */
 const INVITATION_TICKS = 20
 
 export class Admission {
@@ -101,7 +103,8 @@ export class Admission {
 
   /**
    * Decides whether a node may ask to enter. Until the members' secret is first renewed, knowing the topic is enough. After that a node needs
-   * the present secret, the key of a member (it may have lost its disk), or an invitation. Returns null while this node has no configuration.
+   * the present secret, the key of a member (it may have lost its disk), or an invitation. While a revoked secret awaits its renewal, only the
+   * key of a member counts. Returns null while this node has no committed configuration.
    */
   #permissionOf({ nodeKey, storageId }: Hello, { committed, logTime }: Replica): Permission | null {
     if (committed === null) return null
@@ -114,7 +117,7 @@ export class Admission {
     const shown = this.#invitations.get(peer)
     if (shown === undefined) return { may: false, why: 'not-invited' }
     const invite = access.invites.find(({ hash }) => hash === shown)
-    // Two nodes may show the same invitation at once: the one that was linked first enters.
+    // Two nodes may show the same invitation at once: if it is for a single use, the one that showed it first enters.
     const isFirst = [...this.#invitations].find(([, hash]) => hash === shown)?.[0] === peer
     const counts =
       invite !== undefined && invite.untilMs > logTime.logTimeMs && (isFirst || !invite.once)
@@ -132,9 +135,9 @@ export class Admission {
     const applied = replica?.committed?.access
     const inForce = replica?.raft.log.configuration?.record.access
     const recovered = epochOf(this.#recovered)
-    // Startup replays old configurations, and secrets that were revoked since must not be accepted during the replay. So the recovered
-    // configuration decides until the replay reaches it. Its log time is unknown, so its previous secret gets no grace period. If it was
-    // never committed and is truncated, it is forgotten.
+    // Startup replays old configurations, and secrets that were revoked since must not be accepted during the replay. So the newest
+    // configuration on disk decides until the replay reaches it, or until it is truncated as uncommitted. Meanwhile the log time is unknown,
+    // so clients get no grace period for the previous secret.
     if (replica === null || (epochOf(applied) < recovered && recovered <= epochOf(inForce))) {
       return this.#accessAt(this.#recovered, Number.POSITIVE_INFINITY)
     }
@@ -164,7 +167,7 @@ export class Admission {
     this.#uninvited.delete(peer)
   }
 
-  /** Returns false when the frame was handled here, or must be dropped because its sender is not a member. */
+  /** Returns false when the frame was handled here (a removal, proof or invitation), or must be dropped because KnownPeers rejects its sender. */
   admits(peer: PeerId, frame: PeerFrame): boolean {
     if (frame.type === 'removed') this.#hearRemoval(peer)
     else if (frame.type === 'memberProof') this.#known.hear(peer, frame.proofs)
@@ -213,7 +216,7 @@ export class Admission {
     for (const link of this.#parts.node.transport.links) this.consider(link)
   }
 
-  /** Sends this node's invitation. It is repeated until this node is a member, because a frame may be lost and the leader may change. */
+  /** Sends this node's invitation. It repeats until this node has a committed configuration: frames get lost, and leaders change. */
   #showInvitation(): void {
     const { node, clusterId, send, replica } = this.#parts
     const { invitation = null, transport } = node
@@ -224,7 +227,7 @@ export class Admission {
     }
   }
 
-  /** A peer says that a committed configuration has removed this node. */
+  /** A peer says that a committed configuration has removed this node. It is believed once enough voters say so (RemovalClaims). */
   #hearRemoval(peer: PeerId): void {
     this.#claims.hear(peer, this.#ticks)
     this.#judgeClaims()
@@ -248,7 +251,7 @@ export class Admission {
     try {
       identity.update({ removed: true })
     } catch (error) {
-      // The members tell this node again after its next start.
+      // Losing this record is harmless: the members tell this node of its removal again after its next start.
       log('warn', 'identity.not-updated', { reason: (error as Error).message })
     }
     const newest = this.#parts.replica()?.raft.log.configuration

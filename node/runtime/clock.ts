@@ -1,6 +1,7 @@
 /**
- * The clock of a node: calls `tick` about every `tickMs`, at most once per event-loop turn. A stall counts as one tick, however long it was
- * (rule 47: timers run before sockets after a stall). The caller passes the timers, so that the simulator runs the same clock.
+ * The clock of a node: calls `tick` about every `tickMs`, at most once per event-loop turn. A stall of the event loop counts as one tick,
+ * however long it was, and that tick waits until the sockets were read (rule 47). The caller passes the timers, so that
+ * the simulator runs the same clock.
  */
 import { mark } from '../../base/pure/marks.ts'
 
@@ -37,9 +38,9 @@ export const systemTimers: Timers = {
   },
 }
 
-/** Once this fraction of a tick has passed, any event-loop turn runs the tick. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
+/** Once this fraction of a tick has passed, `turn` runs the tick early. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
 const EARLY = 0.9
-/** The timer is a little slow, so that it drifts until a heartbeat comes just before it. From then on that heartbeat runs the tick. */
+/** The timer's period, in ticks. It is a little long, so the timer drifts until a heartbeat comes just before it and runs the tick instead. */
 const DRIFT = 1.05
 /** A gap of this many ticks counts as a stall of the event loop. */
 const STALL = 3

@@ -1,6 +1,6 @@
 /**
- * Performs the effects of the founding protocol: saves the record, sends it to peers, writes the first log. Part of the runtime: callbacks,
- * no promises. It must never let a message that shows a record leave before that record is durable.
+ * Performs the effects of the founding protocol: saves this node's *record* (its founding state, such as its pledge), sends it to peers, and
+ * writes the first log. It must never send a record before that record is durable. Part of the runtime: callbacks, no promises.
  */
 
 import { decodeJson } from '../../base/json.ts'
@@ -20,7 +20,7 @@ import type { Hello, Link, Transport } from '../transport/transport.ts'
 import type { Alarms } from './monitors/alarms.ts'
 import type { PeerBook } from './peer-book.ts'
 
-/** What a log starts from: recovered, or the batch that founding has just written. */
+/** The content of the log at the start of a replica: what was recovered from disk, or the first save of a new log. */
 export type LogStart = Pick<Save, 'hardState' | 'entries' | 'base'>
 
 export interface FoundingDriverParts {
@@ -34,7 +34,7 @@ export interface FoundingDriverParts {
   readonly log: (level: 'info' | 'warn', event: string, fields?: object) => void
   readonly fatal: (code: string, message: string) => void
   readonly wake: () => void
-  /** This node is a member of the cluster whose first batch is durable in `storage`. */
+  /** This node is one of the founders of a cluster, whose first entry is durable in `storage`. */
   readonly founded: (storage: LogStorage, first: LogStart) => void
   /** This node belongs to a cluster that others have founded; its log is empty and waits for what the leader sends. */
   readonly joined: (storage: LogStorage, first: LogStart) => void
@@ -149,7 +149,7 @@ export class FoundingDriver {
     return this.#lastSent.body
   }
 
-  /** Saves the record by replacing the identity file atomically and durably. Only then may a message contain the record. */
+  /** Saves the record by replacing the identity file atomically and durably. Only then may a message contain it. */
   #save(record: NonNullable<FoundingDrain['save']>): void {
     const { identity, transport, log, founded } = this.#parts
     const clusterId = record.bound?.clusterId ?? null
@@ -201,7 +201,7 @@ export class FoundingDriver {
     }
   }
 
-  /** Rule F6: write the log first, then record the binding to the cluster, and only then send Raft frames. A crash in between restarts this. */
+  /** Rule F6: write the log first, then record the binding to the cluster, and only then send Raft frames. After a crash the log is written anew. */
   #writeFirstLog(payload: Uint8Array): void {
     const { identity, openLog, fatal, wake } = this.#parts
     const entry: Entry = { term: 1, index: 1, kind: 'configuration', payload }

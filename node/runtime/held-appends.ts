@@ -1,6 +1,6 @@
 /**
  * Briefly delays those Appends to one follower that no write is waiting for, and merges them with the next ones. Each Append costs both ends
- * a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Two kinds are held:
+ * a wake-up, and the follower an fsync. To Raft this is a network that delays a message. Three kinds of message are held:
  *
  * A *notice* is an Append without entries that tells of a commit. On a busy link the next Append tells the same a moment later.
  *
@@ -8,10 +8,10 @@
  * and committed entry 7 with n2 before n3 answered. n2 gets entry 8 at once, and n3 gets 8 to 12 in one Append. If n2 stops, entry 8 is
  * committed with n3 a few ms later, and from then on n2 is the spare one.
  *
- * Heartbeats are held too, for a follower that the last read round did not need, while rounds come in quick succession. Only the newest one
- * is sent: its answer confirms all earlier rounds.
+ * Heartbeats are held too, for a follower that the last *read round* (the heartbeats that confirm linearizable reads) did not need, while rounds
+ * come in quick succession. Only the newest heartbeat is sent: its answer confirms all earlier rounds.
  *
- * An Append is never held when another kind of frame is sent with or after it: that frame may answer a read which needs the Append.
+ * Any frame that is not held first releases the held ones: it may answer a read which needs the Append.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -20,7 +20,7 @@ import type { Append, Heartbeat } from '../raft/messages.ts'
 
 /** The length of one wait. A link is busy when the next entries followed its last notice within this time. */
 export const HOLD_MS = 4
-/** An Append waits again if the leader was still committing without it in the second half of its wait. */
+/** The most waits of a held Append. It waits again if the leader was still committing without it in the second half of its wait. */
 const WAITS_MAX = 3
 /** A larger Append gains nothing from being merged, and is sent at once. */
 export const HELD_BYTES_MAX = 128 * 1024
@@ -52,7 +52,7 @@ export class HeldAppends {
     this.#send = send
   }
 
-  /** Sends or holds the frames of one turn, in order. `isSpare` refers to read rounds if they are a heartbeat, and to commits otherwise. */
+  /** Sends or holds the frames of one turn, in order. `isSpare`: the last commit (for a heartbeat, the last read round) did not need this peer. */
   send(frames: readonly PeerFrame[], isSpare: boolean): void {
     const heartbeat = heartbeatIn(frames)
     if (heartbeat !== null) return this.#sendHeartbeat(heartbeat, isSpare)

@@ -1,8 +1,9 @@
 /**
  * Decides which peers' frames are accepted. Every link proves its node key and the topic, but a stranger or a removed member may know
- * the topic too. So a frame counts only when its sender is in a configuration that this node holds, or has shown the members' secret.
+ * the topic too. So a frame counts only when its sender is in a configuration that this node holds, or has sent a *proof* that it
+ * knows the members' secret (member-proof.ts). Until this node has a committed secret, only peers known to be removed are rejected.
  *
- * Example: n4 replaced n1 while n2 was away, and leads now. n2 has never heard of n4, and must accept its entries to learn of it. n4 shows
+ * Example: n4 replaced n1 while n2 was away, and leads now. n2 has never heard of n4, and must accept its entries to learn of it. n4 proves
  * the secret, which n2 has in its own log. Part of the runtime; it never decides which node becomes a member.
  */
 
@@ -92,7 +93,7 @@ export class KnownPeers {
     this.#members = members
   }
 
-  /** The peer sent its proofs, or, with no bytes, asks for those of this node. */
+  /** Stores the peer's proofs, unless there are too many. With no bytes, the peer asks for those of this node. */
   hear(peer: PeerId, proofs: Uint8Array): void {
     if (proofs.length === 0) return this.tell(peer)
     if (proofs.length > (EARLIER_SECRETS_MAX + 1) * PROOF_BYTES) return
@@ -101,7 +102,7 @@ export class KnownPeers {
     this.#judged.delete(peer)
   }
 
-  /** Returns false when the peer's frame must be dropped. The peer is then asked for its proofs. */
+  /** Returns false when the peer's frame must be dropped. The peer is then asked for its proofs, at most every ASK_TICKS. */
   admits(peer: PeerId): boolean {
     const core = this.#parts.core()
     if (core === null) return true
@@ -147,7 +148,7 @@ export class KnownPeers {
     this.#parts.send(peer, [{ type: 'memberProof', proofs: NO_PROOF }])
   }
 
-  /** Shows a peer the proofs of this node, if it has any. */
+  /** Sends a peer the proofs of this node, unless it has none or has just sent them. */
   tell(peer: PeerId): void {
     const access = this.#parts.core()?.committed?.access
     const told = this.#told.get(peer)

@@ -10,7 +10,7 @@ export class LeaderNews {
   readonly #urls: () => readonly string[]
   /** The leader that clients were last told about. */
   #leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
-  /** What `#leader` was made from; null when an address may have changed since. */
+  /** The core's leader and term when `#leader` was last checked; null when an address may have changed since. */
   #leaderSeen: { readonly peer: PeerId | null; readonly term: Term } | null = null
   readonly #leaderListeners = new Set<(leader: LeaderInfo) => void>()
 

@@ -39,17 +39,17 @@ export class LogLoader {
     if (this.#pauseTicks > 0) this.#pauseTicks--
   }
 
-  /** Starts a read at `from`, unless paused or busy. Skipping is safe: the core asks again in every turn until it has the entries. */
+  /** Starts a read at `from`, unless paused, at READS_MAX or already reading it. Skipping is safe: the core asks again in every turn. */
   load(from: Index): void {
     if (this.#pauseTicks > 0 || this.#reading.size >= READS_MAX || this.#reading.has(from)) return
     const { raft, storage, unreadable, wake } = this.#parts
     this.#reading.add(from)
-    // The range goes beyond `unloadedIndex`, because that index rises during the read.
+    // The range includes applied entries that are still in memory, because they may be dropped from it during the read.
     const to = Math.min(raft.log.appliedIndex, raft.log.stableIndex)
     storage.read({ from, to }, (result) => {
       this.#reading.delete(from)
       wake()
-      // If the entries were compacted during the read, their segment may have been reused for other batches.
+      // If the entries were compacted during the read, their log file may have been reused for other entries, so the result is dropped.
       if (from < raft.log.firstIndex) return mark('loader: entries are compacted during their read')
       this.#failures = result instanceof StorageError ? this.#failures + 1 : 0
       if (!(result instanceof StorageError)) return raft.loaded(result)

@@ -1,6 +1,8 @@
 /**
- * The operations of Service.admin that change members and settings. Each becomes an ordinary request, which is forwarded to the leader. Part
- * of the runtime.
+ * The operations of Service.admin on members, leadership, settings and access. Each change becomes an ordinary request, which is forwarded to
+ * the leader. Part of the runtime.
+ *
+ * To *revoke* the members' secret is to declare it invalid, because a removed member knows it. To *renew* it is to replace it by a new one.
  */
 import { decodeJson } from '../../base/json.ts'
 import { UsageError } from '../../options/config.ts'
@@ -40,14 +42,14 @@ const REQUIREMENTS: Readonly<Record<string, string>> = {
   'token.rotate': `if given, "graceMs" must be ${PERIOD}, and "revoke" a boolean`,
   invite: `if given, "validMs" must be ${PERIOD}, and "once" a boolean`,
 }
-/** A change may have to wait for a leader and for both majorities. */
+/** A change may have to wait for a leader, and for both majorities of a joint configuration. */
 const TIMEOUT_MS = 10_000
 /** The defaults for how long clients may keep using the previous secret, and for how long an invitation is valid. */
 const GRACE_MS = 10 * 60_000
 const INVITATION_MS = 24 * 3_600_000
 const RETRY_MS = 250
 const ATTEMPTS_MAX = 30
-/** A revoked secret is renewed one election timeout after the removal. */
+/** How long to wait for the renewal of a revoked secret, which the leader makes one election timeout after the removal. */
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
 
@@ -99,7 +101,7 @@ export class MemberAdmin {
     return this.ownRemoval.follow(request, asked)
   }
 
-  /** One entry removes the member and revokes the secret, and the leader renews it. So this node may be the one that is removed. */
+  /** From REVOKING_LEVEL on, one entry removes the member and revokes the secret, and the leader renews it. So this node may remove itself. */
   async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
     const { revoke: _revoke, graceMs, ...removal } = args
     const revoke = { graceMs: graceMs ?? 0 }
@@ -116,7 +118,7 @@ export class MemberAdmin {
     return report
   }
 
-  /** While any member runs 0.1.0, removal and revocation are two changes, and this node must stay a member to request the second. */
+  /** Below REVOKING_LEVEL, removal and revocation are two changes. This node must stay a member to request the second, so it cannot remove itself. */
   async #removeThenRevoke(
     { revoke, ...removal }: ChangeRequest,
     { configuration }: ConfigurationRecord,
@@ -175,7 +177,7 @@ export class MemberAdmin {
     return { clusterId, key }
   }
 
-  /** Retries for a while, because another change may be under way, such as the removal that made this one necessary. */
+  /** Changes the secret or the invitations. Retries on `overloaded`: another change may be under way, such as the removal that led to this one. */
   async #changeAccess(name: string, access: unknown): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
       try {

@@ -31,7 +31,7 @@ export class OpenRequests {
     return writes.reduce((sum, { left }) => sum + left, 0)
   }
 
-  /** Hands the requests to the replica. The returned function cancels them. */
+  /** Hands the requests to the replica. `answer` gets each one's position and answer. The returned function cancels them. */
   open(replica: Replica, requests: readonly ServiceRequest[], answer: Asked['answer']): () => void {
     const requestId = this.#nextRequestId++
     const arrival = this.#meter?.asked(requests[0]) ?? null

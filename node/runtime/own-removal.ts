@@ -1,6 +1,6 @@
 /**
- * Requests that remove the node which carries them: `leave`, and `members remove` or `replace` of itself. The node stops as soon as it
- * learns that its removal is committed, and the leader's answer may come later or never. So the removal itself answers them.
+ * Requests that remove the very node which received them: `leave`, and `members remove` or `replace` of itself. The node stops as soon as it
+ * learns that its removal is committed, and the leader's answer may come later or never. So this node answers them itself at that moment.
  *
  * Example: n2 forwards its `leave` to n1, which appends the change and dies. n3 commits it and tells n2, and the request succeeds.
  */
@@ -28,7 +28,7 @@ export class OwnRemoval {
     this.#parts = parts
   }
 
-  /** Settles as `asked` does, unless the request removes this node and that happens first, or soon after a `timeout`. */
+  /** Settles as `asked` does. But a request that removes this node also succeeds when the removal is committed, up to DOUBT_MS after a `timeout`. */
   follow(request: ChangeRequest, asked: Promise<unknown>): Promise<unknown> {
     const memberId = this.#parts.memberId()
     const before = this.#parts.config()?.record
@@ -37,7 +37,7 @@ export class OwnRemoval {
     return new Promise((resolve, reject) => {
       let cancelDoubt = (): void => {}
       const removed = ({ index, record }: ConfigurationAt): void => {
-        // Another request may have removed this node, without revoking anything.
+        // A request that also revokes the members' secret has not succeeded if another request removed this node without revoking it.
         if (request.revoke !== undefined && record.access?.revoking === undefined) return
         cancelDoubt()
         resolve(reportOf(index, before, without(record, memberId), false))

@@ -20,7 +20,7 @@ export interface RuntimeParts {
   readonly transport: Transport
   /** Opens the log. `create` makes an empty one, discarding whatever an unfinished founding left. Throws StorageError. */
   readonly openLog: (how: 'create' | 'open') => LogStorage
-  /** Throws StorageError. */
+  /** Opens the folder of snapshot files. Throws StorageError. */
   readonly openSnapshots: () => SnapshotStorage
   /** The byte streams between members, which the embedding program uses. */
   readonly streams?: Pick<MemberStreams, 'receive' | 'linkDown'>
@@ -34,7 +34,7 @@ export interface RuntimeParts {
   /** The simulator passes small limits, so that batches split and windows fill. */
   readonly limits?: Partial<RuntimeLimits>
   readonly seed: number
-  /** The defaults for what the cluster's settings leave open. With null, members change only on request. */
+  /** The defaults for automatic membership changes, where the cluster's settings name no value. With null, members change only on request. */
   readonly autopilot: AutopilotDefaults | null
   /** Calls `run` after all inputs of this event-loop turn have been handled. */
   readonly defer: (run: () => void) => void
@@ -58,17 +58,17 @@ export interface RuntimeParts {
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
-  /** `meter` and `report` are absent in the simulator, which measures nothing. */
+  /** `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which measures nothing. */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
   /** Returns the free space on the data directory's disk. Null or absent means unknown. */
   readonly freeBytes?: () => number | null
-  /** When absent, this node neither sends nor keeps reports. */
+  /** The source of this node's health reports. When absent, it neither sends nor keeps such reports. */
   readonly gauges?: Gauges
-  /** When absent, this node reports nothing about NAT. */
+  /** What discovery knows about NAT and other nodes. When absent, this node reports nothing about NAT. */
   readonly surroundings?: Surroundings
 }
 
-/** Each limit means the same as in limits.ts. */
+/** The limits of options/limits.ts, and optional overrides for the TTLs of sessions and idempotency keys. */
 export type RuntimeLimits = Record<keyof typeof LIMITS, number> &
   Partial<Record<'sessionTtlMs' | 'keyTtlMs', number>>

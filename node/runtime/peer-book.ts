@@ -14,7 +14,7 @@ import type { Identity } from '../storage/identity.ts'
 import type { Link, Transport } from '../transport/transport.ts'
 import type { SideFiles } from './side-files.ts'
 
-/** The close reasons after which the peer may still be alive. A missing pong is not among them, though this node closes that link too. */
+/** The close reasons that do not suggest a dead peer. A missing pong does suggest one, so it is not listed, though this node closes that link. */
 export const CLOSED_BY_US: ReadonlySet<string> = new Set([
   'closed-by-us',
   'protocol-error',
@@ -73,7 +73,7 @@ export class PeerBook {
     return this.#links.get(peer)?.[0] ?? null
   }
 
-  /** The slowest round trip of all links, 0 while none is known. */
+  /** The longest round-trip time to any linked peer, or 0 while none is known. */
   get rttMsMax(): number {
     let slowest = 0
     for (const [link] of this.#links.values()) slowest = Math.max(slowest, link?.rttMs ?? 0)
@@ -109,7 +109,7 @@ export interface MemberMemoryParts {
 
 /**
  * Keeps the committed members and their addresses in the identity file, so that a formed cluster restarts without any discovery,
- * and has the transport keep links to them. Until the file can be written only convenience is lost: the log knows the members.
+ * and has the transport keep links to them. A failed write of the file is retried and does no harm: the log knows the members.
  */
 export class MemberMemory {
   readonly #parts: MemberMemoryParts

@@ -1,4 +1,4 @@
-/** Sends frames over a peer's current link, in the form that its feature level understands. Without a link they are dropped. */
+/** Sends frames over a peer's current link, leaving out those that its feature level cannot read. Without a link they are dropped. */
 
 import { framesFor } from '../members/feature-level.ts'
 import type { PeerId } from '../raft/types.ts'

@@ -3,7 +3,7 @@
  * promises: the simulator drives it too. It must never decide anything about consensus, and never report a save that is not durable.
  *
  * All inputs of one turn of the event loop are taken in first; then, once, the effects are drained: that is the group commit.
- * A follower does not wait for that when its save ends: it answers, and starts the next save (`Raft.urgent`).
+ * A follower does not wait for the end of the turn when its save completes: it answers the leader and starts the next save at once (`Raft.urgent`).
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -81,7 +81,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #founding: FoundingDriver
   readonly #peers: PeerBook
   readonly #alarms: Alarms
-  /** The alarms of the leader's autopilot, while another node leads. */
+  /** While another node leads, the alarms of its autopilot, which makes the automatic membership changes. */
   readonly #leaderAlarms: Alarms
   #leaderView: LeaderView | null = null
   readonly #admission: Admission
@@ -105,7 +105,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #sender: PeerSender
   readonly #watches = new Watches()
   readonly #claimWaiters = new ClaimWaiters()
-  /** The read round of the last heartbeat received. */
+  /** The read round of the last heartbeat received. The leader begins a new round to confirm its leadership for linearizable reads. */
   #readRound = 0
   #isLogFull = false
   #draining = false
@@ -162,7 +162,7 @@ export class Runtime implements Service, TransportEvents {
       wake: () => this.#wake(),
       founded: (storage, first) => {
         this.#becomeMember(storage, first)
-        // The first election begins before the first tick.
+        // The core needs the round-trip time here, because the first election begins before the first tick would pass it on.
         this.#replica?.raft.roundTrip(this.#peers.rttMsMax)
         this.#replica?.raft.founded()
       },
@@ -202,7 +202,7 @@ export class Runtime implements Service, TransportEvents {
     this.#members.keep()
   }
 
-  /** The replica, or null while this node is blank. The simulator's checks read it. */
+  /** The replica, or null while this node is blank or still opens its log and snapshot. The simulator's checks read it. */
   get replica(): Replica | null {
     return this.#replica
   }
@@ -263,12 +263,12 @@ export class Runtime implements Service, TransportEvents {
     this.#watches.tick(elapsedMs)
     this.#claimWaiters.tick(elapsedMs)
     this.#contact?.tick(this.#watches.count + this.#claimWaiters.count > 0)
-    // This node can learn of no changes, so end the long polls and let the clients move to another node.
+    // If this node is cut off from the leader, end the long polls and let the clients move to another node.
     if (this.#contact?.refusal) this.#wakePolls()
     this.#wake()
   }
 
-  /** Calls `connect` once this start is counted on disk, since no peer may hear of it before (rule 39). That is at once, unless the disk is full. */
+  /** Calls `connect` once the raised boot counter is on disk, since no peer may see it before (rule 39). That is at once, unless the write fails. */
   whenStartCounted(connect: () => void): void {
     const { identity } = this.#parts
     this.sideFiles.write('the count of starts', () => {
@@ -277,7 +277,7 @@ export class Runtime implements Service, TransportEvents {
     })
   }
 
-  /** Every discovery source has searched once; `pendingDials` hints are still being dialled (F9). */
+  /** Every discovery source has searched once; `pendingDials` of the addresses found are still being dialled (founding rule F9). */
   discoverySwept(pendingDials: number): void {
     this.#founding.discoverySwept(pendingDials)
   }
@@ -312,7 +312,7 @@ export class Runtime implements Service, TransportEvents {
     this.#parts.streams?.linkDown(link.hello)
     if (last) this.#founding.linkDown(nodeKey)
     const peer = peerIdOf(link.hello)
-    // A link to the same key may remain and belong to another disk: then this peer is gone.
+    // A peer is a node key with a storageId. If only links with the same key and another storageId remain, this peer is gone.
     if (!last && this.#peers.linkTo(peer) !== null) return
     this.#sender.linkDown(peer)
     this.#admission.linkDown(peer)
@@ -341,8 +341,8 @@ export class Runtime implements Service, TransportEvents {
   }
 
   /**
-   * Passes a frame to the replica. A heartbeat of a new read round is answered at once, because a read waits for it. Returns true when the
-   * frame has changed nothing else, so that no drain is needed.
+   * Passes a frame to the replica. A heartbeat of a new read round is answered at once, because a read waits for it. Returns true only for
+   * such a heartbeat, if term and leader are unchanged and no entry waits to be applied. Then no drain is needed.
    */
   #receive(replica: Replica, peer: PeerId, frame: PeerFrame): boolean {
     const { raft } = replica
@@ -373,7 +373,7 @@ export class Runtime implements Service, TransportEvents {
   oversized({ frame, bytes }: Parameters<TransportEvents['oversized']>[0]): void {
     const detail = `a ${frame} frame of ${bytes} bytes is larger than a link carries`
     this.#alarms.raise('frame-too-large', `${detail}; if this node led, it stepped down`)
-    // The followers would get neither this Append nor the heartbeats with it.
+    // A leader steps down, because its followers would get neither the oversized Append nor the heartbeats sent with it.
     if (frame === 'raft') this.#replica?.raft.resign('frame-too-large')
     this.#wake()
   }
@@ -535,7 +535,7 @@ export class Runtime implements Service, TransportEvents {
 
   // --- stopping -----------------------------------------------------------------------------------------------------
 
-  /** Asks the best follower to take over. Returns false when there is no leadership to transfer. */
+  /** Asks the voter with the longest log to take over. Returns false when no transfer has begun, as on a node that does not lead. */
   handOver(): boolean {
     if (this.#closed) return false
     const begun = this.#replica?.handOver() ?? false
@@ -581,7 +581,7 @@ export class Runtime implements Service, TransportEvents {
     this.#founding.drain()
     const replica = this.#replica
     if (replica === null) return
-    // This comes before the writes of this turn, so that even the first writes after an upgrade get the new level's behaviour.
+    // The feature level is raised before the writes of this turn, so that even the first writes after an upgrade get the new level's behaviour.
     raiseFeatureLevel(replica, this.#peers)
     const { appliedIndex, commitIndex } = replica.raft.log
     if (appliedIndex < commitIndex) this.#drainUrgent(replica)

@@ -1,6 +1,6 @@
 /**
- * Writes the small files beside the log, such as `endpoint.json`. A write that fails is repeated until it succeeds, and never ends the
- * node. It must never be used for what has to be durable before the node goes on.
+ * Writes the small files beside the log, such as `endpoint.json`. A write that fails with a StorageError is retried every second and does
+ * not end the node. So a file may still be unwritten when `write` returns, and a step that needs it must run inside the write's callback.
  */
 import { StorageError } from '../../directory/storage-error.ts'
 

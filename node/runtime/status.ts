@@ -136,8 +136,8 @@ export function leaderInfo(
 }
 
 /**
- * The voters that are alive, as the leader reports them. Without a leader: this node and the voters that it has links to. An operator
- * looks at the status when the quorum is lost, and "0 alive" would be wrong then.
+ * Counts the voters that are alive, as the leader reports them. Without its report, it counts the voters among this node and its linked peers.
+ * An operator looks at the status when the quorum is lost, and "0 alive" would be wrong then.
  */
 function aliveVoters(parts: StatusParts, replica: Replica, view: LeaderView | null): number {
   const { members = [], voters = [] } = replica.committed?.configuration ?? {}

@@ -32,11 +32,11 @@ export interface ReseedParts {
   readonly clusterId: string
   readonly urls: readonly string[]
   readonly reason: string
-  /** As for `writeCluster`. */
+  /** Revisions and ids continue above this number (revision-floor.ts). */
   readonly floor?: number
 }
 
-/** Rejects with StorageError. The caller has finished any earlier attempt (`isReseedOpen`, `finishReseed`). */
+/** Replaces the directory's cluster by a new one made from `old`. Rejects with StorageError. Finish an earlier attempt first (`finishReseed`). */
 export async function reseed(parts: ReseedParts, old: OldState): Promise<NewCluster> {
   const { disk, directory, identity, clusterId, urls, reason, floor } = parts
   if (isReseedOpen(disk, directory))
@@ -77,21 +77,21 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
 }
 
 /**
- * Whether an earlier attempt was interrupted after all new files were written; `finishReseed` completes it. False when the node was
- * started since: the new files lack what it has acknowledged since.
+ * Whether an earlier attempt was interrupted after all new files were written; `finishReseed` completes it. False when the node has
+ * run on its old files since then: the new files lack what it has acknowledged meanwhile.
  */
 export function isReseedOpen(disk: Disk, directory: string): boolean {
-  // The identity moves last. Without it the folder is empty.
+  // The identity file moves last, so nothing is left to move once it has left the folder.
   if (disk.stat(`${directory}/${MOVING}/${IDENTITY_FILE}`) !== null) return true
   const written = readIdentity(disk, `${directory}/${WRITING}`)
   if (written === null) return false
   const present = readIdentity(disk, directory)
   if (present === null || present.bootCounter === written.bootCounter) return true
-  // The log is archived first. A start without it is refused, but still raises the boot counter.
+  // The node was started since. If its log was already archived, that start was refused and only raised the boot counter.
   return disk.stat(`${directory}/${LOG_FOLDER}`) === null
 }
 
-/** Idempotent: continues where an earlier attempt ended. Throws StorageError. */
+/** Archives the old files and moves the new ones in, continuing where an earlier attempt ended. Throws StorageError. */
 export function finishReseed(disk: Disk, directory: string): void {
   const moving = `${directory}/${MOVING}`
   if (disk.stat(moving) === null) {

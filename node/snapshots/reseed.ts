@@ -1,7 +1,8 @@
 /**
  * Makes a new cluster from an old state, on one machine while no node runs there: after a lost quorum (`recover`), or from a backup
  * (`snapshot restore`). The result is a data directory whose node is the only voter; other nodes can join it. It must never touch the
- * old data before the new directory is whole, and never give out an index, a revision or the id of a session that the old cluster may have given out.
+ * old data before the new directory is whole, and it makes indexes, revisions and ids jump ahead of those that the old cluster may have issued.
+ * Revisions and ids jump to the *floor*, a number that grows with the wall clock (revision-floor.ts).
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -28,7 +29,7 @@ import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
  */
 export const INDEX_GAP = 1_000_000
 /**
- * The jump of revisions and ids that are already above the floor (revision-floor.ts). It is larger than INDEX_GAP because one entry may hold
+ * How far revisions and ids jump if they have already reached the floor. It is larger than INDEX_GAP because one entry may hold
  * thousands of writes. A cluster needs months for this many writes.
  */
 export const REVISION_GAP = 1_000_000_000_000
@@ -42,8 +43,8 @@ export interface OldState {
 }
 
 /**
- * Applies every entry of the log, committed or not, because this disk may not know that an entry was committed. So the result may include entries
- * that were never committed. Rejects with StorageError.
+ * Loads the snapshot and applies every later entry, because this disk may not know that an entry was committed. So the result may include
+ * entries that were never committed. Rejects with StorageError.
  */
 export async function readState(
   log: Pick<LogStorage, 'recovered'>,
@@ -83,7 +84,7 @@ export function replayOnto(
   return { applied, last, record }
 }
 
-/** Rejects with StorageError `corrupt-snapshot` or `io`. */
+/** Restores the state from a snapshot file. Rejects with StorageError `corrupt-snapshot` or `io`. */
 export function loadSnapshot(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,
@@ -113,7 +114,7 @@ export interface NewCluster {
   readonly record: ConfigurationRecord
   /** The first entry of the new cluster; its log starts after it. */
   readonly start: EntryId
-  /** It is false when the old numbers had passed the floor, so an earlier restore may have issued the new ones. */
+  /** Whether revisions and ids jumped to the floor. If not, they rose by REVISION_GAP, and an earlier restore may have issued the same numbers. */
   readonly isAtFloor: boolean
 }
 

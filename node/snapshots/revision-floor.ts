@@ -1,15 +1,15 @@
 /**
- * Where revisions, lease ids and session ids continue after a restore or `recover`. A backup cannot know what earlier restores of it have
- * issued, so the wall clock orders them: the floor counts microseconds, and no cluster issues a million numbers a second.
+ * The *floor* is the number above which revisions, lease ids and session ids continue after a restore or `recover`. A backup cannot know what
+ * earlier restores of it have issued, so the wall clock orders them: the floor counts microseconds, and no cluster issues a million numbers a second.
  */
 
-/** A recent epoch keeps the numbers at 15 digits until 2051, the most that version 0.1.0 reads in a query string. */
+/** The floor counts from this date. A recent one keeps the numbers at 15 digits until 2051, the most that 0.1.0 reads in a query string. */
 const EPOCH_MS = Date.UTC(2020, 0, 1)
 const NUMBERS_PER_MS = 1000
-/** A clock outside these years is wrong, as on a machine without a battery. The last floor is 5.7e15. */
+/** A clock outside these years is wrong, as on a machine without a battery. The floor at the end of this range is 5.7e15. */
 const PLAUSIBLE_MS = { min: Date.UTC(2026, 0, 1), max: Date.UTC(2200, 0, 1) }
 
-/** The highest floor that is accepted. Above it there is room for 3,000 jumps of REVISION_GAP before the ids of shared leases and 2^53. */
+/** The highest floor that is accepted. It leaves room for 2,000 jumps of REVISION_GAP (reseed.ts) below the lease ids reserved from 8e15 on. */
 export const FLOOR_MAX = 6e15
 
 /** Returns the floor for a wall-clock time, or 0 when that time is implausible. */

@@ -19,7 +19,7 @@ interface Waiting {
   readonly answer: (backup: Backup | ErrorBody) => void
 }
 
-/** Each backup holds a file open while it is read. */
+/** The most requests that may wait for a snapshot. Backups that are already being read do not count. */
 const WAITING_MAX = 8
 
 export class Backups {
@@ -35,7 +35,7 @@ export class Backups {
     return this.#waiting.length > 0
   }
 
-  /** `answer` gets a snapshot at `index` or later. Returns a function that cancels. */
+  /** `answer` gets a snapshot at `index` or later, or an error: `overloaded` at once if too many wait. Returns a function that cancels. */
   request(index: Index, answer: (backup: Backup | ErrorBody) => void): () => void {
     if (this.#waiting.length >= WAITING_MAX) {
       answer(
@@ -53,7 +53,7 @@ export class Backups {
     }
   }
 
-  /** Answers the requests that this snapshot covers. It must be complete and durable. */
+  /** Answers the requests that this snapshot covers. The snapshot must be complete and durable. */
   serve(info: SnapshotInfo): void {
     const served = this.#waiting.filter(({ index }) => index <= info.index)
     this.#waiting = this.#waiting.filter(({ index }) => index > info.index)

@@ -43,7 +43,7 @@ export interface SnapshotDriverParts {
     clear(kind: string): void
   }
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
-  /** As in FetchingParts. */
+  /** Whether the peer serves more than four chunk requests at a time. A node of feature level 1 does not. */
   readonly servesMany?: (peer: PeerId) => boolean
   /** Asks the runtime to drain the replica, which has new output. */
   readonly wake: () => void
@@ -83,12 +83,12 @@ export class SnapshotDriver {
   #failuresInRow = 0
   /** Whether the newest file is damaged. Then another snapshot is due, even if little has changed. */
   #needsAnother = false
-  /** The index of an entry that could not be read from disk. While the log holds it, compaction keeps no tail before the snapshot. */
+  /** The index of an entry that could not be read from disk. While the log holds it, compaction removes all that the snapshot covers. */
   #unreadableIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
   readonly #backups: Backups
-  /** A received snapshot that is in use, but whose base is not yet durable in the log. Until then the previous snapshot must stay. */
+  /** A received snapshot that is in use, while the log on disk does not yet start at its index. Until then the previous snapshot must stay. */
   #installing: SnapshotInfo | null = null
   #isClosed = false
 
@@ -227,13 +227,13 @@ export class SnapshotDriver {
     this.#compact(this.#replica)
   }
 
-  /** Answers with a snapshot that holds everything applied by now. Returns a function that cancels. */
+  /** Answers with a snapshot that holds everything applied by now, or with an error. Returns a function that cancels. */
   backup(answer: (backup: Backup | ErrorBody) => void): () => void {
     const index = this.#replica?.raft.log.appliedIndex ?? 0
     // An operator's request skips the retry delay.
     if (this.#failuresInRow > 0) this.#restTicks = 0
     const giveUp = this.#backups.request(index, answer)
-    // The newest snapshot is recent enough.
+    // If the newest snapshot is recent enough, no new one is needed.
     if (this.#newest !== null && this.#newest.index >= index) this.#verifyForBackup(this.#newest)
     return giveUp
   }
@@ -254,7 +254,7 @@ export class SnapshotDriver {
     })
   }
 
-  /** Idempotent. Received parts stay; an unfinished snapshot of this node is removed. */
+  /** Idempotent. Partly received files stay; an unfinished snapshot of this node is removed. */
   close(): void {
     this.#isClosed = true
     this.#backups.failed(errorBody('closing', 'this node is stopping'))
@@ -275,7 +275,7 @@ export class SnapshotDriver {
       this.#taking.progress !== null
     )
       return false
-    // A newer state is being fetched.
+    // Take none while a newer snapshot is being fetched or installed.
     if (this.#fetching.progress !== null || log.unsavedBase !== null) return false
     if (this.#needsAnother || this.#backups.isRequested) return true
     if (this.#unreadableIndex > log.snapshotIndex) return true
@@ -283,7 +283,7 @@ export class SnapshotDriver {
     return this.#hasEnoughEntries(count, logBytes) || this.#hasEnoughBytes(logBytes, quota)
   }
 
-  /** A snapshot writes the whole state, so a large one is due only when the log has grown with it. */
+  /** A snapshot writes the whole state. So while the log is small next to the last snapshot, ENTRIES_MAX_TIMES as many entries are needed. */
   #hasEnoughEntries(count: number, logBytes: number): boolean {
     const { snapshotEntries, snapshotLogShare } = this.#parts.limits
     const hasShare = logBytes >= snapshotLogShare * (this.#newest?.sizeBytes ?? 0)
@@ -397,7 +397,7 @@ export class SnapshotDriver {
     storage.keepOnly([...this.#sending.needed, ...coming])
   }
 
-  /** Keeps the log and the older snapshot. Each attempt writes the whole state, so the pauses between attempts grow. */
+  /** After an unreadable new snapshot, keeps the log and the older one. Each attempt writes the whole state, so the pauses between attempts grow. */
   #retryLater(index: Index, { code, message: reason }: StorageError): void {
     const { limits, tickMs, alarms, note } = this.#parts
     const retryMs =
@@ -415,7 +415,7 @@ export class SnapshotDriver {
 
   #failed(error: StorageError, event: string): void {
     const { code, message } = error
-    // After a failed fsync the content of other files is unknown too.
+    // An I/O error ends the node: after a failed fsync the content of other files is unknown too.
     if (code === 'io') return this.#parts.fatal(code, message)
     this.#restTicks = Math.ceil(this.#parts.limits.snapshotRetryMs / this.#parts.tickMs)
     this.#parts.alarms.raise('snapshot', message)

@@ -23,7 +23,7 @@ import type { LogStorage } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }
 
-/** The number of pulls in flight at the start of a transfer. It is also the most that a node of feature level 1 serves. */
+/** A *pull* is a request for one chunk. This many are in flight at the start of a transfer, the most that a node of feature level 1 serves. */
 const PULLS_FIRST = 4
 
 export interface FetchingParts {
@@ -137,7 +137,7 @@ export class SnapshotFetching {
     this.#interrupt(this.#receiving)
   }
 
-  /** Cancels a transfer that is no longer needed, because this node's log is committed up to `index` without the snapshot. */
+  /** Notes that this node's log is committed up to `index`. Cancels the transfer of a snapshot at or below it, which is not needed any more. */
   committed(index: Index): void {
     if (this.#interrupted !== null && this.#interrupted.id.index <= index) this.#interrupted = null
     if (this.#receiving === null || this.#receiving.offer.id.index > index) return
@@ -322,8 +322,8 @@ interface NewestParts {
 }
 
 /**
- * Loads the newest snapshot that matches the recovered log, or reports null when the log needs none. When the newest is damaged, an older one or
- * the log from its beginning holds the same state. May call back at once. Returns a function that cancels.
+ * Loads the newest snapshot that matches the recovered log, or reports null when the log needs none. When the newest is damaged, it falls back
+ * on an older one or on none, if the log reaches back that far. May call back at once. Returns a function that cancels.
  */
 export function loadNewest(
   { storage, recovered, clusterId, restorer, damaged }: NewestParts,

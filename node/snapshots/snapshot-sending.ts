@@ -1,7 +1,7 @@
 /**
  * Sends snapshot files to followers, which pull them chunk by chunk. A follower that has begun a file gets a *hold*: the file stays, even after a
- * newer snapshot and while the link is down, and so does the log that the follower needs next. The sender must never queue more for a peer than
- * that peer has asked for.
+ * newer snapshot and while the link is down, and so does the log that the follower needs next, up to a size limit. A hold ends when the follower
+ * has caught up or makes no progress for `holdTicks`. The sender must never queue more for a peer than that peer has asked for.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -170,8 +170,8 @@ export class SnapshotSending {
   }
 
   /**
-   * Verifies the file, because a follower that had pulled all of it starts again. The file may be damaged on this disk: it is sent
-   * unchecked, and only the follower notices.
+   * Verifies the file when a follower that had pulled all of it starts again. That suggests damage on this disk: files are sent
+   * unchecked, so only the follower would notice.
    */
   #check(served: Served): void {
     served.endedBy = null

@@ -2,7 +2,7 @@
  * Writes a snapshot of the applied state, piece by piece, while applying goes on: the state is captured copy-on-write in one turn, and pieces are
  * made only when those before are written. It runs concurrently with the saves of the log, so that no write waits for it.
  *
- * Then the whole file is read back, by the code that a start uses. A snapshot must never be reported before that: the log and the older snapshot
+ * Then the whole file is read back, by the code that a start uses. `taken` must never be called before that: the log and the older snapshot
  * are removed then, and a snapshot that cannot be read would be all that is left.
  */
 

@@ -49,7 +49,7 @@ export interface CapturedState {
   pieces(): Iterable<Uint8Array>
 }
 
-/** `check` only proves that a snapshot can be read: its state is not used. */
+/** Why a snapshot is restored: to use its `state`, or only to `check` that it can be read. */
 export type RestorerUse = 'state' | 'check'
 
 export interface StateRestorer {
@@ -105,7 +105,7 @@ interface Parts {
   readonly movedMs: number
 }
 
-/** Restored with the parts, but not hashed. */
+/** What a snapshot restores besides the Parts. The state hash does not cover it. */
 type Before = Pick<Meta, 'index' | 'hashes' | 'maxStateBytes'> & {
   readonly machineBytes: number
   readonly featureLevel: number
@@ -153,8 +153,8 @@ export class AppliedState {
   }
 
   /**
-   * The size of the state machine and the sessions, and their share of `max-state` (state-limits.ts). The leader enforces this limit before it
-   * appends a write; `apply` does not check it.
+   * The size of the state machine and the sessions, and the part of `max-state` that they may fill (state-limits.ts). The leader enforces this limit
+   * before it appends a write; `apply` does not check it.
    */
   get size(): { readonly bytes: number; readonly bytesMax: number } {
     const machineBytes = this.#machine.bytes ?? this.#machineBytes
@@ -185,7 +185,7 @@ export class AppliedState {
     return this.#machine.growth?.(operation) ?? operation.length
   }
 
-  /** Returns `StateMachine.extraWork` for the command's operation. */
+  /** Estimates the work of the command beyond its own keys, in single-key writes (`StateMachine.extraWork`). */
   extraWorkOf(command: Command): number {
     const operation = operationOf(command)
     return operation === null ? 0 : (this.#machine.extraWork?.(operation) ?? 0)
@@ -271,12 +271,12 @@ export class AppliedState {
 
   /**
    * Makes revisions, lease ids and session ids jump to `floor`, or ahead by `gap` if they have reached it already: another copy of this state may
-   * have issued the numbers in between. Returns whether they were below the floor.
+   * have issued the numbers in between. Returns whether the revision and the session ids were below the floor.
    */
   skip(gap: number, floor = 0): boolean {
     const { lastId } = this.#sessions
     const isBelow = Math.max(lastId, this.#machine.changes?.revision ?? 0) < floor
-    // A machine that ignores the floor and only adds `count` also lands near the floor, because the session ids got every earlier count too.
+    // `count` takes the session ids to the floor. A machine that only adds `count` lands near it too, since both got the same earlier jumps.
     const count = isBelow ? floor - lastId : gap
     this.#machine.skip?.(count, isBelow ? floor : 0)
     this.#sessions.skip(count)
@@ -323,7 +323,7 @@ export class AppliedState {
     return AppliedState.restorer(this.#options, 'check')
   }
 
-  /** Captures the state copy-on-write. This takes a few milliseconds however large the state is, and applying continues at once. */
+  /** Captures the state for a snapshot, and applying continues at once. The key-value store is cloned copy-on-write, in a few milliseconds. */
   capture(): CapturedState {
     const machine = this.#machine.clone()
     const sessions = new Sessions(this.#sessions)
@@ -456,7 +456,7 @@ export class AppliedState {
     this.#machine.useLevel?.(level)
   }
 
-  /** These limits are replicated state, so every member drops the same replies at the same index. */
+  /** Limits the replies that sessions and idempotency keys keep. The limits are replicated, so all members drop the same replies. */
   #limit(maxStateBytes: number): void {
     this.#maxStateBytes = maxStateBytes
     const { repliesBytesMax, keysBytesMax } = stateLimits(maxStateBytes)
@@ -489,7 +489,7 @@ function* piecesOf(meta: Meta, parts: readonly Iterable<Uint8Array>[]): Generato
   for (const [at, part] of parts.entries()) yield* cutIntoPieces(at + 1, part)
 }
 
-/** Reports the size of all records after the last one. */
+/** Passes the records through, and calls `done` with their total size after the last one. */
 function* measure(
   records: Iterable<Uint8Array>,
   done: (bytes: number) => void,

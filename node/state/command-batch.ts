@@ -1,4 +1,4 @@
-/** The payload of a `command` entry: the commands that the leader accepted in one event-loop turn, in order, each as `u32 length, command`. Pure. */
+/** The payload of a `command` entry: the commands that the leader has gathered into it, in order, each as `u32 length, command`. Pure. */
 
 import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'

@@ -10,7 +10,7 @@ export const HASH_VERSION = 1
 
 const BYTE_HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
-/** 64 bits as two signed 32-bit integers: exact sums without BigInt. */
+/** A 64-bit hash as two *lanes*, signed 32-bit integers, which allows exact sums without BigInt. */
 export interface Lanes {
   readonly a: number
   readonly b: number
@@ -47,7 +47,7 @@ export class MultisetHash {
   }
 }
 
-/** The hash of one item. Lengths are mixed in, so that no two (key, value) pairs read as the same bytes. */
+/** The hash of one item. Lengths are mixed in, so that the boundary between key and value counts too. */
 export function hashItem(key: Uint8Array, value: Uint8Array, revision: number): Lanes {
   const mixer = new Mixer()
   mixer.pair(key.length, value.length)
@@ -57,7 +57,7 @@ export function hashItem(key: Uint8Array, value: Uint8Array, revision: number): 
   return mixer.finish()
 }
 
-/** Hashes a small record: its kind, its owner's id, a number, and an optional string, such as a packed reply (kept-reply.ts). */
+/** Hashes a small record: its kind, its owner's id, a number, and an optional string, such as the reply that a session keeps. */
 export function hashRecord(kind: number, id: number, number: number, text = ''): Lanes {
   const mixer = new Mixer()
   mixer.pair(kind, text.length)

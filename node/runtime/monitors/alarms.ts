@@ -18,7 +18,7 @@ export class Alarms {
   readonly #raised = new Map<string, Alarm>()
   readonly #announce: (alarm: Alarm) => void
   readonly #now: () => Date
-  /** The memberId that the alarm `restored-copy` names. */
+  /** The memberId that the alarm `restored-copy` names: a member that has lost entries which it had acknowledged. */
   #regressed: unknown = null
 
   constructor(parts: { announce: (alarm: Alarm) => void; now: () => Date }) {
@@ -49,13 +49,13 @@ export class Alarms {
     if (!members.some(({ memberId }) => memberId === this.#regressed)) this.clear('restored-copy')
   }
 
-  /** Raises `restored-copy` for the event `member.regressed`. The alarm stays raised until that member is removed. */
+  /** Raises `restored-copy` for the event `member.regressed`. The alarm stays raised until the member of the latest such event is removed. */
   regressed(fields: Readonly<Record<string, unknown>>): void {
     this.#regressed = fields.member
     this.raise('restored-copy', restoredCopy(fields))
   }
 
-  /** Why this node makes no links; null when it does. */
+  /** Why this node makes no links: it runs on a copied data directory, or cannot record its start on disk. Null otherwise. */
   get whyUnlinked(): string | null {
     return (this.#raised.get('refused-copy') ?? this.#raised.get('start-pending'))?.detail ?? null
   }
@@ -106,8 +106,9 @@ function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): stri
 }
 
 /**
- * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node, an incompatible version. A refused peer
- * tries again every few seconds. When it stops, the cause is gone and the alarm ends. Pure.
+ * Alarms about peers that are refused over and over: another cluster of the topic, a copy of a node (`clone`), an incompatible version, a node
+ * without a valid invitation. This table maps the reason of a refusal to the kind of its alarm. A refused peer tries again every few seconds.
+ * When it stops, the cause is gone and the alarm ends.
  */
 export const KIND_OF: Readonly<Record<string, string>> = {
   'wrong-cluster': 'second-cluster',
@@ -119,7 +120,7 @@ export const KIND_OF: Readonly<Record<string, string>> = {
 
 /** An alarm ends after this long without a refusal. A refused peer that is still running reconnects about every 5 s. */
 const QUIET_MS = 60_000
-/** One refused peer is enough for an alarm; this only bounds the memory. */
+/** The most refusals that are remembered, which bounds the memory. Further ones are ignored. */
 const PEERS_MAX = 64
 
 interface Refusal {
@@ -172,7 +173,7 @@ export class RefusalAlarms {
     this.#refused = this.#refused.filter(stays)
     for (const { kind, detail } of gone) {
       const shown = this.#alarms.list.find((alarm) => alarm.kind === kind)
-      // Founding raises `clone` too, with another text.
+      // An alarm with another text stays: it shows another peer, or is the `clone` that founding raises.
       if (shown?.detail !== detail) continue
       this.#alarms.clear(kind)
       this.#show(kind)

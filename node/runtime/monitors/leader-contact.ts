@@ -15,7 +15,7 @@ import type { PeerBook } from '../peer-book.ts'
 
 /** The pause between two reads, in election timeouts. An entry applied within this time also excuses a late read. */
 const PAUSE = 0.25
-/** How long a read may take, in election timeouts. An election after a silent failure takes up to two; with PAUSE it stays under three. */
+/** After this many election timeouts without a successful read, watches are refused. An election takes up to two; with PAUSE it is under three. */
 const PATIENCE = 2.1
 const NO_QUERY = new Uint8Array(0)
 
@@ -46,7 +46,7 @@ export class LeaderContact {
   #confirmedTicks = 0
   /** The ticks since the first read after that success began, or null if none has begun. */
   #waitedTicks: number | null = null
-  /** How many of those ticks in a row this node has had links to a majority, and the peers that it has heard in them. */
+  /** For how many ticks in a row of that wait this node has had links to a majority, and the peers that it has heard in those ticks. */
   #linkedTicks = 0
   readonly #heard = new Set<PeerId>()
   #isReading = false
@@ -71,7 +71,7 @@ export class LeaderContact {
     return raft.leader === null && this.#isLeftOut ? LEADER_LOST : OUT_OF_TOUCH
   }
 
-  /** A majority has been within reach for the whole wait, and the cluster can go on without this node. */
+  /** Whether this node has had links to a majority for PATIENCE and has heard from a majority, and the other voters are a quorum without it. */
   get #isLeftOut(): boolean {
     const { tracker, self } = this.#parts.replica.raft
     return (
@@ -93,7 +93,8 @@ export class LeaderContact {
     this.#appliedIndex = log.appliedIndex
     this.#confirmedTicks++
     if (this.#waitedTicks === null) {
-      // Without a leader a read costs nothing, and a watch that moves here from another cut-off node need not wait in full again.
+      // Without a leader, read even if nothing is watched. That costs nothing, and a watch that moves here from another cut-off node is then
+      // refused without a second full wait.
       const isDue = leader === null || (isWatched && this.#confirmedTicks >= this.#pauseTicks)
       if (!isDue) return
       this.#waitedTicks = 0
@@ -110,7 +111,7 @@ export class LeaderContact {
     const query = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
     const timeoutMs = this.#patienceTicks * this.#tickMs
     this.#isReading = true
-    // `reads: 0` keeps it out of the metrics.
+    // `reads: 0` keeps this read out of the metrics.
     service.request({ ...query, timeoutMs, isDeferred: true, reads: 0 }, ({ ok }) => {
       this.#isReading = false
       if (ok) this.#confirmed()

@@ -1,4 +1,4 @@
-/** The alarms that warn before a limit is reached. Their texts hold no counts, so that the log announces each one once. Pure. */
+/** The alarms that warn before a limit is reached. Their texts do not name the current usage, so that the log announces each one once. Pure. */
 import { MEMBERS_MAX } from '../../raft/configuration.ts'
 import type { Replica } from '../../replica/replica.ts'
 
@@ -32,7 +32,7 @@ export function limitAlarms(
 ): [kind: LimitAlarm, detail: string | null][] {
   const { state = 0, leases = 0, sessions = 0, idempotencyKeys = 0 } = replica?.usedShares ?? {}
   const shares: Record<LimitAlarm, number> = {
-    // The alarm `quota` supersedes this one.
+    // The alarm `quota`, which says that the state is full, supersedes this one.
     'limit-state': stands('quota') ? 0 : state,
     'limit-leases': leases,
     'limit-sessions': sessions,

@@ -32,7 +32,7 @@ const PAUSE_MS_MIN = 1000
 const PAUSE_MS_PER_PEER = 100
 /** A report is not shown when this many later ones are overdue. */
 const MISSED_MAX = 5
-/** A delayed report looks like a clock that is behind, so the smallest offset among this many samples is used. */
+/** A delayed report looks like a clock that is behind, so the offset nearest to zero among this many samples is used. */
 const CLOCK_SAMPLES = 3
 const ALARMS_MAX = 8
 const TEXT_CHARS_MAX = 600
@@ -75,7 +75,7 @@ const isSentReport = objectOf({
 })
 export type SentReport = Checked<typeof isSentReport>
 
-/** Returns null when the report is malformed. Drops unknown fields: the status passes the rest on to clients. */
+/** Returns null when the report is malformed or too large. Drops unknown fields: the status passes the rest on to clients. */
 export function decodeReport(body: Uint8Array): SentReport | null {
   const report = body.length > REPORT_BYTES_MAX ? null : decodeAsciiJson(body)
   if (!isSentReport(report)) return null
@@ -103,7 +103,7 @@ export interface MemberReportsParts {
   readonly alarms: Pick<Alarms, 'list'>
   readonly nowMs: () => number
   readonly wallClock: () => Date
-  /** Returns the snapshot bytes received so far. Their growth counts as progress, although no entry is applied. */
+  /** Returns the bytes so far of the snapshot that is being received, written or sent. A change counts as progress. */
   readonly snapshotBytes: () => number
   readonly transferTo: CatchUpParts['transferTo']
   readonly isLogFull: () => boolean
@@ -173,7 +173,7 @@ export class MemberReports {
     this.#heard.set(from.memberId, { report, atMs: nowMs(), offsetsMs })
   }
 
-  /** Forgets the reports of members that are out of reach, silent or removed. */
+  /** Notes since when each member has had no link. Forgets the reports of those members, and reports that are too old. */
   #noteLinks(others: readonly Member[], nowMs: number): void {
     const unlinked = others.filter((one) => this.#parts.peers.linkTo(peerIdOf(one)) === null)
     this.#unlinkedSinceMs = new Map(
@@ -206,7 +206,7 @@ export class MemberReports {
         const dial = gauges.dialFailure(peers.urlsOf(member)[0] ?? '', forMs)
         return [{ memberId: member.memberId, forMs, dial }]
       }),
-      // The leader's view carries the autopilot's alarms.
+      // The alarms of the autopilot (automatic membership changes) are left out: the leader sends them separately, in its LeaderView.
       alarms: alarms.list
         .filter(({ kind }) => !AUTOPILOT_ALARMS.some((one) => one === kind))
         .slice(0, ALARMS_MAX)
@@ -217,7 +217,7 @@ export class MemberReports {
   #stalledMs({ raft, view }: Replica, nowMs: number): number {
     const { appliedIndex } = raft.log
     const snapshotBytes = this.#parts.snapshotBytes()
-    // On a slow line a single large entry takes many seconds.
+    // Each part of a large frame from the leader counts as progress: on a slow line a single large entry takes many seconds.
     const parts = this.#parts.peers.linkTo(raft.leader ?? '')?.receivedParts ?? 0
     const before = this.#progress
     const hasMoved =

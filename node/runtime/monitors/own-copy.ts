@@ -1,9 +1,9 @@
 /**
- * Finds out that this node runs on a copy of a data directory, and keeps it out from then on. Members forget a refused process when they
- * restart, and do not know the next process of the copy. So the copy itself records the fact in its identity file.
+ * Finds out that this node runs on a copy of a data directory, because members refuse its links for that reason, and stops it from linking
+ * for good. Members forget a refusal when they restart, and would not recognize the restarted copy. So the copy records it in its identity file.
  *
- * It believes only a majority of the voters, as with a removal (rule 56). Example: n3 and its copy start at once, n1 accepts one and n2 the
- * other. Neither takes itself for the copy.
+ * It believes only a majority of the voters (of two, the other one), as with a removal (rule 56). Example: n3 and its copy start at once,
+ * n1 accepts one and n2 the other. Neither takes itself for the copy.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -17,7 +17,7 @@ import type { Alarms } from './alarms.ts'
 const REFUSED_COPY =
   'The members refuse this node: another process has taken part with its identity since this data directory was copied. ' +
   'This directory may lack acknowledged writes. `raft-p2p rejoin` archives it, and the next start enters as a new member.'
-/** Twice the maximum number of members. */
+/** The most refusing nodes that are remembered: twice the maximum number of members. */
 const REFUSERS_MAX = 128
 
 export interface OwnCopyParts {
@@ -44,7 +44,7 @@ export class OwnCopy {
     if (this.#refusers.size < REFUSERS_MAX) this.#refusers.add(nodeKey)
   }
 
-  /** Withdraws a peer's refusal when a report arrives from it. A link alone proves nothing: it is up here before the peer's refusal arrives. */
+  /** Withdraws a peer's refusal when its health report arrives. A link alone proves nothing: it is up here before the refusal arrives. */
   heardFrom(nodeKey: string): void {
     this.#refusers.delete(nodeKey)
   }

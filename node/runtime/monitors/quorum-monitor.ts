@@ -1,7 +1,7 @@
 /**
- * Monitors whether this node has links to a majority of the voters. While it does not, the alarm `no-quorum` names the missing voters and
- * what to do, requests that need a majority are refused at once, and elections, which no candidate can win, are logged at level debug only.
- * Part of the runtime; it decides nothing about consensus.
+ * Monitors whether this node has links to a majority of the voters. Once it has lacked them for a while and knows no leader, the alarm
+ * `no-quorum` names the missing voters and what to do, requests that need a majority are refused at once, and elections are logged at level
+ * debug only. With enough links but no leader for long, it raises `no-leader`. Part of the runtime; it decides nothing about consensus.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -20,9 +20,9 @@ export type QuorumMonitorOptions = Pick<
   'electionMs' | 'heartbeatMs' | 'wallClock' | 'log'
 >
 
-/** The delay of `no-quorum`, in election timeouts (randomized from one to two): time for a broken link to return, and for another voter to win. */
+/** The delay of `no-quorum`, in election timeouts: time for a broken link to return, and for an election, which begins after one to two. */
 const PATIENCE = 2
-/** The same delay after a start, when the other machines may be starting too. */
+/** The same delay until this process first reaches a majority: the other machines may be starting too. */
 const PATIENCE_AT_START = 5
 /** The delay of `no-leader`, in election timeouts. With enough voters, several elections in a row have failed by then. */
 const PATIENCE_WITHOUT_LEADER = 20
@@ -50,7 +50,7 @@ export interface QuorumMonitorParts {
 }
 
 export class QuorumMonitor {
-  /** Null while this node reaches a majority, or may soon. */
+  /** The lost quorum. It is null while this node knows a leader or reaches a majority, and during the delay of `no-quorum`. */
   lost: LostQuorum | null = null
   readonly #options: QuorumMonitorOptions
   readonly #alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
@@ -113,7 +113,7 @@ export class QuorumMonitor {
     } else if (isReached) this.#alarms.restate('no-quorum', AGAIN)
   }
 
-  /** The level at which an event of the core is logged: an operator needs the alarm once, not every failed election. */
+  /** Returns `debug` for the events of a failing election while an alarm of this monitor is raised, since that says enough. Otherwise `level`. */
   levelOf<Level>(
     event: string,
     fields: Readonly<Record<string, unknown>>,
@@ -155,7 +155,7 @@ export class QuorumMonitor {
     this.#options.log('info', 'alarm.cleared', { kind, since: since.toISOString() })
   }
 
-  /** In a joint configuration, names each half that lacks its majority. */
+  /** Says how many voters this node reaches and needs. In a joint configuration, it does so for each half that lacks its majority. */
   #shortage({ raft }: Replica, reaches: (peer: PeerId) => boolean): string {
     const { incoming, outgoing } = raft.tracker.quorum
     return [incoming, outgoing]

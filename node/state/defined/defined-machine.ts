@@ -2,8 +2,8 @@
  * A state machine from plain functions over a JSON state. A command changes the state in place, as if it were an ordinary object; what it changed
  * counts only when it returns, so a command that throws changes nothing. Pure.
  *
- * All members run the same commands on the same state, and must get the same result. So a command is given everything that differs between hosts,
- * such as the time, as an argument. What JSON cannot hold is refused: it would be another value after a restart.
+ * All members run the same commands on the same state, and must get the same result. So whatever differs between hosts, such as the time,
+ * must be passed to a command as an argument. What JSON cannot hold is refused: it would be another value after a restart.
  */
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
@@ -45,17 +45,17 @@ export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | n
 type Answer = { readonly value: unknown } | { readonly error: string }
 
 const PIECE_BYTES = 64 * 1024
-/** From this feature level on the state is a TreeState, and functions run isolated. */
+/** From this feature level on the state is a TreeState and not a PatchedState, and functions run through `Isolate`. */
 const TREE_LEVEL = 2
 
-/** Runs a function so that it sees nothing of this host (node/machines/fixed-globals.ts). */
+/** Runs a function with a fixed locale and time zone, and refuses random numbers in a command (node/machines/fixed-globals.ts). */
 export type Isolate = <T>(kind: 'command' | 'query', run: () => T) => T
 
 export class DefinedMachine<State> implements StateMachine {
   readonly name: string
   readonly #definition: MachineDefinition<State>
   readonly #isolate: Isolate
-  /** The default applies outside a cluster, where `useLevel` is never called. */
+  /** Whether the state is a TreeState. The default applies outside a cluster, where `useLevel` is never called. */
   #isTree = true
   /** The state. It stays encoded until its first use, because a clone only needs the bytes. */
   #kept: JsonState | Uint8Array
@@ -75,7 +75,7 @@ export class DefinedMachine<State> implements StateMachine {
     const isTree = level >= TREE_LEVEL
     if (isTree === this.#isTree) return
     this.#isTree = isTree
-    // The state is converted here and not lazily, because the next command runs under `--machine-timeout`.
+    // The state is converted here and not lazily, or the conversion would count against the next command's `--machine-timeout`.
     this.#kept = this.#stateOf(decodeAsciiJson(this.#bytes))
   }
 

@@ -1,6 +1,7 @@
 /**
- * What a function of `defineMachine` gets in place of an object or array of the state: a proxy that behaves like the plain value and
- * writes into an overlay. New values stay the function's own objects until the commit, so aliases behave as usual. Pure.
+ * A *draft* is what a function of `defineMachine` gets in place of a *branch*, an object or array of the state (json-tree.ts). It is a proxy that
+ * behaves like the plain value and collects writes in an overlay (overlays.ts), which is committed to the branch when the command has returned.
+ * New values stay the function's own objects until then, so two references to one of them behave as usual. Pure.
  */
 import { notJson } from './json-state.ts'
 import type { Branch } from './json-tree.ts'
@@ -16,7 +17,7 @@ export interface Call {
 export const NAMED_ELEMENT = 'a named property of an array'
 export const SYMBOL_KEY = 'an object with a symbol as a key'
 
-/** A query that reads more children of one value is taken for a scan. It gets the rest as frozen copies, which are faster. */
+/** A query that opens more objects or arrays within one value is taken for a scan. It gets the rest as frozen copies, which are faster. */
 const SCAN_CHILDREN = 64
 
 const DRAFT = Symbol('draft')
@@ -115,7 +116,7 @@ export class Draft implements ProxyHandler<object> {
     throw notJson(this.#where, 'frozen or sealed')
   }
 
-  /** The built-in method would move every element through the proxy. */
+  /** Replaces `Array.prototype.shift`, which would move every element through the proxy. */
   static #shift = function shift(this: unknown[]): unknown {
     const draft = draftOf(this)
     if (!(draft?.overlay instanceof ArrayOverlay)) return Array.prototype.shift.call(this)

@@ -1,8 +1,8 @@
 /**
- * A JSON value as a Merkle tree that changes in place. Each object and array keeps the sum of the hashes of its entries, so a change costs one
- * update on each level above it. Invariant: no branch occurs twice in the tree. Pure.
+ * A JSON value as a Merkle tree that changes in place. Each *branch* (an object or array) keeps the sum of the hashes of its entries, so a change
+ * costs one update on each level above it. Invariant: no branch occurs twice in the tree. Pure.
  *
- * The hash leaves out the order of an object's keys. Any change of it needs a new feature level.
+ * The hash leaves out the order of an object's keys. Any change of the hash function needs a new feature level.
  */
 import { hashRecord, type Lanes, MultisetHash } from '../hash.ts'
 import { isJsonPrimitive } from './json-state.ts'
@@ -11,7 +11,7 @@ export type Tree = null | boolean | number | string | Branch
 export type Fields = Record<string, Tree>
 
 const [STRING, LITERAL, ARRAY, OBJECT, FIELD] = [1, 2, 3, 4, 5]
-/** Odd, so that its powers have inverses modulo 2^32. */
+/** The base of the weights of array elements (`hashOfEntry`). It is odd, so that its powers have inverses modulo 2^32. */
 const WEIGHT = 0x9e3779b5
 /** With this prototype `__proto__` is a key like any other. Without any, V8 would make every small object a hash table. */
 const NO_FIELDS: object = Object.create(null)
@@ -20,7 +20,7 @@ export class Branch {
   readonly items: Tree[] | Fields
   /** The slot of an array's first element. The slots before it are empty, so that `shift` moves nothing. */
   start = 0
-  /** Invariant: between commits, `#a` and `#b` are the sum of `hashOfEntry` over all entries. */
+  /** Invariant: except while a command's changes are written, `#a` and `#b` are the two halves of the sum of `hashOfEntry` over all entries. */
   #a = 0
   #b = 0
   #frozen: object | null = null

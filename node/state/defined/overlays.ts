@@ -1,6 +1,7 @@
 /**
- * The uncommitted changes of one object or array of the state. An overlay reads like the changed value, costs only the entries that were
- * touched, and leaves its branch alone until the commit. Pure.
+ * An *overlay* holds the changes that a running command of `defineMachine` has made to one *branch*: a stored object or array of the state
+ * (json-tree.ts). It reads like the changed value, and stores only the *touched* entries: those written, and the child branches that were read.
+ * The branch stays unchanged until the overlay is committed, after the command has returned. Pure.
  */
 import { MultisetHash } from '../hash.ts'
 import { Branch, type Fields, hashOfEntry, type Tree } from './json-tree.ts'
@@ -13,14 +14,14 @@ export interface Overlay {
   /** Sets a property, or deletes it if `value` is ABSENT. Returns false if JSON cannot hold the key, such as a named property of an array. */
   set(key: string, value: unknown): boolean
   keys(): string[]
-  /** Passes each touched value to `settle`, which may throw. Changes nothing, and returns the function that commits the changes. */
+  /** Has `settle` validate each touched value and convert it to a Tree, which may throw. Changes nothing, and returns the commit function. */
   prepare(settle: (key: string | number, value: unknown) => Tree): Commit
 }
 
 /** Writes an overlay's changes into its branch, and cannot fail. It reads the hashes of the children, so their commits must run first. */
 export type Commit = () => void
 
-/** Makes the draft of a child. The overlay keeps it, so that each read gives the same one. */
+/** Makes the proxy through which a function sees a child branch (draft.ts). The overlay keeps it, so each read gives the same one. */
 export type Open = (child: Branch, key: string | number) => unknown
 
 export class ObjectOverlay implements Overlay {
@@ -154,7 +155,7 @@ export class ArrayOverlay implements Overlay {
     return [...Object.keys(shape), 'length']
   }
 
-  /** `settle` gets ABSENT for a hole, and must refuse it. */
+  /** `settle` gets ABSENT for a hole in the array, and must refuse it. */
   prepare(settle: (index: number, value: unknown) => Tree): Commit {
     const [branch, elements, start] = [this.#branch, this.#elements, this.#start]
     const keptEnd = this.#keptEnd

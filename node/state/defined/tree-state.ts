@@ -1,6 +1,7 @@
 /**
- * The state of `defineMachine` from feature level 2 on. A function runs on drafts, as it would on a deep copy. When a command returns,
- * all that it touched is validated first and written second, so it costs what it touched and a refusal leaves nothing behind. Pure.
+ * The state of `defineMachine` from feature level 2 on. It is a tree of *branches*, its objects and arrays (json-tree.ts). A function runs on
+ * *drafts*, proxies of branches that record its writes (draft.ts), as it would on a deep copy. When a command returns, all that it touched is
+ * validated first and written second. So the cost does not depend on the rest of the state, and a refused command changes nothing. Pure.
  */
 import { encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { type Call, Draft, draftOf, NAMED_ELEMENT, SYMBOL_KEY } from './draft.ts'
@@ -59,7 +60,7 @@ export class TreeState implements JsonState {
 class Settlement {
   /** The drafts whose branch is already in the new tree. A second occurrence of such a draft is copied. */
   readonly #placed = new Set<Draft>()
-  /** Children before their parents. */
+  /** The pending writes into branches, children before their parents. */
   readonly #commits: Commit[] = []
   /** The keys that lead to the value at hand. */
   readonly #path: (string | number)[] = []

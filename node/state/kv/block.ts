@@ -24,7 +24,7 @@ const NOTHING = new Uint8Array(0)
 const SPARES = Array.from({ length: BLOCK_BYTES_MAX / STEP_BYTES }, (): Uint8Array[] => [])
 const SPARES_MAX = 8
 
-/** Recovers the old content of a block that has handed its memory to a newer block (undo-log.ts). */
+/** Recovers, for a clone, the old content of a block whose memory the original map has taken over and changed (undo-log.ts). */
 export interface Past {
   /** Writes the old content into another block. */
   rebuild(into: Block): void
@@ -39,7 +39,7 @@ export class Block {
   /** The offset at which the last item ends. Invariant: `neededBytes` is at most `bytes.length`, so items and directory never overlap. */
   used = 0
   count = 0
-  /** Only the map with the same token changes the block in place. */
+  /** The copy-on-write token. While there are clones, only the map (packed-items.ts) with the same token changes the block in place. */
   owner: object
   /** Invariant: a block with a past is empty, because it has handed its memory over. */
   past: Past | null = null
@@ -61,7 +61,7 @@ export class Block {
     return this.used + DIRECTORY_ENTRY_BYTES * this.count
   }
 
-  /** Returns the offset of the item at index `at`. For an index past the last item, it returns the end of that item. */
+  /** Returns the offset of the item at index `at`. For an index past the last item, it returns the end of the last item. */
   startOf(at: number): number {
     if (at >= this.count) return this.used
     const entry = this.bytes.length - DIRECTORY_ENTRY_BYTES * (at + 1)
@@ -218,7 +218,7 @@ export class Block {
   }
 }
 
-/** Returns an array that no block uses any more to the pool. */
+/** Puts an array that no block uses any more into the pool, unless the pool is full or has no arrays of its size. */
 export function spare(bytes: Uint8Array): void {
   const spares = sparesOf(bytes.length)
   if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)

@@ -48,7 +48,7 @@ export class Claims {
     else this.#counts.delete(queue)
   }
 
-  /** Returns the leases of the queue's oldest claims, oldest first. */
+  /** Returns the leases of the queue's `countMax` oldest claims, oldest first. */
   oldest(queue: Uint8Array, countMax: number): number[] {
     const count = Math.min(countMax, this.countIn(queue))
     const leases: number[] = []
@@ -59,7 +59,7 @@ export class Claims {
     return leases
   }
 
-  /** Whether the lease's claim, which must exist, is among the `places` oldest of its queue and so holds a permit. */
+  /** Whether the lease's claim, which must exist, holds one of the lock's `places` permits: it is among that many oldest of its queue. */
   holds(queue: Uint8Array, { lease, places }: { lease: number; places: number }): boolean {
     return this.countIn(queue) <= places || this.oldest(queue, places).includes(lease)
   }

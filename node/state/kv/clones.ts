@@ -2,11 +2,11 @@
  * Tracks the clones of one map or history, and holds the old bytes of what the original has changed since. Pure.
  *
  * Under load much changes while a snapshot is written, and malloc would keep the memory of the copies until the process ends. So the original
- * stays where it is, and the copies go into a resizable buffer, whose pages return to the system when it shrinks.
+ * changes its data in place, and the copies of the old bytes go into a resizable buffer, whose pages return to the system when it shrinks.
  */
 /// <reference lib="es2024.arraybuffer" />
 
-/** The first copies are plain arrays: a small state needs no address space of its own. */
+/** Until the copies total this size they are plain arrays, so that a small state does not reserve the buffer's address space. */
 const PLAIN_BYTES = 256 * 1024
 /** Copies that do not fit into a buffer of this size are plain arrays too. Shrinking the buffer zeroes it, which takes about 10 ms. */
 const BUFFER_BYTES_MAX = 64 * 1024 * 1024

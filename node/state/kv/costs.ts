@@ -1,4 +1,4 @@
-/** Estimates what an operation would cost if it ran now: bytes for the quota, and work that lengthens an event-loop turn. Pure. */
+/** Estimates what an operation would cost if it ran now: its growth in bytes towards `max-state`, and its extra work in single-key writes. Pure. */
 import {
   ITEM_HEADER_BYTES,
   OPERATIONS,

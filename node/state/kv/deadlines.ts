@@ -1,6 +1,6 @@
 /**
- * An index of the keys of all shared leases (protocol/kv/expiry.ts), sorted by deadline. It is derived from the items, so it is neither stored in
- * snapshots nor hashed. Updates are O(log n), and cloning is O(1). Pure.
+ * An index of the keys that were put with a TTL, sorted by deadline. All keys with one deadline form a *shared lease* (protocol/kv/expiry.ts).
+ * The index is derived from the items, so it is neither stored in snapshots nor hashed. Updates are O(log n), and cloning is O(1). Pure.
  */
 import { createSortedMap, type SortedMap } from '../ordered-map.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
@@ -50,7 +50,7 @@ export class Deadlines {
     else this.#counts.delete(deadlineMs)
   }
 
-  /** Returns the first keys with this deadline, in ascending order. */
+  /** Returns the first `countMax` keys with this deadline, in ascending order. */
   keysAt(deadlineMs: number, countMax: number): Uint8Array[] {
     const count = Math.min(countMax, this.countAt(deadlineMs))
     const keys: Uint8Array[] = []

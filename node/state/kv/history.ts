@@ -129,7 +129,7 @@ export class History {
     return this.#hash.lanes
   }
 
-  /** Sets the size limit, which is equal on all members at the same index. The newest block is never dropped. */
+  /** Sets the size limit, which is equal on all members at the same index, and drops old blocks to meet it. The open block is never dropped. */
   limit(bytesMax: number): void {
     this.#bytesMax = bytesMax
     this.#forget()
@@ -145,7 +145,7 @@ export class History {
     this.#firstRevision = revision + 1
   }
 
-  /** Returns the encoded item, which is valid until the next change. */
+  /** Appends an event, and may drop old blocks. Returns the encoded item, which is valid until the next change. */
   append(type: KvEvent['type'], item: KvItem, previous: Previous | null): Encoded {
     const { key, value, mediaType } = item
     const itemBytes = ITEM_HEADER_BYTES + key.length + mediaType.length + value.length
@@ -265,8 +265,8 @@ export class History {
   // --- snapshots ------------------------------------------------------------------------------------------------
 
   /**
-   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the original changes. With `isLastUse` the original need
-   * not copy the blocks that were already yielded.
+   * Yields the blocks of a clone that does not change, for `read`. Each is valid until the original changes. `isLastUse` promises that the
+   * clone is not read again, so the original need not copy the blocks that were already yielded.
    */
   *pieces(isLastUse = false): Generator<Uint8Array> {
     for (const block of this.#blocks) {

@@ -36,8 +36,8 @@ export function runOnKey(keyspace: Keyspace, operation: KvOperation): KvResult {
 }
 
 /**
- * Computes the operation's effect without changing the keyspace. In a transaction, `attached` counts the keys that the earlier steps add to each
- * lease, and this step adds its own.
+ * Computes the operation's effect, ignoring its condition and changing no key. In a transaction, `attached` counts the keys that the earlier steps
+ * add to each lease, and this step adds its own.
  */
 export function valueAfter(
   keyspace: Keyspace,
@@ -80,7 +80,7 @@ export function writeKey(
   }
   const { lease, mediaType } = attributesOf(keyspace, operation, present)
   const { key } = place
-  // A key that becomes a claim is the newest of its queue.
+  // An existing key that becomes a claim counts as newly created, so that it joins the end of its queue.
   const isNew = !existed || (lease > 0 && keyspace.isProtected({ key, lease }))
   const createRevision = isNew ? revision : present.createRevision
   const version = isNew ? 1 : present.version + 1

@@ -2,7 +2,7 @@
  * The built-in key-value machine: an ordered map of bytes to items, with leases that delete keys, and the history of changes for watches.
  * Operations, queries and answers are those of protocol/kv/. Pure: it must never read a clock, random numbers or the outside.
  *
- * This file decodes and dispatches. Each operation that changes something has the next revision, without gaps.
+ * This file decodes and dispatches. Each operation that changes keys has the next revision. Only a restore (`skip`) leaves a gap.
  * All changes of a transaction share one.
  */
 import { ByteWriter, orNull } from '../../../protocol/bytes.ts'
@@ -174,7 +174,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     const { revision } = this.#keyspace
     this.#keyspace.revision = revision < floor ? floor : revision + count
     this.#keyspace.leases.skip(count, floor)
-    // Another copy may have made other changes with these revisions.
+    // The history is dropped, because another copy of this state may have made other changes with the skipped revisions.
     this.#keyspace.history.restart(this.#keyspace.revision)
   }
 
@@ -188,7 +188,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
   extraWork(operation: Uint8Array): number {
     const request = this.#etcdRequestIn(operation)
     if (request !== null) return extraWorkOfEtcd(this.#keyspace, request)
-    // Most writes are puts.
+    // Most writes are puts, which have no extra work and need not be decoded.
     if (!mayTakeLong(operation[0] ?? 0)) return 0
     const decoded = orNull(() => decodeOperation(operation))
     return decoded === null ? 0 : extraWorkOf(this.#keyspace, decoded)
@@ -247,7 +247,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return piecesOf(this.#keyspace, true)
   }
 
-  /** Makes a new machine; this one is not touched. */
+  /** Returns a restorer that builds a new machine from a snapshot; this one is not touched. */
   restorer(): { borrows?: boolean; write(piece: Uint8Array): void; finish(): KvMachine } {
     return KvMachine.#reader({ isKept: true })
   }
@@ -273,7 +273,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
 /**
  * Returns a prefetch hint: the hash of the key of an operation without a condition or attributes (protocol/kv/kv-operations.ts), or of a
- * transaction's first comparison. For any other operation the result is meaningless.
+ * transaction's first comparison. For any other operation, or a key over 255 bytes, the result is meaningless.
  */
 function hashOfPlainKey(operation: Uint8Array): number {
   const keyAt = operation[0] === OPERATIONS.transaction.code ? 1 + 2 + 2 + 4 : 1 + 1 + 4

@@ -6,7 +6,7 @@
  * current log time before each command that grants a lease or keeps it alive.
  *
  * There are two kinds. A client asks for a *granted* lease. A put with `ttlMs` joins the *shared* lease of its deadline (deadlines.ts), which
- * exists while it has keys, takes any number of them, and counts against no limit.
+ * exists while it has keys, takes any number of them, and does not count towards LEASES_MAX.
  */
 
 import { mark } from '../../../base/pure/marks.ts'
@@ -41,7 +41,7 @@ interface Lease {
   readonly ttlMs: number
   readonly endsMs: number
   readonly keys: Set<string>
-  /** Only the table with this token changes the keys in place; others copy them first. */
+  /** The copy-on-write token. Only the table with this token changes the set of keys in place; others copy it first. */
   readonly owner: object
 }
 
@@ -159,7 +159,7 @@ export class Leases {
     return lease.ttlMs
   }
 
-  /** Returns the id of the shared lease for a key that is put now. */
+  /** Returns the id of the shared lease for a key that is put now with this TTL. */
   sharedFor(ttlMs: number): number {
     const deadlineMs = Math.ceil(this.#endOf(ttlMs) / DEADLINE_STEP_MS) * DEADLINE_STEP_MS
     return sharedLeaseOf(Math.min(deadlineMs, DEADLINE_MS_MAX))
@@ -210,7 +210,7 @@ export class Leases {
 
   /**
    * Advances log time, and returns the expired leases for the caller to end. Granted leases come first, because clients may be waiting for their
-   * locks.
+   * locks. Shared leases are added only while the list is shorter than DELETED_KEYS_MAX.
    */
   advance(timeMs: number): number[] {
     this.#nowMs = timeMs
@@ -256,7 +256,7 @@ export class Leases {
     return { leases, more: false }
   }
 
-  /** Returns the remaining TTL without the margins that the machine adds to the requested one, or Infinity if there is no such lease. */
+  /** Returns the remaining TTL without the safety margin and rounding that were added to it, or Infinity for id 0 or an unknown granted lease. */
   remainingMs(id: number, nowMs: number): number {
     const leftOf = (endsMs: number) =>
       Math.max(0, endsMs - STAMP_AGE_MS_MAX - Math.max(nowMs, this.#nowMs))

@@ -21,7 +21,7 @@ import { claim, growthOfClaim } from './queues.ts'
 
 type NonTransaction = Exclude<MultiKeyOperation, Transaction>
 
-/** Returns the encoded result. All its changes have `revision`. */
+/** Runs the operation and returns its encoded result. `revision` must be the next one, or that of the transaction whose step this is. */
 export function runMultiKey(
   keyspace: Keyspace,
   operation: NonTransaction,
@@ -39,7 +39,7 @@ export function runMultiKey(
   }
 }
 
-/** Returns the bytes that the operation would add to the current state. */
+/** Returns the most bytes that the operation would add to the current state. */
 export function growthOfMultiKey(_keyspace: Keyspace, operation: NonTransaction): number {
   switch (operation.type) {
     case 'grantLease':

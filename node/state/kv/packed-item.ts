@@ -1,6 +1,7 @@
 /**
- * An item in memory. It is the wire encoding (writeItem in protocol/kv/items.ts) with a shorter header: most of the eight 32-bit words of its four
- * numbers are zero, and are left out. Its block knows where it ends. Only a large item keeps its hash. Pure.
+ * An item in memory. It is the wire encoding (writeItem in protocol/kv/items.ts) with a shorter header: its revision, creation revision, version
+ * and lease are eight 32-bit words, and those that are zero are left out. Its block (block.ts) knows where it ends. Only a large item (over 512
+ * bytes, or with a key of 255 or more) keeps its hash, as the two lanes a and b. Pure.
  *
  *   u8 with a bit for each word that is not zero, u8 length of the media type, u8 length of the key or LARGE,
  *   after LARGE: u32 length of the key, i32 lane a, i32 lane b
@@ -90,7 +91,7 @@ export class PackedItem implements KvItem {
     return this.lanesIn(viewOf(writer.room), 0)
   }
 
-  /** A faster `lanes`, for a caller that has just written the item into `view` at `start`. */
+  /** Returns the item's hash faster than `lanes`, for a caller that has just written the item into `view` at `start`. */
   lanesIn(view: DataView, start: number): Lanes {
     const at = this.#start + LANES_AT
     this.#lanes = isLargeAt(this.#bytes, this.#start)

@@ -86,7 +86,7 @@ export class PackedItems {
       this.#add(LOWEST, new Block(this.#undo))
       return
     }
-    // With a new token the original owns none of the shared blocks either.
+    // The original gets a new owner token too, so that it preserves a shared block for the clone before it changes that block.
     from.#undo = new UndoLog(this.#clones)
     this.#undoOfOriginal = from.#undo
     this.#clones.add(this)
@@ -238,7 +238,7 @@ export class PackedItems {
     this.countOnly(made)
   }
 
-  /** Counts and hashes an item with a new key, and does not store it: for a snapshot that is only checked. */
+  /** Adds an item to the size and the hash without storing it. A snapshot that is only checked calls nothing else. */
   countOnly({ start, end, lanes }: Encoded): void {
     this.#size++
     this.#contentBytes += end - start - ITEM_HEADER_BYTES
@@ -269,8 +269,8 @@ export class PackedItems {
   }
 
   /**
-   * Yields the items of each block in order, concatenated in their wire encoding. Each array is valid until the next one. With `isLastUse` this
-   * clone gives up each block once it is encoded, so that the original need not keep its old items.
+   * Yields the items of each block in order, concatenated in their wire encoding. Each array is valid until the next one. With `isLastUse` a
+   * sole clone gives up each block once it is encoded, so that the original need not keep its old items.
    */
   *encodedBlocks(isLastUse: boolean): Generator<Uint8Array> {
     const rebuilt = new Block(this.#undo)
@@ -372,7 +372,7 @@ export class PackedItems {
     this.#locations.note(keyHash, (number << INDEX_BITS) | (at & INDEX_MASK), this.#size)
   }
 
-  /** Tries both neighbours: keys are often deleted in order, and then only one of the two is small. */
+  /** Merges a small block with a neighbour that has room. It tries both: when keys are deleted in order, only one of them is small. */
   #merge(low: string, number: number): void {
     const next = this.#order.nextHigherPair(low)
     if (next !== undefined && this.#join(number, next)) return

@@ -15,7 +15,7 @@ import type { Keyspace } from './keyspace.ts'
 import type { PackedItem } from './packed-item.ts'
 import { View } from './view.ts'
 
-/** A list answer holds no more bytes than this, unless its first item alone is larger. */
+/** The size limit on the items in one page of a list or range. The first item is included even if it is larger. */
 export const LIST_BYTES_MAX = 1024 * 1024
 /** The answer to a get of a larger item is allocated on its own, and not in the shared buffer of `encodeBriefly`. */
 const BRIEF_BYTES_MAX = 1024
@@ -72,7 +72,7 @@ export function rangePageOf(keyspace: Keyspace, query: RangeQuery): RangePage {
   return { items, more: false, ...revisions }
 }
 
-/** Returns the same bytes as encodeKvGot without encoding each field again. The caller must not keep a small answer for long. */
+/** Returns the same bytes as encodeKvGot without encoding each field again. A small answer shares a buffer, so do not keep it for long. */
 function answerOf(item: PackedItem | null): Uint8Array {
   if (item === null || item.bytes > BRIEF_BYTES_MAX) return encodeKvGot(item)
   return encodeBriefly((writer, found) => found.writeTo(writer.u8(1)), item)

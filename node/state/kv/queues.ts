@@ -24,7 +24,7 @@ export function claim(keyspace: Keyspace, operation: ClaimOperation): ClaimResul
   const lease = keyspace.leases.grant(ttlMs)
   if (lease === null) return { refused: 'too-many', lease: 0, token: 0, isHeld: false }
   const location = keyspace.items.find(claimKeyOf(queue, lease))
-  // An ordinary key already has this name. It is not overwritten, and the client retries.
+  // An ordinary key already has this name. It is not overwritten: the claim is refused, and the client retries with a new lease.
   if (location.item !== null) {
     keyspace.endLease(lease)
     return { refused: 'no-lease', lease, token: 0, isHeld: false }
@@ -50,7 +50,7 @@ export function claimStatusOf(keyspace: Keyspace, request: ClaimRequest): ClaimS
   return keyspace.claims.holds(queue, request) ? 'held' : 'waiting'
 }
 
-/** Returns a page of queues with at most `limit` claims in total. Only the page's first queue may be incomplete. */
+/** Returns a page of queues with at most `limit` claims in total. Only the first queue may lack some of its claims. */
 export function queuesOf(
   keyspace: Keyspace,
   { prefix, after, limit }: KvQuery & { readonly type: 'queues' },

@@ -23,13 +23,17 @@ const ETCD = 4
 
 const NOTHING = new Uint8Array(0)
 
-/** Yields the records of a clone that does not change. `isLastUse` is true for StateMachine.lastPieces. */
+/**
+ * Yields the records of a clone that does not change. Each is valid until the next one. `isLastUse` promises that the clone is not read again,
+ * so the original may stop preserving the data that was already yielded.
+ */
 export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uint8Array> {
   yield new ByteWriter().u8(LEASES).raw(keyspace.leases.encode()).finish()
-  // All records share one array: fresh ones would create as much garbage as the state has bytes.
+  // The records of the history and of the items reuse one array: fresh ones would create as much garbage as the state has bytes.
   let room: Uint8Array = NOTHING
   for (const block of keyspace.history.pieces(isLastUse)) {
-    // ByteWriter is avoided here: once it has seen a view of a resizable buffer, the engine checks for one at each of its writes.
+    // The block may be a view of a resizable buffer (clones.ts). It is copied by hand, because one such view would make the engine slow down
+    // every later write of ByteWriter with a check for it.
     if (room.length <= block.length) room = new Uint8Array(1 + block.length)
     room[0] = HISTORY
     room.set(block, 1)
@@ -54,7 +58,7 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
   }
 }
 
-/** Fills an empty keyspace. Without `isKept` it keeps only the sizes and hashes of items and history. Both functions throw MalformedError. */
+/** Fills an empty keyspace from records. Without `isKept`, items and history are only counted and hashed. Both functions throw MalformedError. */
 export function pieceWriter(
   keyspace: Keyspace,
   { isKept }: { isKept: boolean },

@@ -1,4 +1,4 @@
-/** Runs a transaction: all steps of one list at one revision, or none of them. Pure. */
+/** Runs a transaction: its comparisons choose the `do` or the `else` steps, and either all of those run, at one revision, or none. Pure. */
 import { compareBytes } from '../../../protocol/bytes.ts'
 import {
   type Comparison,

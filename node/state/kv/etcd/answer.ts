@@ -15,15 +15,15 @@ export interface Allowance {
   readonly items: number
 }
 
-/** The limits for each kind of request. `write` and `loggedRead` decide what an entry does, so changing them needs a feature level. */
+/** The limits for each kind of request. `write` and `loggedRead` affect how log entries apply, so a change needs a feature level. */
 export const ALLOWANCES = {
   /** A query runs on one node only. */
   query: { bytes: 128 * 1024 * 1024, items: 8_000_000 },
   /** Every member computes a write's answer and keeps it for retries, and it must fit into a frame to the follower that forwarded it. */
   write: { bytes: 8 * 1024 * 1024, items: 4_000_000 },
   /**
-   * A logged request that turns out only to read single keys, such as a failed compare-and-swap. If its answer is larger, it is retried as a
-   * query.
+   * A request from the log that turns out only to read single keys, such as a failed compare-and-swap. If its answer is larger, it fails as
+   * `misrouted` and is retried as a query.
    */
   loggedRead: { bytes: 4096, items: Number.POSITIVE_INFINITY },
 } as const satisfies Record<string, Allowance>
@@ -51,7 +51,7 @@ export class Answer {
     this.#allowance = allowance
   }
 
-  /** Switches to the allowance of a logged read. A request that exceeds it fails as `misrouted`. */
+  /** Switches to the limits of `loggedRead`, for a request from the log that writes nothing. */
   onlyReads(): void {
     this.#allowance = ALLOWANCES.loggedRead
   }

@@ -1,4 +1,4 @@
-/** Estimates what an etcd request would cost if it ran now, as ../costs.ts does for native operations. Pure. */
+/** Estimates what an etcd request would cost if it ran now: its growth in bytes towards `max-state`, and its extra work in single-key writes. Pure. */
 import type { Span } from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, isReadOnly, rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { itemBytes } from '../key-operations.ts'
@@ -25,7 +25,8 @@ export function growthOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
 
 export function extraWorkOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
   if (request.type !== 'txn') return isReadOnly(request) ? 0 : workOf(keyspace, request)
-  // A read-only branch is not counted, because its allowance in the log is small (ALLOWANCES.loggedRead).
+  // A `success` or `failure` list that only reads is not counted. When it is applied from the log, it may only get single keys and return
+  // 4 KiB (ALLOWANCES.loggedRead). Anything larger fails there, and is retried as a query on one node.
   const [success, failure] = [request.success, request.failure].map((steps) =>
     steps.every(isReadOnly) ? [] : steps,
   )

@@ -3,7 +3,7 @@
  *
  * An item stores its lease id as a safe integer, but an etcd client may choose any 64 bits. A chosen id is used directly only if it is above the
  * counter of granted leases and below ETCD_LEASE_BASE, so the id of a lock's lease is never reused. Every other lease of an etcd client gets an id
- * above ETCD_LEASE_BASE, and the chosen id is its alias. An alias outlives its lease for as long as the history has items that name the lease.
+ * above ETCD_LEASE_BASE, and the chosen id, if any, is its *alias*. An alias outlives its lease while the history has items that name the lease.
  */
 import { type ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import { readInt64, writeInt64 } from '../../../../protocol/etcd/requests.ts'
@@ -12,11 +12,11 @@ import { createSortedMap, type SortedMap } from '../../ordered-map.ts'
 import type { Leases } from '../leases.ts'
 
 /**
- * The base is above every id of the lease counter, and below the shared leases. Clients rarely choose an id in this range, and its hex form never
- * matches the end of a claim's key.
+ * The base is above every id of the lease counter, and below the ids of the leases that keys with a TTL share. Clients rarely choose an id in this
+ * range, and its hex form, which ends the key of an etcd lock, never matches the decimal id that ends a claim's key.
  */
 export const ETCD_LEASE_BASE = 8e15
-/** A restore raises the lease counter to a floor below 6e15. The ids here follow that counter divided by this, so that they are raised too. */
+/** A restore raises the lease counter to as much as 6e15. `#last` is kept at or above that counter divided by this, so that it rises too. */
 const FLOOR_DIVISOR = 8
 /** Unreferenced aliases are dropped each time this many ids have been issued. */
 const SWEEP_EVERY = 1024

@@ -27,14 +27,14 @@ const ORDERS: Readonly<Record<number, Order>> = {
 /** Comparing so many bytes takes about as long as looking at an item. */
 const BYTES_PER_ITEM = 256
 
-/** Returns the items of the span in key order. */
+/** Returns the items of the span (etcd's `key` and `range_end`: one key or a range) in key order. */
 export function itemsIn(view: View, span: Span): Iterable<KvItem> {
   if (span.rangeEnd.length > 0) return view.entries(rangeOfSpan(span))
   const item = view.get(span.key)
   return item === null ? [] : [item]
 }
 
-/** Writes the fields of the result. */
+/** Runs a Range request, and writes its result: whether there is more, the count of keys in the range, and the items. */
 export function writeRange(answer: Answer, view: View, request: RangeRequest): void {
   const { limit, countOnly } = request
   const isKey = request.rangeEnd.length === 0
@@ -62,7 +62,7 @@ function selected(answer: Answer, view: View, request: RangeRequest): KvItem[] {
     else if (!needsAll && items.length > limit) break
   }
   if (order === undefined) return isDescending ? items.reverse() : items
-  // The sort is charged in advance by a formula: the number of comparisons depends on the engine, and must not decide what an entry does.
+  // A formula counts the sort against the work limit. The real number of comparisons depends on the engine, so members could disagree on it.
   answer.spend(sortingWork(items, request.sortTarget === SORT_TARGET.value))
   return items.sort(isDescending ? (a, b) => order(b, a) : order)
 }
@@ -87,7 +87,7 @@ function passes({ revision, createRevision }: KvItem, request: RangeRequest): bo
   )
 }
 
-/** A span without keys compares as one key whose numbers are 0, and fails every comparison of values. */
+/** Whether the comparison holds for all keys in its span. If there are none, version, revisions and lease count as 0, and comparing values fails. */
 export function holds(keyspace: Keyspace, view: View, compare: Compare, answer: Answer): boolean {
   let isEmpty = true
   for (const item of itemsIn(view, compare)) {

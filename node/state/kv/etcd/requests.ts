@@ -1,4 +1,4 @@
-/** Runs any etcd request, as an operation or as a query. This file handles leases and compaction, and transactions.ts handles keys. Pure. */
+/** Runs any etcd request, from the log or as a query. This file handles leases and compaction, and transactions.ts handles keys. Pure. */
 import type { LeaseStatus } from '../../../../protocol/etcd/messages.ts'
 import { type EtcdRequest, isReadOnly } from '../../../../protocol/etcd/requests.ts'
 import {
@@ -29,7 +29,7 @@ export function queryEtcd(keyspace: Keyspace, request: EtcdRequest, logTimeMs: n
   return mayRun ? run(keyspace, request, logTimeMs) : encodeEtcdFailure('misrouted')
 }
 
-/** `logTimeMs`: the estimate of the node that answers a query; null for an operation. */
+/** For a query, `logTimeMs` is this node's estimate of log time. It is null for a request from the log. */
 function run(keyspace: Keyspace, request: EtcdRequest, logTimeMs: number | null): Uint8Array {
   try {
     switch (request.type) {
@@ -61,7 +61,7 @@ function run(keyspace: Keyspace, request: EtcdRequest, logTimeMs: number | null)
   }
 }
 
-/** Compaction drops no events: the history is limited by size, and running watches must not lose their position. */
+/** Only records the revision, below which reads are refused. It drops no events: the history is limited by size, and running watches need them. */
 function compact(keyspace: Keyspace, revision: number): void {
   const isFirst = revision === 0 && keyspace.compactedRevision === 0
   if (revision <= keyspace.compactedRevision && !isFirst) throw new Failed('compacted')

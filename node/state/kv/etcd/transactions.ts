@@ -1,6 +1,6 @@
 /**
- * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is computed on a View before the first key changes, so a request that fails or
- * exceeds a limit leaves nothing behind. Pure.
+ * Runs etcd's Range, Put, DeleteRange and Txn. The whole answer is computed on a View (the keys with the pending changes laid over them) before
+ * the first key changes, so a request that fails or exceeds a limit leaves nothing behind. Pure.
  */
 import type {
   DeleteRangeRequest,
@@ -194,7 +194,7 @@ function itemAfter(keyspace: Keyspace, request: PutRequest, before: KvItem | nul
   const named = request.lease === 0n ? 0 : keyspace.leaseIds.find(request.lease, keyspace.leases)
   const lease = ignoreLease ? (before as KvItem).lease : named
   const revision = keyspace.revision + 1
-  // A key that becomes a claim is the newest of its queue.
+  // An existing key that becomes a claim counts as newly created, so that it joins the end of its queue.
   const isNew = before === null || (lease > 0 && keyspace.isProtected({ key, lease }))
   return {
     key,

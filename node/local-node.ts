@@ -278,7 +278,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     return this.stop()
   }
 
-  /** @internal `createNode` calls it. */
+  /** @internal Listens on the port, and starts the clock, the links and discovery. `startNode` calls it. */
   async start(): Promise<void> {
     this.#port = await listenOnPort(this.#gateway, this.#options, this.#identity.record)
     const { url } = this
@@ -318,7 +318,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     await new Promise<void>((resolve) => this.#runtime.close(resolve))
     this.#clock?.stop()
     for (const timer of this.#timers) clearInterval(timer)
-    // The endpoint file is removed before the port is freed: another program may take the port, and must not be sent this node's token.
+    // The endpoint file gives local commands this node's address and tokens. Remove it before the port is freed, or they could send a token to
+    // another program that takes the port.
     removeEndpoint(nodeDisk, this.#directory.path)
     await Promise.all([this.#gateway.close(), this.#transport.close().then(linksClosed), discovery])
     await this.#directory.lock.release()
@@ -354,7 +355,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     void this.stop()
   }
 
-  /** Stops the node once the removal that it asked for is committed. The next start may reuse its slot for a blank node. */
+  /** Stops the node once the removal that it asked for is committed. The next start may archive its data and begin as a blank node. */
   #leave(): void {
     this.#runtime.sideFiles.write('the mark of leaving', () => markLeft(nodeDisk, this.directory))
     this.#log('info', 'node.left', {})
@@ -451,7 +452,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   #renewTokens(): void {
     this.#gateway.renewTokens(this.#tokens())
-    // Before it listens there is no address to write.
+    // The endpoint file holds the tokens for local commands. Before the node listens, there is no address to write into it.
     if (this.#port !== 0) this.#writeEndpoint()
   }
 

@@ -1,6 +1,6 @@
 /**
  * The node's TLS certificate. It is read at the start, and again whenever its files have changed, so that a renewed one needs no restart. It must
- * never replace a pair that works by one that does not: a renewal writes one file after the other.
+ * never replace a working pair of certificate and key by a broken one, as it may see when a renewal has written only one of the two files.
  */
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
@@ -27,7 +27,7 @@ interface CertificateFiles {
   readonly clientCa?: string | null
 }
 
-/** Certificate or key cannot be read, or do not belong together. */
+/** The certificate, the key or the client CA file cannot be used, or certificate and key do not belong together. */
 class CertificateError extends Error {
   override readonly name = 'CertificateError'
   readonly code = 'certificate'
@@ -42,7 +42,7 @@ export class Certificate {
     readonly fromMs: number
     readonly toMs: number
   } | null = null
-  /** The last problem that was logged, so that each is logged once. */
+  /** The last problem that was logged, so that it is not logged again at every poll. */
   #problem = ''
 
   /** Throws CertificateError. */
@@ -128,7 +128,7 @@ function pemIn(path: string): Buffer {
   return encodingOf(bytes) === null ? bytes : Buffer.from(decodeSource(bytes, path))
 }
 
-/** OpenSSL would take a file without a certificate as an empty list. */
+/** Reads the client CA file. One without a certificate is refused, because OpenSSL would silently take it as an empty list. */
 function readAuthorities(path: string): Buffer {
   try {
     const pem = pemIn(path)

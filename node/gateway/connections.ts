@@ -15,11 +15,11 @@ export interface ConnectionLimits {
   readonly connectionsMax: number
   /** Clients that have a request under way or a WebSocket. */
   readonly clientsMax: number
-  /** Extra slots beyond `clientsMax`, given out by Priority. */
+  /** The reserve: extra client slots beyond `clientsMax`, given out by Priority. */
   readonly reservedMax: number
   /**
-   * Connections that have sent a request and were not admitted, such as the links of members before their proof, are closed after the
-   * silent ones, unless there are more than this.
+   * Connections that have sent a request and were not admitted, such as links of members that have not authenticated yet, are evicted last.
+   * When there are more than this many of them, they are evicted first.
    */
   readonly askedMax: number
 }
@@ -52,7 +52,7 @@ interface Connection {
   stage: Stage
   /** Whether the connection was handed to the transport, which then closes it. */
   isPeer: boolean
-  /** The connection's link in the unsorted list of a `Waiting`. It is null once the connection is grouped by origin, or removed. */
+  /** The connection's entry in the linked list `Waiting.#unsorted`. It is null once the connection is grouped by origin, or removed. */
   unsorted: Link<Connection> | null
 }
 
@@ -72,7 +72,7 @@ export class Connections {
     this.#limits = limits
   }
 
-  /** Connections that are not links to peers. */
+  /** The number of connections that were not handed to the transport. */
   get count(): number {
     return this.#all.size - this.#peers
   }
@@ -82,7 +82,7 @@ export class Connections {
     return [...this.#all].filter(({ isPeer }) => !isPeer).map(({ socket }) => socket)
   }
 
-  /** Registers a connection that TCP has accepted, and evicts another one if the node is full. */
+  /** Registers a connection that TCP has accepted. A full node evicts another one, or closes the new one if none may be evicted. */
   accept(raw: Socket): void {
     const { remoteAddress, remotePort } = raw
     // The socket has already closed.
@@ -224,8 +224,8 @@ export class Connections {
 }
 
 /**
- * Connections that may be closed. The next one to close is the oldest connection of the origin with the most connections. Each operation
- * takes constant time on average.
+ * Connections that may be closed. The next one to close is from the origin with the most connections, and is the one that was added first.
+ * Each operation takes amortized constant time.
  */
 class Waiting {
   /** A busy connection is added and removed twice per request, so connections are grouped by origin only when one must be closed. */

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-/** File descriptors kept for the log, snapshots, discovery, DNS lookups and outgoing links. An idle node uses about 40. */
+/** Descriptors kept for the log, snapshots, discovery, DNS and outgoing links, but at most half of the limit. An idle node uses about 40. */
 const RESERVED = 256
 /** Slots for links to peers and for unauthenticated connections, where the system allows that many. */
 const SPARES = 1280

@@ -68,7 +68,7 @@ export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service
-  /** Finds the delegate, which waits for locks, elections and `once` on behalf of HTTP callers. */
+  /** Returns the delegate: a client inside the node that waits for locks, elections and `once` on behalf of HTTP callers. */
   readonly delegate: FindDelegate
   readonly traces?: Traces | undefined
   /** Ask programs of the node's own user for a token too. */
@@ -107,9 +107,9 @@ type Pipeline = Exchange[]
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
 const TOPIC_ALONE =
   'the cluster has renewed its secret, and the topic alone is not enough: `raft-p2p token` prints a token'
-/** The origin of clients that have proved the topic: they may do everything, and are not told apart. */
+/** Stands in for the remote address (`origin`) of clients that connect over a link with the topic, so they all count as one host. */
 const LINKED = 'topic'
-/** The origin of clients inside this process. */
+/** Stands in for the remote address of clients inside this process. */
 const IN_PROCESS = 'process'
 const CHECK_INTERVAL_MS = 1000
 
@@ -131,7 +131,7 @@ export class Gateway {
   readonly #connections: Connections
   /** Clients that came over a link. The transport owns their sockets. */
   readonly #linked = new Set<WebSocketOverChannel>()
-  /** An entry stays until its connection closes: a Map that changed with each request would delay the garbage collection of all exchanges. */
+  /** Each connection's pipeline stays until it closes: a Map that changed with each request would delay the garbage collection of requests. */
   readonly #pipelines = new Map<Duplex, Pipeline>()
   /** Connections that became WebSockets of clients, or speak HTTP/2. */
   readonly #upgraded = new WeakSet<Duplex>()
@@ -201,10 +201,10 @@ export class Gateway {
     return this.#connections.clientsShare
   }
 
-  /** Rejects with the error of the system, such as EADDRINUSE; another address may be tried then. */
+  /** Listens, and returns the bound address. Rejects with the system's error, such as EADDRINUSE; another address may be tried then. */
   async listen(wanted: { host: string; port: number }): Promise<{ host: string; port: number }> {
     const server = this.#server
-    // Exclusive: the workers of node:cluster would share one port, even port 0.
+    // Without `exclusive`, the workers of node:cluster would share one port, even port 0.
     await once(server.listen({ ...wanted, backlog: 1024, exclusive: true }), 'listening')
     server.on('error', (error) => {
       this.#options.log('error', 'gateway.failed', { error: describe(error) })
@@ -230,14 +230,17 @@ export class Gateway {
     }
   }
 
-  /** Accepts a client that has proved the topic over the link `channel`. A null `epoch` refuses it, because the topic alone is not enough. */
+  /**
+   * Accepts a client that has proved the topic over the link `channel`. After `token rotate` it must also prove a key, and `epoch` is the epoch
+   * of that key. With null it has proved no valid one, and is refused.
+   */
   accept(channel: Channel, { role, operator }: ClientHello, epoch?: number | null): void {
     const socket = new WebSocketOverChannel(channel, {
       messageBytesMax: this.#limits.frameBytesMax,
     })
     if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
     if (epoch === null) return socket.close(4401, TOPIC_ALONE)
-    // With the topic a client may choose any role, unless its key is of the earlier epoch.
+    // With the topic a client may choose any role. If its key is of the previous epoch, it is no admin, and so gets no reserved slot.
     const mayBeAdmin = epoch === undefined || epoch !== this.#accessOptions.earlier?.epoch
     const wanted = operator ? 'operator' : role === 'admin' ? 'admin' : 'ordinary'
     const leave = this.#connections.admitLinked(mayBeAdmin ? wanted : 'ordinary')
@@ -299,7 +302,7 @@ export class Gateway {
     this.#webSockets.close()
   }
 
-  /** True while an answer, a close frame or a GOAWAY has still to be sent through this socket. */
+  /** True when the socket has an open request or unsent bytes, or is a WebSocket or HTTP/2 connection, which must send its own close first. */
   #isBusy(socket: Duplex): boolean {
     const isAnswering = (this.#pipelines.get(socket)?.length ?? 0) > 0
     return isAnswering || this.#upgraded.has(socket) || socket.writableLength > 0
@@ -314,7 +317,7 @@ export class Gateway {
       connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headerTimeoutMs),
       maxHeaderSize: headBytesMaxFor(limits.keyBytesMax),
       noDelay: true,
-      // Since Node 24.12 a request without a body skips the events of a stream.
+      // From Node 24.12 on, this option lets a request without a body skip the events of a stream, which saves CPU time.
       optimizeEmptyRequests: true,
       ...UPGRADE_SETTINGS,
     }
@@ -369,9 +372,9 @@ export class Gateway {
   }
 
   #unparsed(error: Error, socket: Duplex): void {
-    // The parser fails again with each further piece of the request.
+    // The parser fails again with each further piece of the request, and the refusal was already sent.
     if (socket.writableEnded) return
-    // The client must not mistake the refusal for the answer to an earlier request, which may be applied.
+    // Close without a refusal if the client could mistake it for the answer to an earlier request, which may be applied.
     const [first] = this.#pipelines.get(socket) ?? []
     if (!socket.writable || first?.answered || first?.request.complete) return void socket.destroy()
     first?.call.end()
@@ -413,7 +416,7 @@ export class Gateway {
     else if (pipeline.length === 1) void this.#dispatch(exchange)
   }
 
-  /** Requests of one connection take effect in their order, so the next one starts only now. */
+  /** Called when an answer has left, or its client is gone. Starts the connection's next request, so that requests take effect in their order. */
   readonly #finished = (exchange: Exchange): void => {
     const { socket } = exchange.request
     const pipeline = this.#pipelines.get(socket)
@@ -425,7 +428,7 @@ export class Gateway {
     if (next === undefined) {
       if (socket.destroyed) this.#pipelines.delete(socket)
       this.#connections.rest(socket)
-      // A streamed response has already sent its headers, so it could not announce `Connection: close`.
+      // A streamed response has already sent its headers, so it could not announce `Connection: close`. End the socket here instead.
       if (this.#closing !== null) socket.end(() => socket.destroy())
     } else if (index === 0 && !next.answered) void this.#dispatch(next)
   }

@@ -1,4 +1,4 @@
-/** The gateway's limits, each with its reason. A client that exceeds one gets an error, and the node keeps its memory. */
+/** The gateway's limits. They bound the memory and time that a client can cost: beyond one it is refused, slowed or cut off. */
 
 import { LIMITS } from '../../options/config.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/protocol.ts'
@@ -14,9 +14,9 @@ export const GATEWAY_LIMITS = {
   ...OPENING_LIMITS,
   keyBytesMax: KEY_BYTES_MAX,
   valueBytesMax: VALUE_BYTES_MAX,
-  /** The most comparisons, and steps per branch, of a transaction. Every member applies all of them in one event-loop turn. */
+  /** The most comparisons of a transaction, and the most steps (operations) in each of its two branches. Members apply them in one turn. */
   stepsMax: STEPS_MAX.default,
-  /** Clients at a time: WebSockets, and HTTP connections with a request under way. Links to peers do not count. */
+  /** Clients at a time: WebSockets, and HTTP or gRPC connections with a request under way. Links to peers do not count. */
   clientsMax: 10_000,
   /**
    * Connections beyond `clientsMax`: links to peers, and connections that have not authenticated yet. When all slots are taken, a new connection
@@ -42,11 +42,11 @@ export const GATEWAY_LIMITS = {
   lingerMs: 1000,
   listItemsMax: 10_000,
   listItemsDefault: 1000,
-  /** The size of one WebSocket message, in which a client batches all requests of one event-loop turn. */
+  /** The size limit of a WebSocket message, in which a client batches its requests, and of an etcd request. */
   frameBytesMax: MESSAGE_BYTES_MAX,
-  /** Unanswered requests of one WebSocket client or gRPC connection. It is larger than a client's session window plus its reads. */
+  /** Unanswered requests of one WebSocket client or gRPC connection. It exceeds the writes and reads that the client library keeps open. */
   inFlightMax: 4096,
-  /** Open reads and writes of all WebSocket clients, beyond which each gets an equal share. A burst may still reach the node's limit. */
+  /** Open reads and writes of all WebSocket and gRPC clients, beyond which each gets an equal share. It is half of the node's hard limit. */
   sharedRequestsMax: LIMITS.pendingRequestsMax / 2,
   /** Open watches of one WebSocket client or gRPC connection. */
   watchesMax: 1000,
@@ -54,7 +54,7 @@ export const GATEWAY_LIMITS = {
   queueBytesMax: 16 * 1024 * 1024,
   /** A client that reads nothing for that long while answers wait, or answers no ping, is cut off. */
   silenceMsMax: 30_000,
-  /** HTTP writes without an answer, all clients together. */
+  /** Unanswered writes over HTTP and the etcd API, of all clients together. Writes with an idempotency key are not counted. */
   pendingWritesMax: 10_000,
   /** `close` waits no longer than this for answers to leave. */
   closeMsMax: 2000,

@@ -39,7 +39,7 @@ export interface PortEvents {
 export interface Port {
   /** Listens, and emits `connection` and `secureConnection`. */
   readonly listener: NetServer
-  /** Emits the requests of HTTP/1.1. Usually the listener itself. */
+  /** Emits the requests of HTTP/1.1. It is the listener itself, except on Bun. */
   readonly http: Server
 }
 
@@ -78,7 +78,7 @@ export function secureContextOf({ cert, key, clientCa }: PortTls): SecureContext
   return { cert: Buffer.from(cert), key: Buffer.from(key), ...ca }
 }
 
-/** Reads until the protocol is clear, and puts the bytes back. */
+/** Reads until the first bytes tell HTTP/2 from HTTP/1.1, puts them back, and passes the socket to that protocol's server. */
 function sort(
   socket: Socket,
   timeoutMs: number,
@@ -108,7 +108,7 @@ function sort(
 
 /**
  * Node's HTTP parser reads from the socket's handle, past the stream's buffer. If it pauses the socket while chunks are still buffered,
- * later bytes overtake them. So it gets all buffered bytes as one chunk, in a turn in which no read is under way.
+ * later bytes overtake them. So the parser gets all buffered bytes as one chunk, in a turn in which no read is under way.
  */
 function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
   if (socket.destroyed) return

@@ -1,6 +1,6 @@
 /**
  * Finds the socket at the other end of a loopback connection in the kernel's tables of TCP sockets: which user it belongs to, and its
- * inode. In every unclear case the answer is null: without tables (macOS, a sandbox), without a line, or with more than one.
+ * inode. In every unclear case the answer is null: without tables (macOS, a sandbox), without a matching line, or with several sockets.
  */
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
@@ -16,7 +16,7 @@ export type FindPeerSocket = (socket: Socket) => Promise<PeerSocket | null>
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6']
 /**
  * The table is not read atomically: a line can be missed when its neighbour disappears during the read, which is common in a flood of connections.
- * Only a missing line causes another read; a connection of another user has a line too.
+ * So a missing line causes another read, up to this many in all. Another user's connection has a line too, and needs no second read.
  */
 const ATTEMPTS_MAX = 8
 
@@ -52,8 +52,8 @@ async function readSystemTables(): Promise<string> {
 }
 
 /**
- * Coalesces reads: one runs at a time, and serves every connection that asked before it began. So a flood of connections costs no more than one
- * read in a loop.
+ * Coalesces reads: one runs at a time, and serves every connection that asked before it began. So a flood of connections never causes
+ * concurrent reads.
  */
 function shareReads(read: () => Promise<string>): () => Promise<string> {
   let running: Promise<string> = Promise.resolve('')
@@ -95,7 +95,7 @@ function lineOfPeer(socket: Socket): RegExp | null {
   )
 }
 
-/** The forms in which the tables may write an address and its port: IPv4 has two. Returns null for any other address. */
+/** Returns the ways in which the tables may write an address with its port: two for IPv4, one for `::1`, and null for any other address. */
 function endIn(address: string | undefined, port: number | undefined): string[] | null {
   if (address === undefined || port === undefined) return null
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
@@ -115,7 +115,7 @@ function word(bytes: readonly number[]): string {
 
 /**
  * A paused socket does not notice that its peer has reset the connection, and then another process may already have the peer's port. So this asks
- * the kernel with getpeername, which Bun's sockets lack.
+ * the kernel with getpeername. Bun's sockets lack that call, so there any socket that is not destroyed counts as connected.
  */
 function isConnected(socket: Socket): boolean {
   if (socket.destroyed) return false

@@ -21,7 +21,7 @@ const NAMESPACE = 'ns/pid'
 export const SYSTEM_PROCESSES: Processes = {
   async owns(pid, inode) {
     try {
-      // In a container, /proc may show the pids of the host.
+      // In a container, /proc may show the pids of the host. Then it says nothing about the pid that the client named.
       if ((await readlink('/proc/self')) !== String(process.pid)) return false
       const own = await readlink(`/proc/self/${NAMESPACE}`)
       if ((await readlink(`/proc/${pid}/${NAMESPACE}`)) !== own) return false
@@ -62,7 +62,7 @@ interface Status {
 
 async function readStatus(pid: number): Promise<Status | null> {
   const text = await readFile(`/proc/${pid}/stat`, 'latin1').catch(() => '')
-  // The name of the program stands in brackets and may contain anything.
+  // The name of the program stands in parentheses and may contain anything, so the fields are counted from the last ")".
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
   const [state, threads, start] = [fields[0], fields[17], fields[19]]
   if (state === undefined || start === undefined) return null

@@ -14,7 +14,7 @@ export interface SameUserOptions {
 }
 
 /**
- * The kernel shows this number for every user that this node's user namespace does not know. A node that runs as it cannot tell itself from them.
+ * The kernel shows this number for every user that this node's user namespace does not know. A node with this uid therefore matches no caller.
  * `/proc/sys/kernel/overflowuid` could name another number; in practice it is never changed.
  */
 const UNKNOWN_UID = 65_534

@@ -2,8 +2,9 @@
  * An EventSource cannot send a token, so it watches with a ticket: an expiry time on the wall clock, signed with the read token. So every node can
  * check it without any state, and it ends with the tokens of its epoch.
  *
- * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream adds a
- * renewal to each event id, which the browser sends back in Last-Event-ID. A renewal counts only together with its ticket.
+ * A URL ends up in logs, so its ticket is valid briefly. But a browser reconnects with the same URL, perhaps hours later. So the stream
+ * appends a renewal, which is a later signed expiry time, to the id of its server-sent events. The browser sends the last id back in
+ * Last-Event-ID. A renewal counts only together with its ticket.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { type Refusal, refuse } from '../requests/refusal.ts'
@@ -25,7 +26,7 @@ interface Signer {
   readonly key: string
 }
 
-/** Issues a ticket for `epoch`, or for the current epoch if that is undefined. Throws a Refusal. */
+/** Issues a ticket for `epoch`, or for the current epoch if that is undefined. Throws a Refusal when that epoch has no valid read token. */
 export function issueTicket(valid: TokenEpochs, epoch: number | undefined, endsMs: number): string {
   const signer = signersOf(valid).find((one) => one.epoch === (epoch ?? valid.epoch))
   if (signer === undefined) throw refuse('unauthorised', TOKEN_EXPIRED)

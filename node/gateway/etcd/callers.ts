@@ -1,4 +1,4 @@
-/** Who calls the etcd API. The rules are those of every other route (access/access.ts); a client certificate counts too. */
+/** Authenticates callers of the etcd API by the rules of every other route (access/access.ts). A client certificate also gives the write role. */
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Access, Asking, Caller } from '../access/access.ts'
@@ -20,10 +20,10 @@ export async function callerOf(access: Access, asking: Asking): Promise<Caller> 
   throw given ? INVALID_TOKEN : NO_CREDENTIALS
 }
 
-/** The port asks for certificates only when an authority is named. `authorized` alone is also true of a resumed session that had none. */
+/** Returns whether the client showed a certificate that the client CA accepts. `authorized` is also true for a resumed TLS session without one. */
 function hasCertificate(socket: Socket): boolean {
   const secure = socket as Partial<TLSSocket>
-  // Deno forgets in a resumed session that the certificate was refused.
+  // Deno forgets in a resumed TLS session that the certificate was refused, so there such a session never counts.
   if ('Deno' in globalThis && secure.isSessionReused?.() !== false) return false
   return secure.authorized === true && secure.getPeerCertificate?.()?.raw !== undefined
 }

@@ -4,7 +4,7 @@ import type { Rpc, Unary } from './rpc.ts'
 import type { Requests } from './schema.ts'
 import { Status, WRONG_PASSWORD } from './status.ts'
 
-/** The etcd whose behaviour this node has. Clients choose features by it: Kubernetes asks watches for their progress from 3.5.13 on. */
+/** The etcd version that this node reports. Clients choose features by it: Kubernetes asks watches for their progress from 3.5.13 on. */
 export const ETCD_VERSION = { etcdserver: '3.5.16', etcdcluster: '3.5.0' }
 
 const ALARM_GET = 0

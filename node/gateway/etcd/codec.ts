@@ -1,4 +1,4 @@
-/** Messages as protobuf and as the JSON of etcd's gateway. Requests are bounded before they cost memory. */
+/** Encodes and decodes etcd's messages, as protobuf and as the JSON of etcd's gateway. It limits how many fields a request may decode into. */
 import protobuf, { type Field, type Type } from 'protobufjs'
 import protojson from 'protobufjs/ext/protojson.js'
 import type { GatewayLimits } from '../limits.ts'
@@ -11,7 +11,7 @@ export const PREFIX_BYTES = 5
 const SMALL_REQUEST_BYTES = 4096
 const KEPT_WRITER_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 50_000
-/** The protobuf fields in one comparison and two steps with all their fields. */
+/** The protobuf fields allowed per unit of `stepsMax`: enough for a transaction's comparison and one operation in each of its two branches. */
 const FIELDS_PER_STEP = 32
 /** Matches a JSON string (even an unterminated one), a brace, or a number, which `JSON.parse` might round. */
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}]|-?\d[\d.eE+-]*/gs
@@ -28,7 +28,7 @@ class CountingReader extends protobuf.Reader {
   }
 }
 
-/** Returns the size limit of a request. Only unary requests of authenticated callers carry values, so all others get a small limit. */
+/** Returns the size limit of a request. Only unary methods that need a role carry stored values, so all others get a small limit. */
 export function requestBytesMax(method: Method, limits: GatewayLimits): number {
   if (method.role === null) return SMALL_REQUEST_BYTES
   return method.unary ? limits.frameBytesMax : SMALL_REQUEST_BYTES + 2 * limits.keyBytesMax
@@ -47,7 +47,7 @@ export function decodeMessage(type: Type, bytes: Uint8Array, { stepsMax }: Limit
   }
 }
 
-/** One writer is reused for all messages, because a new one would grow its buffer twice even for the smallest value. */
+/** The writer is reused, because a new one would grow its buffer twice even for the smallest value. It is replaced after a large message. */
 let writer = protobuf.Writer.create()
 
 /** Encodes a message with gRPC's prefix. */
@@ -71,7 +71,7 @@ export function joinMessages(messages: readonly Uint8Array[]): Uint8Array {
   return bytes
 }
 
-/** A body holds any number of messages, one after the other. Unknown fields are ignored, as in etcd. Throws a Status or a Refusal. */
+/** Decodes the JSON messages that a body holds one after the other. Unknown fields are ignored, as in etcd. Throws a Status or a Refusal. */
 export function decodeJsonMessages(type: Type, body: Uint8Array, limits: Limits): object[] {
   requireBoundedJson(body, limits)
   let depth = 0

@@ -1,6 +1,6 @@
 /**
- * The etcd API v3 (docs/guide/etcd.md): gRPC and its JSON gateway, as a front end of the store. The gateway loads this folder, and with it
- * the protobuf library, at the first such request.
+ * The etcd API v3 (docs/guide/etcd.md): gRPC and its JSON gateway, as a front end of the store. The gateway loads this file, and with it
+ * the protobuf library, at the first such request (lazy.ts).
  */
 import type { Socket } from 'node:net'
 import type { Service } from '../../service.ts'
@@ -20,7 +20,7 @@ export class EtcdFrontEnd {
     this.#parts = { ...others, backend: { store, service, isToken, header: headersOf(service) } }
   }
 
-  /** The socket's next bytes are the preface of HTTP/2. */
+  /** Serves gRPC on a socket whose next bytes are the HTTP/2 preface. */
   accept(socket: Socket): void {
     const connection = new GrpcConnection(socket, this.#parts)
     this.#connections.add(connection)
@@ -44,7 +44,7 @@ export class EtcdFrontEnd {
   }
 }
 
-/** The status is costly, so the ids are read from it only until the node has them. */
+/** Returns the builder of response headers. `service.status()` is costly, so it is asked for the cluster and member ids only until both exist. */
 function headersOf(service: Service): Backend['header'] {
   let clusterId: { readonly low: number; readonly high: number; toString(): string } | null = null
   let memberId: number | null = null

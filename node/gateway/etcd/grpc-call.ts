@@ -1,4 +1,4 @@
-/** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and the status exactly once. */
+/** One gRPC call on an HTTP/2 stream: reads its requests, runs the handler, and sends the responses and then at most one status. */
 import type { Caller } from '../access/access.ts'
 import type { Call } from '../requests/call.ts'
 import type { Reader } from '../requests/read-scheduler.ts'
@@ -19,7 +19,7 @@ const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a messa
 
 /** What the calls of one connection share. */
 export interface CallParts extends FrontParts {
-  /** The read-budget account of all unary responses. A streaming call has its own, since a client may leave it unread and continue with others. */
+  /** Counts the unread bytes of all unary responses for the read budget. A streaming call has its own, so that an unread one blocks no other. */
   readonly reader: Reader
   readonly intake: Intake
   readonly watches: { count: number }
@@ -32,11 +32,11 @@ export class GrpcCall implements StreamListener {
   caller: Caller | null = null
   readonly #parts: CallParts
   readonly #messages: MessageReader
-  /** The state is `held` until the caller is admitted, and while a large request waits for room in the intake. */
+  /** The state is `held` until the caller is admitted, and while a large request waits for the connection's memory budget (`Intake`, inbox.ts). */
   #state: 'held' | 'receiving' | 'running' | 'finished' = 'held'
   #call: Call | null = null
   #rpc: StreamRpc | null = null
-  /** Gives back what the call holds: room in the intake, or the account of a stream. */
+  /** Frees what the call holds: its share of that memory budget or, for a streaming call, its own `Reader`. */
   #release: (() => void) | null = null
   /** Wakes the handler of a streaming call that waits for its next request. */
   #wake: (() => void) | null = null
@@ -176,7 +176,7 @@ export class GrpcCall implements StreamListener {
     void this.#rpc.run(handler, this.#requests())
   }
 
-  /** The client may send more only while the handler waits for a request. */
+  /** Yields the requests of a streaming call. The client's flow-control window is refilled only while the handler waits for a request. */
   async *#requests(): AsyncIterable<object> {
     const { stream } = this
     const messages = this.#messages

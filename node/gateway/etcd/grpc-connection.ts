@@ -16,7 +16,7 @@ import { INVALID_TOKEN, STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
 /** HTTP/2 streams allowed beyond the limit of calls, so that the first excess calls get an error status. A client queues the rest. */
 const SPARE_STREAMS = 256
-/** Open calls of Authenticate on a connection that has shown no credentials. */
+/** The most open calls of Authenticate on a connection that has not shown valid credentials yet. */
 const STRANGERS_MAX = 64
 const TIMEOUT = 'grpc-timeout'
 const NOT_GRPC = encodeHeaders({ ':status': '415' })
@@ -43,7 +43,7 @@ export class GrpcConnection {
   /** Calls that were admitted and are open. */
   readonly #open = { unary: 0, streaming: 0, stranger: 0 }
   #isProved = false
-  /** Calls that were not running at the last check. */
+  /** The calls whose handler was not running at the last `#check`: their request was incomplete, or their response had not left. */
   #stalled: readonly GrpcCall[] = []
 
   /** The socket's next bytes are the client's preface. */
@@ -60,7 +60,7 @@ export class GrpcConnection {
     }
     const checking = setInterval(() => this.#check(), limits.silenceMsMax)
     const proving = setTimeout(() => this.#isProved || this.#sendAway(), limits.headerTimeoutMs)
-    // The port keeps half-closed connections open, as HTTP/1.1 needs.
+    // The port keeps half-closed connections open, as HTTP/1.1 needs. HTTP/2 has no use for them, so close it here.
     socket.on('end', () => socket.destroy())
     socket.on('close', () => {
       clearInterval(checking)
@@ -139,7 +139,7 @@ export class GrpcConnection {
       return this.#known.caller
     const socket = this.#socket
     this.#parts.connections.asked(socket)
-    // The access rules use the HTTP version to detect an old proxy. Such a proxy cannot forward gRPC, so report the version that passes.
+    // The access rules take HTTP/1.0 as a sign of a proxy. Such a proxy cannot forward gRPC, so report 1.1, which they accept.
     const asking = {
       headers: { ...Object.fromEntries(headers), host: headers.get(':authority') },
       socket,
@@ -152,7 +152,7 @@ export class GrpcConnection {
     return judged
   }
 
-  /** Throws a Status. */
+  /** Checks the caller's role and the limits on calls and clients, and returns the kind that the call counts as. Throws a Status. */
   #admit({ method }: GrpcCall, caller: Caller): Kind {
     const { limits, shares } = this.#parts
     const open = this.#open
@@ -180,7 +180,7 @@ export class GrpcConnection {
     this.#stalled = this.#calls.keys().filter((call) => !call.isRunning)
   }
 
-  /** Closes the connection with GOAWAY, after which a client reconnects when it needs to. */
+  /** Sends GOAWAY and starts `#cutLater`. The client reconnects when it needs to. */
   #sendAway(): void {
     this.drain()
     this.#cutLater()

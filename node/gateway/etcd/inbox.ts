@@ -2,7 +2,7 @@
 import { PREFIX_BYTES } from './codec.ts'
 import { Status, TOO_MANY_REQUESTS } from './status.ts'
 
-/** A message up to this size needs no reservation in the Intake, because the limit on streams bounds their total. */
+/** A message up to this size needs no reservation in the memory budget (`Intake`), because the limit on streams bounds their total. */
 const SMALL_BYTES = 4096
 /** The most streams that may wait for the Intake. Each buffers up to its flow-control window of 64 KiB. */
 const WAITING_MAX = 512
@@ -75,7 +75,10 @@ export class MessageReader {
   }
 }
 
-/** The memory budget for the large requests of one connection, held from their first byte to their answer. A stream without room is not read. */
+/**
+ * The memory budget for the large unary requests of one connection. A request reserves its announced size, and keeps it until its stream closes.
+ * While it waits for room, its flow-control window is not refilled.
+ */
 export class Intake {
   #freeBytes: number
   readonly #waiting = new Set<{ readonly bytes: number; readonly begin: () => void }>()
@@ -88,7 +91,7 @@ export class Intake {
     return bytes > SMALL_BYTES
   }
 
-  /** Calls `begin` when there is room, now or later. The returned function gives the room back; call it once. Throws a Status. */
+  /** Calls `begin` when there is room, now or later. The returned function gives the room back; call it once. Throws if too many wait. */
   reserve(bytes: number, begin: () => void): () => void {
     if (this.#waiting.size >= WAITING_MAX) throw TOO_MANY_REQUESTS
     const wish = { bytes, begin }

@@ -80,12 +80,12 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
   exchange.reply({ status: 200, headers: JSON_HEADERS, body: response })
 }
 
-/** Patroni asks for the members before it authenticates, and does not start without an answer. */
+/** Recognises Patroni's request for the members. Patroni sends it before it authenticates, and does not start without an answer. */
 function isPatroniStarting({ request }: Exchange, path: string): boolean {
   return path === 'cluster/member/list' && /^Patroni\//.test(request.headers['user-agent'] ?? '')
 }
 
-/** Tells the caller nothing but the address that it has used. */
+/** Answers with one member, at the address that the caller has used, so that a caller without credentials learns nothing new. */
 function echoMember(exchange: Exchange): void {
   const { socket, headers } = exchange.request
   const url = `${'encrypted' in socket ? 'https' : 'http'}://${headers.host}`

@@ -108,7 +108,7 @@ function txnOf(given: Requests['TxnRequest'], depth: number): TxnRequest {
   }
 }
 
-/** An operand that does not belong to the target counts as zero. */
+/** Converts a comparison. If its operand is for another field than `target`, such as a `version` with the target MOD, it counts as zero or empty. */
 function compareOf(given: Requests['Compare']): Compare {
   const { result, target, operand } = given
   const field = OPERANDS[target]

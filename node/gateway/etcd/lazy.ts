@@ -9,7 +9,7 @@ export function belongsToEtcd(path: string): boolean {
 export class LazyEtcd {
   readonly #parts: EtcdParts
   #loading: Promise<EtcdFrontEnd> | null = null
-  /** Null until it is loaded. */
+  /** The front end, or null until `load` has finished. */
   loaded: EtcdFrontEnd | null = null
 
   constructor(parts: EtcdParts) {

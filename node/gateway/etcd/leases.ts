@@ -1,9 +1,9 @@
-/** The Lease service. */
+/** The handlers of etcd's Lease service. */
 import type { LeaseStatus } from '../../../protocol/etcd/messages.ts'
 import type { Rpc, Streaming, Unary } from './rpc.ts'
 import { bigintOf, int64Of, numberOf, type Requests } from './schema.ts'
 
-/** The most concurrent renewals of one stream. A client renews all its leases through one stream, and concurrent renewals share a log entry. */
+/** A stream is not read while more renewals than this are open. They run concurrently to share a log entry: one stream renews many leases. */
 const RENEWALS_MAX = 128
 
 type LeaseRequest = Requests['LeaseRequest']

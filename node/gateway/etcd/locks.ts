@@ -1,6 +1,6 @@
 /**
- * The Lock and Election services. They use the keys that etcd's clients use when they take a lock themselves, so both kinds exclude each other:
- * each caller writes `<name>/<lease in hex>` under its lease, and the oldest key holds the lock.
+ * The Lock and Election services. Each caller writes `<name>/<lease in hex>` under its lease, and the oldest key holds the lock. etcd's client
+ * libraries use the same keys when they implement a lock themselves, so their locks and those of this service exclude each other.
  */
 import {
   COMPARE_RESULT,
@@ -88,7 +88,7 @@ export const observe: Streaming<Requests['LeaderRequest']> = async (rpc, request
   }
 }
 
-/** Sends each value of the present leader, or of the next one if there is none. Returns when it has gone. */
+/** Sends each value of the election's present leader, or of the next one. Returns when that leader's key is deleted, or events were compacted. */
 async function observeLeader(rpc: StreamRpc, oldest: RangeRequest): Promise<void> {
   const send = (kv: KeyValue, revision: number): Promise<void> => {
     rpc.send({ header: rpc.backend.header(revision), kv: keyValueOf(kv) })
@@ -124,7 +124,7 @@ async function acquire(
   }
   const newestTwo = { ...oldestOf(name), sortOrder: SORT_ORDER.descend, limit: 2, keysOnly: true }
   const joining = [putOf(key, value, lease), own, newestTwo]
-  // A caller that leaves meanwhile must still get its key removed.
+  // This write is awaited even if the client disconnects, because the key that it creates must then be removed below.
   let state = await anyway(rpc, (caller) => transact(caller, [hasValue], [own, newestTwo], joining))
   const { createRevision } = kvsOf(state, -2)[0] as KeyValue
   const claim = { key, createRevision }
@@ -144,7 +144,8 @@ async function acquire(
       }
     }
   } catch (error) {
-    // A caller that got an error may ask another node with the same lease. A late delete must not take the lock that it got there.
+    // A caller that got an error may ask another node with the same lease, and a late delete must not take the lock that it gets there. So its key
+    // is deleted only while the key ahead of it still exists. The key of a caller that has disconnected needs no such guard.
     const guards = rpc.call.isOver ? [claim] : ahead && [claim, ahead]
     if (guards !== undefined) void withdraw(rpc, key, guards)
     throw error

@@ -1,6 +1,6 @@
 /**
- * Serves a range of very many keys in key order. Read in one turn, 300,000 keys would hold up heartbeats for a second. So it is read in pages of
- * one past revision, each in a turn of its own, and the encoded pages are joined.
+ * Serves a range of very many keys in key order. Read in one turn, 300,000 keys would hold up heartbeats for a second. So it is read in pages,
+ * all at the same revision and each as a separate read in the read budget, and the encoded pages are joined.
  */
 import {
   type RangeRequest,
@@ -68,7 +68,7 @@ async function joinedPages(rpc: UnaryRpc, request: RangeRequest): Promise<Uint8A
     while (next !== null) {
       if (rpc.call.isOver) throw STOPPED
       const page: RangeRequest = { ...next, limit: Math.min(PAGE_KEYS, keysLeft) }
-      // The read is not charged to the caller's account, so that a client that reads nothing cannot hold up the queue.
+      // The page is read on behalf of no client. Otherwise a client with many unread answers would block it, and every long range behind it.
       next = await detached(backend, (call) => backend.store.etcd.kv(call, page, print))
     }
   } catch (error) {

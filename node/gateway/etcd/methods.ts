@@ -1,4 +1,4 @@
-/** Every method of the etcd API: its gRPC path, its paths in the JSON gateway, its role and its handler, or what to use instead. */
+/** The methods of the etcd API: gRPC path, paths in the JSON gateway, required role and handler. An unsupported one says what to use instead. */
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import * as cluster from './cluster.ts'
 import * as kv from './kv.ts'

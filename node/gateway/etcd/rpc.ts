@@ -12,7 +12,7 @@ import type { RequestShares } from '../requests/request-shares.ts'
 import type { Store } from '../requests/store.ts'
 import { PERMISSION_DENIED } from './status.ts'
 
-/** A stream with more unread bytes gets no further response. */
+/** While a stream has this many unread bytes, its handler gets no further request, and `room` waits. */
 const UNREAD_BYTES_MAX = 256 * 1024
 
 /** What all handlers share. */
@@ -24,7 +24,7 @@ export interface Backend {
   isToken(token: string): boolean
 }
 
-/** What both transports get from the gateway. */
+/** What the gRPC and JSON front ends both get from the gateway. */
 export interface FrontParts {
   readonly backend: Backend
   readonly limits: GatewayLimits
@@ -42,12 +42,12 @@ export interface Rpc {
   readonly call: Call
   /** Null for a method that is open to every caller. */
   readonly role: ClientRole | null
-  /** Encodes a response of the method in the format of the transport. */
+  /** Encodes a response of the method, as protobuf or as JSON. */
   encode(response: object): Uint8Array
 }
 
 export interface UnaryRpc extends Rpc {
-  /** Joins the encoded pages of a range into one response. Only the first has a header, and only the last has totals. */
+  /** Joins the encoded pages of a range into one response. Only the first has a header, and only the last has `count` and `more`. */
   join(pages: readonly Uint8Array[]): Uint8Array
 }
 
@@ -130,7 +130,7 @@ export class StreamRpc implements Rpc {
     return this.#unreadBytes < UNREAD_BYTES_MAX
   }
 
-  /** Runs the handler. It gets the next request only when the client has taken its responses. */
+  /** Runs the handler. It gets the next request only while fewer than UNREAD_BYTES_MAX of its responses are unread. */
   async run(
     handler: Streaming<never>,
     requests: AsyncIterable<object> | Iterable<object>,
@@ -163,14 +163,14 @@ export class StreamRpc implements Rpc {
     })
   }
 
-  /** Resolves when the client has taken enough, or the stream is over. */
+  /** Resolves when fewer than UNREAD_BYTES_MAX are unread, or the stream is over. */
   async room(): Promise<void> {
     while (!this.hasRoom && !this.#isOver) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
     }
   }
 
-  /** Idempotent. */
+  /** Ends the stream, with success if there is no `error`, and cancels what its calls wait for. Idempotent. */
   end(error?: unknown): void {
     if (this.#isOver) return
     this.#isOver = true

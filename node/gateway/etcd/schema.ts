@@ -1,6 +1,6 @@
 /**
  * The messages of etcd's API v3 that this node serves, with etcd's field names and numbers, and their types as protobufjs decodes them.
- * Fields that the node never sets or reads are left out.
+ * Most fields that the node never sets or reads are left out.
  */
 import protobuf, { type Long, type Type } from 'protobufjs'
 import type { KeyValue } from '../../../protocol/etcd/messages.ts'
@@ -167,7 +167,7 @@ export function bigintOf({ low, high }: Long): bigint {
   return low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) + BigInt(low >>> 0)
 }
 
-/** Converts a value for a 64-bit field. The encoder would write a bigint as 0. */
+/** Converts a bigint to a number or a decimal string for a 64-bit field, because the encoder would write a bigint as 0. */
 export function int64Of(value: bigint): number | string {
   const number = Number(value)
   return Number.isSafeInteger(number) ? number : String(value)

@@ -64,7 +64,7 @@ const CODES_OF_REASONS: Readonly<Partial<Record<EtcdReason, Code>>> = {
   'too-much-work': 'resourceExhausted',
 }
 
-/** etcd's own error where it has one; otherwise a code for the node's message. */
+/** Maps each error code of the node to etcd's own error where there is one, and otherwise to a gRPC code that goes with the node's message. */
 const MEANINGS: Readonly<Record<ErrorCode, Status | Code>> = {
   'bad-request': 'invalidArgument',
   unauthorised: INVALID_TOKEN,

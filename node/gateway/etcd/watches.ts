@@ -1,4 +1,4 @@
-/** The Watch service: many watches on one stream. Each is a cursor into the history, so a client that reads slowly costs no memory. */
+/** The Watch service: many watches on one stream. Each is a cursor into the history, so events do not pile up for a slow client. */
 import type { WatchEvent } from '../../../protocol/etcd/messages.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { EtcdWatch } from '../requests/etcd/etcd-watch.ts'
@@ -13,7 +13,7 @@ const FILTER = { noPut: 0, noDelete: 1 }
 const EVENT_TYPE = { put: 0, delete: 1 }
 /** The interval of notifications for watches with `progress_notify`. Kubernetes' installers set etcd to this interval. */
 const PROGRESS_MS = 5000
-/** The size of a fragment for watches with `fragment`. gRPC clients accept 4 MiB by default. */
+/** Watches with `fragment` get their events in responses of this size, unless one event is larger. gRPC clients accept 4 MiB by default. */
 const FRAGMENT_BYTES = 1024 * 1024
 /** An upper bound on the encoded size of an event without its keys and values. */
 const EVENT_BYTES = 100
@@ -84,7 +84,7 @@ class Watchers {
     this.#readOn(watcher)
   }
 
-  /** An unknown id gets no response. */
+  /** Cancels a watch and confirms it. An unknown id gets no response. */
   cancel(id: bigint): void {
     const watcher = this.#byId.get(id)
     if (watcher === undefined) return
@@ -107,7 +107,7 @@ class Watchers {
     return this.#rpc.backend.store.etcd.revision
   }
 
-  /** Returns null when this watch is refused. The stream continues. */
+  /** Opens a watch. An invalid request is refused alone, and gives null. Any other error is thrown, and ends the stream. */
   async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
     const rpc = this.#rpc
     try {
@@ -130,7 +130,7 @@ class Watchers {
 
   /**
    * Returns the error that ends the stream. Go's client gives up its watches at etcd's "no leader", but resumes them on any endpoint after other
-   * texts.
+   * texts. So that text is sent only to a client that asked for it (`requiresLeader`), and every other error becomes `unavailable`.
    */
   #endOf(error: ErrorBody): Error {
     const isWanted = this.#rpc.requiresLeader && error.code === 'no-leader'
@@ -145,7 +145,7 @@ class Watchers {
   async #readDue(): Promise<void> {
     const rpc = this.#rpc
     this.#isReading = true
-    // An answer comes from inside the read budget, which must not be entered again from there.
+    // This may be called from the answer to a read. Wait for a microtask, so that the next read does not re-enter the read scheduler.
     await null
     for (const watcher of this.#due) {
       if (!rpc.hasRoom) await rpc.room()
@@ -191,7 +191,7 @@ class Watchers {
     if (!this.#rpc.hasRoom) return
     const revision = this.#revision
     for (const watcher of this.#byId.values()) {
-      // A watch from a future revision would resume too early.
+      // Only a watch that is exactly at this revision is notified: the client resumes after the revision that it was last told.
       const isDue = watcher.wantsProgress && watcher.isQuiet && watcher.watch.progress === revision
       if (isDue) this.#send(revision, { watchId: int64Of(watcher.id) })
       watcher.isQuiet = true

@@ -25,7 +25,7 @@ export async function sendDashboard(exchange: Exchange): Promise<void> {
     return WITHOUT_FILE
   })
   const { headers, body } = await page
-  // `reply` would count against the read budget, which unauthenticated callers could then use up.
+  // Use `stream`: with `reply` the page would count against the read budget, which unauthenticated callers could then use up.
   exchange.stream({ headers, sizeBytes: body.length, next: (give) => give(body), close() {} })
 }
 
@@ -50,7 +50,7 @@ function policyFor(html: string): string {
     `script-src ${hashOf('script')}`,
     `style-src ${hashOf('style')}`,
     'img-src data:',
-    // The page asks other members too. A list of their addresses would show them to strangers.
+    // Any host is allowed, because the page asks other members too, and a list of their addresses would show them to strangers.
     'connect-src http: https: ws: wss:',
     "base-uri 'none'",
     "form-action 'none'",

@@ -40,7 +40,7 @@ const METHODS: readonly Method[] = ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELE
 interface Route {
   /** The role that the route needs. Null opens it to every caller, for answers that reveal nothing. */
   readonly role: ClientRole | null
-  /** Set for routes of keys, leases and watches. Programs use them, so they never get the slots reserved for operators. */
+  /** Set for the routes of the store. Programs use them, so they never get the client slots that a full node keeps for operators' commands. */
   readonly isData?: boolean
   run(exchange: Exchange): Promise<void> | void
 }
@@ -136,7 +136,7 @@ export function createDispatch(parts: RouteParts): Dispatch {
 
   const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null
-    // Only keys are percent-encoded. After any other path a fragment is ignored.
+    // Only a key may be percent-encoded, so no other route has a "%". A "#" and what follows it are ignored in those routes.
     if (path.includes('%')) return null
     return routes.get(path.split('#', 1)[0] ?? '')?.get(method) ?? null
   }
@@ -184,7 +184,7 @@ function serveCaller(
 ): void | Promise<void> {
   const { request } = exchange
   if (caller instanceof Refusal) throw caller
-  // The client may have gone, and the node may be stopping.
+  // While the caller was authenticated, the client may have gone, or the node may have answered that it is stopping.
   if (exchange.answered) return
   exchange.caller = caller
   exchange.header(corsHeaders(request))
@@ -203,7 +203,7 @@ function serveCaller(
 }
 
 async function serveWrite(route: DeclaredRoute, exchange: Exchange): Promise<void> {
-  // A body that came with the head is parsed only after the `request` event has returned.
+  // Wait for a microtask: a body that came with the head is parsed only after the `request` event has returned.
   await null
   const { request } = exchange
   const undecodable = exchange.hasBody ? unknownCoding(request.headers) : null

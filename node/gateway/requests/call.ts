@@ -18,12 +18,12 @@ export interface CallOptions {
   readonly reader?: Reader
   /** The idempotency key as the client sent it. A write validates it, and runs once however often it is sent with this key. */
   readonly idempotencyKey?: string | undefined
-  /** Wraps a request to the state machine in a tracing span. */
+  /** Wraps a request to the state machine in a tracing span. `effect` says whether it reads or writes. */
   readonly traced?: ((effect: Effect, ask: Ask) => Ask) | undefined
 }
 
 export class Call {
-  /** The call's account in the read budget. The front end reports to it which bytes were queued and which have left the process. */
+  /** The call's account in the read budget, which counts its unread bytes. The front end tells it which were queued and which have left. */
   readonly reader: Reader
   readonly idempotencyKey: string | undefined
   readonly #traced: CallOptions['traced']
@@ -99,7 +99,7 @@ export class Call {
     }, maybeApplied)
   }
 
-  /** Runs a long read in slices (read-scheduler.ts). */
+  /** Runs a long read over several turns. `work` yields after each short slice, with the bytes that it has made (read-scheduler.ts). */
   inSlices(work: Generator<number, void>): Promise<void> {
     return this.wait((resolve, reject, onAbandon) => {
       function* guarded(): Generator<number, void> {
@@ -115,7 +115,7 @@ export class Call {
     }, false)
   }
 
-  /** Runs `work`, whose cost grows with `sizeBytes`: a conversion from or to the front end's format. */
+  /** Runs `work`, a conversion of `sizeBytes` from or to the front end's format: at once if that is small, and otherwise in the read budget. */
   convert<T>(effect: Effect, sizeBytes: number, work: () => T): T | Promise<T> {
     if (sizeBytes <= BRIEF_BYTES_MAX) return work()
     return this.whenRoom(effect, work, () => sizeBytes)

@@ -3,8 +3,8 @@ import type { ClaimRequest, ClaimStatus, ErrorBody } from '../../../protocol/pro
 import type { Service } from '../../service.ts'
 
 /**
- * Calls `answer` once, at once or later, and returns a function that cancels. The status `waiting` comes after some seconds, or at once when too
- * many callers wait. The caller then pauses before it asks again.
+ * Calls `answer` once with the claim's status or an error, and returns a function that cancels. While the status is `waiting`, the answer is held
+ * back until that changes or the poll times out. It comes at once, even if `waiting`, when `mayWait` is false or too many polls wait on this node.
  */
 export function answerClaimPoll(
   service: Service,

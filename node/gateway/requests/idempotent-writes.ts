@@ -1,6 +1,6 @@
 /**
  * Writes under an idempotency key: the cluster, and not this node, remembers the key with the request and its answer, so that the
- * same request may come again through any node, after any failure. It needs no session.
+ * same request may come again through any node, after any failure, and runs once while the key is remembered. It needs no session.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -13,10 +13,10 @@ import type { Service } from '../../service.ts'
 import type { Call } from './call.ts'
 import { errorBody, Refusal, refuse } from './refusal.ts'
 
-/** A UUID has 36 characters; a name made of a few fields still fits. */
+/** The longest idempotency key. It fits a UUID of 36 characters, and also a name made of a few fields. */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255
 
-/** A String of RFC 9651, as the draft of the header asks for. Parameters after it are ignored. */
+/** Matches a quoted String of RFC 9651, which the IETF draft of the Idempotency-Key header asks for. Parameters after it are ignored. */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"(?:; *[a-z*][\w.*-]*(?:=[^;, ]+)?)*$/
 
 /** Parses the header, in which `"a"` and `a` are the same key. An invalid key is refused: ignoring it would let a retry run twice. */

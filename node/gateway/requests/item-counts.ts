@@ -1,13 +1,13 @@
-/** Counts the items of a client's bytes without decoding them: a few megabytes hold a million, and each would become an object. */
+/** Counts the requests of a message, or the steps of a transaction, before they are decoded: a few megabytes could become a million objects. */
 import { ByteReader } from '../../../protocol/bytes.ts'
 import { readComparison } from '../../../protocol/kv/comparisons.ts'
 import { OPERATIONS } from '../../../protocol/protocol.ts'
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 
-/** Fewer bytes are decoded at once: counting first would cost more than it can save. */
+/** Shorter input is not counted, and passes: counting it would cost more than it can save. */
 const COUNTED_BYTES_MIN = 16 * 1024
 
-/** Returns whether a WebSocket message holds more than MESSAGE_REQUESTS_MAX requests. Throws MalformedError. */
+/** Returns whether a WebSocket message holds more than MESSAGE_REQUESTS_MAX requests. A short one gives false. Throws MalformedError. */
 export function hasTooManyRequests(message: Uint8Array): boolean {
   if (message.length < COUNTED_BYTES_MIN) return false
   const reader = new ByteReader(message)

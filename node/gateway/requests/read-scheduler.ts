@@ -3,8 +3,9 @@
  * answers: the bytes made and the time spent in one turn of the event loop, the bytes that one client has not read, and those that all clients
  * have not read. A read that finds no room waits. Clients are served round-robin, one read each.
  *
- * Work that is too long for one turn, such as the JSON of a list, comes in slices. Such jobs run one after the other, so that only one unfinished
- * answer is in memory, and on a budget of their own, so that a small read never waits behind them.
+ * Work that is too long for one turn, such as the JSON of a list, is a job of short slices. Jobs run one after the other, so that only one
+ * unfinished answer is in memory. A job starts on what is left of the turn's budget. In later turns the waiting reads run first, and then the
+ * budget is renewed once more for the slices, so a small read does not wait for a job to end.
  *
  * Example, with `turnBytesMax` 4 MiB and `readerBytesMax` 1 MiB. Every answer has 2 MiB, and the time limit is not reached.
  * Clients A, B and C ask for the reads a1, a2, b1 and c1. Sizes are in MiB:
@@ -21,17 +22,17 @@
 import { Chain, type Link } from '../../../base/pure/chain.ts'
 
 export const READ_LIMITS = {
-  /** Bytes of answers produced in one event-loop turn. This bounds how long reads can delay a heartbeat. */
+  /** No further read or slice begins once this many bytes were produced on a turn's budget. This bounds how long reads can delay a heartbeat. */
   turnBytesMax: 4 * 1024 * 1024,
-  /** No read or slice begins later than this after the first one of its turn. Bytes alone miss the CPU time of many small items or a user's query. */
+  /** A turn's budget also ends this long after its first read or slice. Bytes alone miss the CPU time of many small items or a user's query. */
   turnMsMax: 5,
-  /** A client with more unread bytes gets no further answer to a read. */
+  /** The reads of a client wait while it has this many unread bytes. A job in slices does not check this limit. */
   readerBytesMax: 1024 * 1024,
-  /** Unread bytes of all clients together. */
+  /** All reads wait while the clients together have this many unread bytes. */
   unreadBytesMax: 64 * 1024 * 1024,
   /** Memory of the reads that wait. Beyond it, a client with more than an equal share is refused. */
   waitingBytesMax: 32 * 1024 * 1024,
-  /** While `unreadBytesMax` is reached, a client that has read nothing for this long is disconnected. */
+  /** After `unreadBytesMax` was reached, clients that left their answers unread for this long are disconnected, until half of that limit is free. */
   stuckMsMax: 2000,
 }
 
@@ -82,7 +83,7 @@ export class ReadScheduler {
     return reader
   }
 
-  /** Only Reader calls this method and those below. */
+  /** Returns whether a read of this client may run now. Only Reader calls this method and the public ones below. */
   isFreeFor(reader: Reader): boolean {
     return (
       this.#queue.size === 0 && this.#hasRoom() && reader.unreadBytes < this.limits.readerBytesMax
@@ -163,7 +164,7 @@ export class ReadScheduler {
     }
   }
 
-  /** Runs at least one slice. */
+  /** Runs slices until the budget is spent. The first one runs without a check, so that a job always makes progress. */
   #serveSlices(): void {
     for (const [reader, slices] of this.#sliced) {
       while (this.#sliced.has(reader)) {
@@ -243,7 +244,10 @@ export class Reader {
     this.#now = now
   }
 
-  /** Calls `run`, which returns the size of its answer, now or when there is room. Returns false, and never calls it, when too many reads wait. */
+  /**
+   * Calls `run`, which returns the size of its answer, now or when there is room. Returns false, and never calls it, when too many reads wait.
+   * Once the account is closed, `run` is not called either, but the result is true.
+   */
   ask(queryBytes: number, run: () => number): boolean {
     return this.#ended || this.#scheduler.ask(this, { bytes: READ_BYTES + queryBytes, run })
   }
@@ -253,7 +257,7 @@ export class Reader {
     return !this.#ended && this.#scheduler.isFreeFor(this)
   }
 
-  /** Runs a read right after `isFree` was true, and returns its answer. It must not check again: the turn's time may have run out since. */
+  /** Runs a read at once, charges it to the budget, and returns its answer. It checks no limit: call it only right after `isFree` was true. */
   runNow<T>(read: () => T, sizeOf: (answer: T) => number): T {
     let answer: T | undefined
     this.#scheduler.run(() => {
@@ -263,7 +267,7 @@ export class Reader {
     return answer as T
   }
 
-  /** Runs the slices, now or later, until they end or the connection does. One such job at a time. */
+  /** Runs the slices, now or later, until they end or the account is closed. An account may have one job: a second would replace the first. */
   askInSlices(slices: Slices): void {
     if (!this.#ended) this.#scheduler.askInSlices(this, slices)
   }

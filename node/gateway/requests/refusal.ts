@@ -13,7 +13,7 @@ export { errorBody } from '../../../protocol/protocol.ts'
 export interface RefusalDetails {
   /** The current revision of the key, when a write on an existing key is refused. */
   readonly revision?: number
-  /** The idempotency key came with another request before. */
+  /** The idempotency key was already used for a different request. */
   readonly isKeyReused?: true
   /** The reason in etcd's terms, when `EtcdStore` refuses a request. */
   readonly etcd?: EtcdReason
@@ -58,7 +58,7 @@ function describeFound(found: unknown): string {
     : JSON.stringify(found)
 }
 
-/** `revision` is the key's current revision, or 0 when the key is absent. */
+/** Refuses a write whose condition does not hold. `revision` is the key's current revision, or 0 when the key is absent. */
 export function conditionFailed(revision: number): Refusal {
   if (revision === 0) return refuse('compare-failed', 'the key is absent')
   return new Refusal(errorBody('compare-failed', `the key is at revision ${revision}`), {

@@ -26,7 +26,7 @@ import { Refusal, refuse, tooLarge } from './refusal.ts'
 
 export type SizeLimits = Pick<GatewayLimits, 'keyBytesMax' | 'valueBytesMax' | 'stepsMax'>
 
-/** The offset of the request's hash in a keyed operation. The hash of the idempotency key comes before it. */
+/** A `keyed` command, one with an idempotency key, holds the hash of that key, then at this offset the hash of the operation, then the operation. */
 const REQUEST_HASH_START = 32
 
 /** The checks on bytes that go to the state machine. Bytes that cause no error are passed on. */
@@ -46,7 +46,7 @@ export const KEY_VALUE_CHECKS: Checks = {
 
 const CLAIMED = RESULTS.indexOf('claimed')
 
-/** Byte 0 of an outcome is the session's status, and byte 1 is the status of the result. */
+/** Returns the error for a write that was refused because its key is a protected claim. Byte 0 is the session's status, and byte 1 the result's. */
 function checkOutcome(bytes: Uint8Array): ErrorBody | null {
   return bytes[1] === CLAIMED ? errorOfRefusal('claimed') : null
 }
@@ -92,7 +92,7 @@ export function checkCluster(
   return refuse('wrong-cluster', `this node is in cluster ${clusterId}, not in ${wanted}`)
 }
 
-/** The error of a check, or null. */
+/** Runs `check`, and returns its Refusal or MalformedError as an ErrorBody, or null if it passes. */
 export function refusalOf(check: () => void): ErrorBody | null {
   try {
     check()
@@ -179,8 +179,8 @@ function tooManySteps({ stepsMax }: SizeLimits): Refusal {
 }
 
 /**
- * Checks that the second hash in a keyed command is the hash of its operation. Otherwise a client could run an operation of its own under the name
- * and the hash of another client's request, and that request would count as a repeat: answered `done`, and never run.
+ * Checks that the second hash in a keyed command is the hash of its operation. Otherwise a client could run an operation of its own under the
+ * idempotency key and hash of another client's request, and that request would count as a repeat: answered `done`, and never run.
  */
 function requireHash({ kind, operation }: Command): void {
   if (kind !== 'keyed') return
@@ -200,7 +200,7 @@ function requireValue(value: Uint8Array, limits: SizeLimits): void {
   requireSize('a value', value, limits.valueBytesMax)
 }
 
-/** A prefix or a bound of a range: like a key, but it may be empty. */
+/** Checks the size of a prefix or a bound of a range. The limit is that of a key, but it may be empty. */
 export function requireBound(bound: Uint8Array | null, limits: SizeLimits): void {
   requireSize('a key', bound, limits.keyBytesMax)
 }

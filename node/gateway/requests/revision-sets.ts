@@ -14,7 +14,7 @@ import type { Call } from './call.ts'
 import { conditionFailed, refuse } from './refusal.ts'
 import type { Store } from './store.ts'
 
-/** The key is at one of these revisions, or at none of them. An absent key is at revision 0. */
+/** The condition that the key is at one of these revisions, or at none of them. An absent key is at revision 0. */
 export interface RevisionSet {
   readonly type: 'oneOf' | 'noneOf'
   readonly revisions: readonly number[]

@@ -1,6 +1,6 @@
 /**
  * Rate-limits the sessions that one connection opens. A client needs one session, and another one after an idle minute. Each opening that passes
- * is stamped with its address and connection: when the cluster has too many sessions, it evicts those of the callers that opened the most
+ * is stamped with ids of its address and connection: when the cluster has too many sessions, it evicts those of the callers that opened the most
  * (node/state/sessions/sessions.ts).
  */
 import { createHash } from 'node:crypto'
@@ -11,7 +11,7 @@ import { errorBody } from './refusal.ts'
 export const OPENING_LIMITS = {
   /** Sessions that a new connection may open at once. */
   sessionsAtOnce: 8,
-  /** A connection may open another one after this time. A client without a leader asks again every 4 s, and each time may open one. */
+  /** A connection earns one more opening per this time (a token bucket). A client without a leader asks every 4 s, and each try may open one. */
   sessionEveryMs: 5000,
 }
 
@@ -38,7 +38,7 @@ export class SessionOpenings {
     this.#left = limits.sessionsAtOnce
   }
 
-  /** `Service.request` for the openings of this connection (`isOpening`). Answers in a later turn. */
+  /** Passes a command that opens a session to the service, or refuses it as `overloaded` beyond the rate. It answers asynchronously. */
   request(
     { command, timeoutMs }: { readonly command: Uint8Array; readonly timeoutMs: number },
     answer: (answer: ServiceAnswer) => void,

@@ -1,7 +1,7 @@
 /**
- * Writes for callers that have no session of their own: HTTP requests, and programs that run a node inside themselves. All of them
- * share one session, which is opened when the first write needs it. A write that timed out gives up its sequence, so that the cluster
- * refuses it if it arrives later (thesis 6.3). Knows nothing of HTTP.
+ * Writes for callers that have no session of their own: requests over HTTP and the etcd API, and the gateway itself. All of them
+ * share one session at a time, which is opened when a write needs it. A write that timed out gives up its sequence, so that the cluster
+ * can refuse it if it arrives later (section 6.3 of the Raft thesis). Knows nothing of HTTP.
  */
 import {
   decodeOutcome,
@@ -63,8 +63,8 @@ export class SessionWriter {
   }
 
   /**
-   * Calls `answer` once, asynchronously, unless the returned function cancels the write first. `operation` is copied. An error is `maybeApplied`
-   * exactly when the write may have taken effect.
+   * Calls `answer` once, asynchronously, unless the returned function cancels the write first. `operation` must not change until then. An error
+   * is `maybeApplied` when the write may have taken effect.
    */
   write(
     request: { readonly operation: Uint8Array; readonly timeoutMs: number },
@@ -94,7 +94,7 @@ export class SessionWriter {
     }
   }
 
-  /** Fails what is pending with `closing` and closes the session in the cluster, without waiting for it. Idempotent. */
+  /** Fails waiting and later writes with `closing`. Writes already sent go on; after them the session is closed in the cluster. Idempotent. */
   close(): void {
     if (this.#closed) return
     this.#closed = true
@@ -216,7 +216,7 @@ export class SessionWriter {
     if (session !== null) this.#closeIfIdle(session)
   }
 
-  /** Closes a session in the cluster, and does not wait for the answer: a session that stays open expires. */
+  /** Closes a session in the cluster if it has no open write, and does not wait for the answer: a session that stays open expires. */
   #closeIfIdle(session: Session): void {
     if (!session.isIdle) return
     const command = encodeCommand(session.closingCommand())

@@ -63,12 +63,12 @@ export interface Read<Value> {
 }
 
 export interface PageRequest {
-  /** The page size, or null for the default. A limit above the maximum is lowered to it, and the page says `more`. */
+  /** The page size, or null for the default. A limit above the maximum is lowered to it. */
   readonly limit: number | null
   readonly consistency: Consistency
 }
 
-/** Prints a page in slices of about a millisecond, and yields the bytes that each has made. */
+/** Formats a page for the client in slices of about a millisecond, and yields the number of bytes that each has made. */
 export type PrintPage<Page> = (read: Read<Page>) => Iterable<number>
 
 /** A transaction that `Store.checkTransaction` has validated and encoded. */
@@ -257,7 +257,7 @@ export class Store {
     return checkedOperation(() => encodeMultiKeyOperation(operation), this.limits)
   }
 
-  /** Returns the machine's result. */
+  /** Writes under the call's idempotency key if it has one, and otherwise in the node's shared session. Returns the state machine's result. */
   async #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
     const { requestTimeoutMs: timeoutMs } = this.limits
     const name = call.idempotencyKey
@@ -318,7 +318,7 @@ export class Store {
     }
   }
 
-  /** The state is read in one step, so the page is of one revision. */
+  /** Reads a page in one step, so that it is of one revision, and then decodes and prints it in slices. */
   async #readPage<Page>(
     call: Call,
     request: {

@@ -1,5 +1,5 @@
 /**
- * Answers watches of WebSocket and HTTP clients: reads the changes after a cursor when the read budget allows, and waits when there are none.
+ * Answers watches, for all front ends: reads the changes after a cursor when the read budget allows, and waits when there are none.
  * Between two answers a watch costs nothing but its cursor.
  */
 import {
@@ -21,10 +21,10 @@ export interface WatchParts {
   readonly timeoutMs: number
 }
 
-/** Streams encoded Changes before the final answer. Returns false when it did not send them, and they must become the final answer. */
+/** Sends encoded Changes to the client while its request stays open. Returns false when it did not, and they must become the final answer. */
 export type Push = (body: Uint8Array) => boolean
 
-/** Returns a Push that sends until the client's credit or STREAM_MS is used up (protocol/watch-protocol.ts). */
+/** Returns a Push that sends until `creditBytes`, which the client has granted, are used up or STREAM_MS has passed (protocol/watch-protocol.ts). */
 export function pushWithin(creditBytes: number, send: (body: Uint8Array) => void): Push {
   const endMs = performance.now() + STREAM_MS
   let leftBytes = creditBytes
@@ -64,7 +64,7 @@ export function answerWatch(
       const bytes = given.scannedBytes + given.body.length
       const goesOn = given.isIdle ? mayWait : given.isCurrent && !at.isBrief && push?.(given.body)
       if (!goesOn) settle(given)
-      // A push may also have cut off a client that does not read.
+      // The watch is over if it was just answered, or if the push disconnected a client that does not read.
       if (!isWanted) return bytes
       const idle = cursorAt(at, { from: given.from, skip: at.skip })
       const waiting = service.awaitChange(idle, (from) => {
@@ -94,8 +94,8 @@ export function answerWatch(
 }
 
 /**
- * Calls `done` once: when this node has applied every write that was acknowledged before, or with an error. A node that is cut off from the
- * cluster fails it early, as it does a waiting watch. Returns a function that cancels.
+ * Calls `done` once: when this node has applied every write that was acknowledged before, or with an error. The error comes before the timeout
+ * when the node finds that it is cut off from the cluster. Returns a function that cancels.
  */
 function catchUp(
   { service, timeoutMs }: Omit<WatchParts, 'reader'>,
@@ -106,7 +106,7 @@ function catchUp(
     cancelRead()
     cancelWait?.()
   }
-  // Only the index of the read matters.
+  // The query is empty and never run: a linearizable read is used only to wait until this node has caught up.
   const query = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
   const cancelRead = service.request({ ...query, timeoutMs, isDeferred: true }, (given) => {
     cancelWait?.()

@@ -15,7 +15,7 @@ const EVENTS_MAX = 1500
 
 export type WatchRequest = Omit<WatchCursor, 'isBrief'>
 
-/** Makes a part of the stream. It runs inside the read, so that its time counts towards the budget of the turn. */
+/** Formats changes as a part of the stream. It runs inside the read budget, so that its time counts towards the turn's limit. */
 export type PrintChanges = (changes: Changes) => Uint8Array
 
 export interface Watch {
@@ -25,7 +25,7 @@ export interface Watch {
   readonly next: (answer: (given: Uint8Array | ErrorBody) => void) => () => void
 }
 
-/** The first answer comes at once, so that a watch that cannot begin is refused before its stream starts. */
+/** Begins a watch. Its first read does not wait for changes, so that a watch that cannot begin is refused before its stream starts. */
 export async function beginWatch(
   parts: WatchParts,
   call: Call,

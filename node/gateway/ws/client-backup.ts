@@ -26,7 +26,7 @@ export class ClientBackup {
     })
   }
 
-  /** Reads the part at `offset`. An empty part marks the end. */
+  /** Reads the part at `offset`, one read at a time. An empty part marks the end, and closes the backup. */
   read(offset: unknown, answer: (part: Uint8Array | ErrorBody) => void): void {
     const open = this.#open
     if (open === null) {

@@ -37,7 +37,7 @@ import { type Asked, CROWDED, RequestBatches } from './request-batches.ts'
 /** WebSocket close codes. 4401 is HTTP's 401, moved into the range for applications. */
 const CLOSE = { goingAway: 1001, malformed: 1002, tryLater: 1013, unauthorised: 4401 } as const
 const OPERATION_NAME_BYTES_MAX = 256
-/** The size limit of an admin operation's arguments. It fits the longest list of held leases. */
+/** The size limit of an admin operation's arguments. It fits the longest list of leases that a client may tie to its process. */
 const ARGUMENT_BYTES_MAX = 1024 * 1024
 const UNWATCHED = 'the client has ended this watch'
 /** This error is encoded once, because it is sent very often under overload. */
@@ -57,7 +57,7 @@ export interface AdmittedClient {
   readonly epoch: number | undefined
   /** Where the client comes from. Clients with the same origin may be one caller (session-openings.ts). */
   readonly origin: string
-  /** Absent when the node cannot know the client's process. */
+  /** Revokes the client's leases when its process exits. It is absent when the node cannot know that process. */
   readonly leaseHolder?: LeaseHolder | undefined
 }
 
@@ -132,7 +132,7 @@ export class ClientConnection {
 
   renew({ epoch, earlier, clientKey = null }: TokenEpochs): void {
     if (this.#epoch === undefined || epoch === undefined || this.#epoch === epoch) return
-    // Only a client of the epoch before gets the new key. A client of an older epoch was shut out, and stays out.
+    // A client that connected with the topic gets the key of the new epoch, but only if it is of the epoch just before. An older one stays out.
     if (clientKey !== null && this.#epoch === epoch - 1 && this.#socket.tellKey !== undefined) {
       this.#socket.tellKey(clientKey)
       this.#epoch = epoch
@@ -303,7 +303,8 @@ export class ClientConnection {
     const { service, limits } = this.#parts
     const error = refusalOf(() => requireBound(claim.queue, limits))
     if (error !== null) return this.send(errorAnswer(requestId, error))
-    // A lock's holder polls with `places` 0 to learn of its loss. It may wait only below half of `watchesMax`, which leaves the rest for waiters.
+    // A lock's holder polls with `places` (permits) 0 to learn when it loses the lock. Such a poll may wait only while the client has fewer claim
+    // polls than half of `watchesMax`, which leaves the rest for callers that wait for a lock.
     const mayWait = this.#claimPolls.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
     this.#poll(requestId, (answer) => {
       this.#claimPolls.add(requestId)
@@ -379,8 +380,8 @@ export class ClientConnection {
     const { index, body } = answer
     const refusal = isWrite ? this.#parts.checks.outcome(body) : null
     if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
-    // The answer would overflow the client's queue. Reads wait for the budget, so it is very large, or it is the large result of a write. The client
-    // may ask again.
+    // An answer that would overflow the client's queue is replaced by an error, and the client may ask again. Reads wait for the read budget, so
+    // this happens only to a very large answer, or to the result of a write. An answer about as small as the error is sent anyway.
     if (
       body.length > 256 &&
       this.#writer.unreadBytes() + body.length > this.#parts.limits.queueBytesMax

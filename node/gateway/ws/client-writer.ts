@@ -1,5 +1,5 @@
 /**
- * The answers to one WebSocket client: all those of a turn leave in one frame. A client that leaves too many unread is not read from, and
+ * The answers to one WebSocket client: those made together leave in one frame. A client that leaves too many unread is not read from, and
  * one that takes nothing or answers no ping is cut off.
  */
 import { ByteWriter } from '../../../protocol/bytes.ts'
@@ -19,7 +19,7 @@ export interface ClientSocket {
   /** `taken` is called when the frame has left. */
   send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): void
   ping(): void
-  /** Sends the new client key after a renewal. Only a client that has proved the topic has this method. */
+  /** After `token rotate`, sends the key that the client needs besides the topic to reconnect. Only sockets inside a link have this method. */
   tellKey?(key: Uint8Array): void
   pause(): void
   resume(): void
@@ -31,7 +31,7 @@ export class ClientWriter {
   readonly #socket: ClientSocket
   readonly #reader: Reader
   readonly #queueBytesMax: number
-  /** Answers of this turn, sent together at its end. */
+  /** The answers that were not flushed yet. A microtask sends them as one frame. */
   #frameWriter: ByteWriter | null = null
   #ended = false
   #paused = false
@@ -71,7 +71,7 @@ export class ClientWriter {
   ping(): void {
     const unread = this.#socket.bufferedAmount
     const stuck = this.#unreadAtPing > 0 && unread >= this.#unreadAtPing && !this.#tookFrame
-    // A client that still reads what is ahead of the ping cannot have answered it.
+    // A missing pong counts only if nothing was queued ahead of the ping: a client that is still reading that cannot have answered.
     if (stuck || (!this.#answeredPing && this.#unreadAtPing === 0)) {
       this.#reader.cutOff()
       return

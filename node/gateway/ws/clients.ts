@@ -17,14 +17,14 @@ export class Clients {
   readonly #limits: GatewayLimits
   readonly #checks: Checks
   readonly #reads: ReadScheduler
-  /** The shares of open requests, which gRPC connections draw on too. */
+  /** Divides the limit on open requests among the clients. gRPC connections count in it too. */
   readonly shares: RequestShares
   readonly #clients = new Set<ClientConnection>()
   readonly #unsubscribe: () => void
   #emptied = (): void => {}
   #tokens: TokenEpochs | null = null
   readonly #pinging: ReturnType<typeof setInterval>
-  /** The reports of this turn: computed once, however many ask. */
+  /** The status and metrics as JSON, cached for one turn, so that each is computed once however many clients ask. */
   readonly #reports = new Map<Report, Uint8Array>()
 
   constructor(service: Service, limits: GatewayLimits, checks: Checks, reads: ReadScheduler) {

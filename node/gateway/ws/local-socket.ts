@@ -9,7 +9,7 @@ import type { ClientSocket } from './clients.ts'
 const CLOSE_NORMAL = 1000
 const CLOSE_ABNORMAL = 1006
 
-/** `accept` gets the node's end of each connection. Every address leads to this node. */
+/** Returns a WebSocket class that ignores its URL and connects to this node. `accept` gets the node's end of each connection. */
 export function localWebSocket(accept: (socket: ClientSocket) => void): WebSocketConstructor {
   return class extends ClientEnd {
     constructor() {
@@ -56,7 +56,7 @@ interface ClientEvents {
   closed(code: number, reason: string): void
 }
 
-/** Emits message (Buffer, true), pong, and once close. */
+/** The node's end. Like a socket of `ws`, it emits `message` with a Buffer and `isBinary` true, `pong`, and `close` once. */
 class NodeEnd extends EventEmitter implements ClientSocket {
   readonly bufferedAmount = 0
   readonly #client: ClientEvents
@@ -106,7 +106,7 @@ class NodeEnd extends EventEmitter implements ClientSocket {
     this.end(CLOSE_ABNORMAL, '')
   }
 
-  /** Either end closes both. What was sent before still arrives. */
+  /** Closes both ends in a later turn. What was sent before still arrives, except for the client's frames while this end is paused. */
   end(code: number, reason: string): void {
     if (this.#isEnding) return
     this.#isEnding = true

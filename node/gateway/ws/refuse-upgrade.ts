@@ -26,7 +26,7 @@ const refusing = new WebSocketServer({
 
 export function refuseUpgrade(request: IncomingMessage, socket: Duplex, refusal: Refusal): void {
   const isPage = request.headers.origin !== undefined
-  // The WebSocket of Node hides the status as a browser's does, and sends no Origin.
+  // Node's own WebSocket hides the status as a browser's does. It sends no Origin, so it is recognised by `sec-fetch-mode`.
   const hidesStatus = isPage || request.headers['sec-fetch-mode'] === 'websocket'
   const { code, message } = refusal.body
   if (isPage && code === 'unauthorised') closeAtOnce(request, socket, CLOSE_UNAUTHORISED, REASON)

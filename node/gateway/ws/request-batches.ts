@@ -50,7 +50,7 @@ interface Batch {
 const ANSWERED = -1
 /** The size limit of a batch, since one waiting request keeps the memory of its whole batch. A larger request forms a batch of its own. */
 const BATCH_BYTES_MAX = 8 * 1024
-/** The number of reads that are prefetched together. The data of more would evict each other from the CPU cache. */
+/** The number of reads whose data is loaded into the CPU cache together, before they run. More would evict each other's data. */
 const PREFETCHED = 32
 
 function newBatch(type: Batch['type'], timeoutMs: number): Batch {
@@ -94,7 +94,7 @@ export class RequestBatches {
     return this.#openInBatches
   }
 
-  /** Whether the client's share of the node has room for another request. */
+  /** Whether the client's share of the node's limit on open requests (request-shares.ts) has room for another one. */
   hasShare(): boolean {
     return this.#parts.shares.admits(this.#inService)
   }

@@ -1,4 +1,4 @@
-/** Writes the frames of an HTTP/2 connection. Those of one event-loop turn leave in one write, and streams share the client's window round-robin. */
+/** Writes the frames of an HTTP/2 connection. Frames queued together leave in one write, and streams share the client's window round-robin. */
 import type { Socket } from 'node:net'
 import { ChurnMap } from '../../../../base/churn-map.ts'
 import { FLAG, FRAME_HEAD_BYTES, PAYLOAD_BYTES_MAX, TYPE, WINDOW_DEFAULT } from './frames.ts'
@@ -64,7 +64,7 @@ export class Http2Writer {
     this.control(TYPE.headers, FLAG.endHeaders | (isLast ? FLAG.endStream : 0), streamId, payload)
   }
 
-  /** Queues a DATA frame. Only `sendFrame` calls this. */
+  /** Queues a DATA frame. Only `Sender.sendFrame` calls this, after it has checked the windows. */
   data(streamId: number, payload: Uint8Array, taken: Taken): void {
     this.window -= payload.length
     this.#add({ type: TYPE.data, flags: 0, streamId, payload, taken })

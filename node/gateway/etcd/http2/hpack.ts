@@ -6,7 +6,7 @@ export type HeaderField = readonly [name: string, value: string]
 
 /** The size limit of a request's header list. Each field counts as its name and value plus `FIELD_BYTES`. */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024
-/** Sets the size of the dynamic table to 0. After that no setting of the client calls for another update. */
+/** The HPACK instruction that sets the dynamic table's size to 0. Once it is sent, no table size that the client announces needs another one. */
 export const NO_TABLE = Buffer.of(0x20)
 const FIELD_BYTES = 32
 const TABLE_BYTES_MAX = 4096
@@ -28,7 +28,7 @@ const STATIC_TABLE =
       return [name, value]
     })
 
-/** Names and values are ASCII. */
+/** Encodes a header block without the dynamic table or Huffman coding. Names and values must be ASCII. */
 export function encodeHeaders(fields: Readonly<Record<string, string>>): Buffer {
   const parts = Object.entries(fields).flatMap(([name, value]) => {
     const whole = STATIC_TABLE.findIndex((entry) => entry[0] === name && entry[1] === value)

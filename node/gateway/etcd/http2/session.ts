@@ -61,7 +61,7 @@ export class Http2Session {
   #receivedBytes = 0
   #hasSettings = false
   #isPingDue = false
-  /** The last stream that is served. Null until GOAWAY is sent. */
+  /** The highest stream id that is still served, as GOAWAY announced it. Null until GOAWAY is sent. */
   #finalStreamId: number | null = null
   #isOver = false
 
@@ -128,7 +128,7 @@ export class Http2Session {
     }
   }
 
-  /** Returns undefined for a closed stream, whose frames may still have been in flight. */
+  /** Returns the frame's stream, or undefined if it is closed, since frames may still have been in flight. Throws if it was never opened. */
   #streamOf({ streamId }: Frame): Http2Stream | undefined {
     if (streamId % 2 === 0 || streamId > this.#lastStreamId)
       throw violation(`stream ${streamId} was never opened`)

@@ -45,7 +45,7 @@ export class Http2Stream implements Sender {
     return this.#isEnded
   }
 
-  /** Lets the client send this many bytes from now on. Without such calls it can send 64 KiB in all. */
+  /** Raises the receive window to `bytes`, if it is smaller. Without such calls the client can send 64 KiB in all. */
   allow(bytes: number): void {
     if (this.#isEnded || this.#isClosed || bytes <= this.#receiveWindow) return
     this.#writer.control(TYPE.windowUpdate, 0, this.id, uint32Bytes(bytes - this.#receiveWindow))
@@ -64,7 +64,7 @@ export class Http2Stream implements Sender {
     this.#writer.schedule()
   }
 
-  /** Sends the last header block: the trailers, or the whole of a response without a body. */
+  /** Sends the last header block once all data has been sent: the trailers, or the whole of a response without a body. */
   end(block: Buffer): void {
     if (this.#isClosed) return
     this.#trailers = block
@@ -81,7 +81,7 @@ export class Http2Stream implements Sender {
     this.close()
   }
 
-  /** Only the session and its writer call this method and those below from outside. */
+  /** Closes the stream and drops its unsent data. This method and those below are for the session and its writer, not for listeners. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -93,7 +93,7 @@ export class Http2Stream implements Sender {
     this.#forget(this)
   }
 
-  /** `frameBytes` counts the padding too. */
+  /** Takes the data of one frame. `frameBytes` is its size for flow control, which includes the padding. */
   receive(data: Buffer, frameBytes: number, isLast: boolean): void {
     if (this.#isEnded) return this.reset('streamClosed')
     if (frameBytes > this.#receiveWindow) return this.reset('flowControl')

@@ -6,14 +6,14 @@ import { refuse } from '../../requests/refusal.ts'
 import type { Exchange } from '../wire/exchange.ts'
 import type { Json, Operation } from './openapi-parts.ts'
 
-/** Headers that limit a write or change its meaning. Clients and proxies add many others, which must do no harm. */
+/** The guard headers, which limit a write or change its meaning. All other headers are let through, since clients and proxies add many. */
 const GUARD_HEADERS = [
   ...['If-Match', 'If-None-Match', 'If-Unmodified-Since', 'If-Modified-Since', 'If-Range', 'If'],
   ...['Content-Range', 'Range', 'Idempotency-Key', 'X-HTTP-Method-Override'],
 ].map((name) => ({ name, field: name.toLowerCase() }))
 const GUARD_FIELDS = new Set(GUARD_HEADERS.map(({ field }) => field))
 
-/** What some clients send when they are given no body. */
+/** Bodies that count as empty. Some clients send `{}` or `null` when they are given no body. */
 const EMPTY_BODY = /^\s*(\{\s*\}|null)?\s*$/
 const UNDECLARED_BODY_BYTES_MAX = 1024
 
@@ -37,7 +37,7 @@ export function requireDeclared(exchange: Exchange, operation: Operation): void 
   }
 }
 
-/** Checks the body of a request whose route declares none. Rejects with a Refusal. */
+/** For a route that declares no body: rejects with a Refusal unless the request's body counts as empty. */
 export async function requireEmptyBody(exchange: Exchange): Promise<void> {
   const body = await exchange.body('the body', UNDECLARED_BODY_BYTES_MAX)
   if (EMPTY_BODY.test(Buffer.from(body).toString())) return

@@ -1,6 +1,7 @@
 /**
  * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths, methods and roles come from the router, and the
- * rest from the tables of the gateway. The routes of the store describe themselves (store-routes.ts); the others are described here.
+ * rest from the tables of the gateway. The routes of the store describe themselves (store-routes.ts), as does that of tickets.
+ * The others are described here.
  */
 
 import { CARRIERS } from '../../../../protocol/carriers.ts'
@@ -216,7 +217,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
 // --- parameters and headers -----------------------------------------------------------------------------------------
 
 const CLUSTER = inHeader('Raft-Cluster-Id', TEXT, 'refuse this if the node is in another cluster')
-/** A refused write names the present revision of its key, if there is one. */
+/** The headers of error responses, by status. The ETag of a refused write is the present revision of its key, if the key exists. */
 const PROBLEM_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
   400: ['ETag'],
   401: ['WWW-Authenticate'],
@@ -383,7 +384,7 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
   return {
     operationId: nameOf(method, path),
     summary,
-    // The empty requirement makes the token optional: a caller on the same machine needs none.
+    // The empty requirement makes the token optional: a program of the node's own user, on its machine, needs none.
     security: role === null ? [] : role === 'admin' ? [needsToken] : [needsToken, {}],
     parameters: role === null ? all : [...all, { $ref: '#/components/parameters/cluster' }],
     ...(body !== undefined && { requestBody: { required: !isBodyOptional, content: body } }),
@@ -415,7 +416,7 @@ function headersJson(names: readonly HeaderName[]): Json {
   return Object.fromEntries(names.map((name) => [name, HEADERS[name]]))
 }
 
-/** One answer for each status, with the codes that it may have. */
+/** The description of the error response for each HTTP status, with the error codes that it may carry. */
 const PROBLEMS = Object.fromEntries(
   [...new Set(ERROR_CODES.map((code) => MEANINGS[code].status))].map((status) => {
     const codes = ERROR_CODES.filter((code) => MEANINGS[code].status === status)

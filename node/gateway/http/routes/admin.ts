@@ -41,7 +41,7 @@ export type Field = keyof typeof FIELDS
 /** These fields are required by every admin operation that takes them. */
 export const REQUIRED: readonly Field[] = ['id', 'settings']
 
-/** The fields of each admin operation, by the name that the service knows. Its path is that name with a slash for the dot. */
+/** The fields of each admin operation, by its name. `members.add` is at /v1/members/add; `config.set` is PUT /v1/config. */
 export const ADMIN_FIELDS = {
   'members.add': ['id', 'dryRun', 'ifConfig'],
   'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs'],

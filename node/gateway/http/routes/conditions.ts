@@ -12,7 +12,7 @@ export function etagOf(revision: number): string {
 type Tags = '*' | readonly number[]
 
 const ABSENT = 0
-/** A list may have empty elements, and a tag may hold commas. */
+/** Matches one entity tag of a list and the commas after it. Splitting at commas would fail: a tag may hold some, and elements may be empty. */
 const LISTED_TAG = /(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,[ \t,]*|$)/gy
 
 /** The condition of a write. Throws a Refusal for a malformed header. */
@@ -36,7 +36,7 @@ export function readStatus(headers: IncomingHttpHeaders, revision: number): 200 
 }
 
 function oneOf(revisions: readonly number[]): Condition | RevisionSet {
-  // No key is at revision 0, so that condition never holds.
+  // An empty list becomes revision 0. No key is at that revision, so the condition never holds.
   const [revision = 0] = revisions
   return revisions.length > 1 ? { type: 'oneOf', revisions } : { type: 'revision', revision }
 }

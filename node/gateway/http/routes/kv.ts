@@ -18,7 +18,7 @@ export const KEY_PATH = '/v1/kv/'
 /** The route of every path that begins with KEY_PATH. */
 export const KEY_ROUTE = `${KEY_PATH}{key}`
 
-/** Runs the operation that the request's method stands for. */
+/** Runs the write `type` on the key in the path: put (PUT), delete (DELETE), append (POST) or increment (PATCH). */
 export async function writeKey(
   store: Store,
   exchange: Exchange,
@@ -33,7 +33,7 @@ export async function writeKey(
   const body = OPERATIONS[type].hasValue
     ? await exchange.body('a value', store.limits.valueBytesMax)
     : null
-  // A number from `echo` or a file ends with a line break.
+  // The amount of an increment is trimmed, because a number from `echo` or a file ends with a line break.
   const value = body !== null && type === 'increment' ? trimmed(body) : body
   const operation = (
     value === null ? { type, key, condition } : { type, key, condition, value }
@@ -69,14 +69,14 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
 }
 
 /**
- * A writer chooses both the value and its type. As a page of this origin, HTML or SVG could use what a browser has stored for the node's own
- * pages. With this policy a browser runs no script in it, loads nothing for it, and gives it an origin of its own.
+ * The Content-Security-Policy of stored values. A writer chooses a value and its type, so HTML or SVG could otherwise read what a browser has
+ * stored for the dashboard. With this policy a browser runs no script in the value, loads nothing for it, and gives it an origin of its own.
  */
 const SANDBOX = "sandbox; default-src 'none'"
 
 /**
- * Returns the Content-Type to serve. Two stored types are replaced: the form type, which `curl --data` gives every value, and multipart, whose
- * parts could bring headers of their own without the sandbox.
+ * Returns the Content-Type to serve. It is application/octet-stream when none is stored, for the form type, which `curl --data` gives every
+ * value, and for multipart, whose parts could bring headers of their own without the sandbox.
  */
 function contentTypeOf(mediaType: string): string {
   const isKept =

@@ -5,7 +5,7 @@ import { bytesJson, itemJson } from '../../../../protocol/kv/kv-json.ts'
 import type { KvItem, KvList, LeaseList } from '../../../../protocol/protocol.ts'
 
 const PIECE_ITEMS = 256
-/** A piece ends once it has this many characters. A longer value is cut into parts of this many bytes. */
+/** A piece ends once it has this many characters, or PIECE_ITEMS items. A longer value is cut into parts of this many bytes. */
 const PIECE_LENGTH = 32 * 1024
 
 export function* keyListPieces({ items, more }: KvList, revision: number): Generator<string> {

@@ -23,7 +23,7 @@ import type { Exchange } from '../wire/exchange.ts'
 import { pageOf, printPage } from './kv.ts'
 import { jsonBody } from './multi-key.ts'
 
-/** Returns the delegate, which is created at the first request that needs it. */
+/** Returns the delegate: a client inside the node that waits on behalf of HTTP callers. It is created at the first request that needs it. */
 export type FindDelegate = () => Promise<Delegate>
 
 type Fields = Readonly<Record<string, unknown>>

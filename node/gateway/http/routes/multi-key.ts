@@ -16,7 +16,7 @@ const BODY_VALUES_MAX = 2
 
 export async function runTransaction(store: Store, exchange: Exchange): Promise<void> {
   const { transaction, checked } = await jsonBody(store, exchange, (json) => {
-    // Count the steps first, because parsing as many as fit into a body takes too long.
+    // Check the number of comparisons and operations first, because converting as many as fit into a body takes too long.
     requireSteps([json.compare, json.then, json.else], store.limits)
     const parsed = wellFormed(() => parseTransaction(json))
     return { transaction: parsed, checked: store.checkTransaction(toTransaction(parsed)) }
@@ -61,7 +61,7 @@ function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown
   })
 }
 
-/** Reads the body as one JSON object, and returns the result of `parse`, which runs inside the read budget. */
+/** Reads the body as one JSON object, and returns the result of `parse`. A large body waits for the read budget before it is parsed. */
 export async function jsonBody<T>(
   { limits }: Store,
   exchange: Exchange,

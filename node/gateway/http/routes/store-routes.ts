@@ -37,7 +37,7 @@ import { CONSISTENCY, LEASE_TIME, limitOf, type StoreRoute, WRITE_ERRORS } from 
 import { watchKeys } from './watch-stream.ts'
 import { TICKET } from './watch-tickets.ts'
 
-/** `step` holds the fields that an operation has as a step of a transaction. The routes of `get` and `list` serve `range` too. */
+/** `step` describes an operation's JSON fields inside a transaction. The query `range` has no route: those of `get` and `list` serve it. */
 type StoreRoutes = typeof LOCK_ROUTES & {
   readonly [Type in OperationType | Exclude<QueryType, 'range'> | 'watch']: StoreRoute &
     (Type extends StepType ? { readonly step: Json } : unknown)
@@ -45,7 +45,7 @@ type StoreRoutes = typeof LOCK_ROUTES & {
 
 const PREFIX = inQuery('prefix', TEXT, 'what the keys begin with')
 const PAST = inQuery('revision', COUNT, 'read as of this past revision')
-/** A revision, or the cursor of a watch. */
+/** A revision, or the cursor of a watch: `17:2` is the position after two events of revision 17. */
 const POSITION = { type: 'string', pattern: '^\\d+(:\\d+)?$' }
 const MATCH = inHeader('If-Match', TEXT, 'only at one of these ETags; *: only if the key exists')
 const NONE_MATCH = inHeader(

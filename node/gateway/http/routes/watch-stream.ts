@@ -17,7 +17,7 @@ import type { Exchange } from '../wire/exchange.ts'
 import { flagOf, wordOf } from '../wire/request-target.ts'
 import type { StreamSource } from '../wire/wire.ts'
 
-/** Changes as the text of the stream, or why it ends. */
+/** The next part of the stream, as the bytes of its events, or the error that ends the stream. */
 type Given = Uint8Array | ErrorBody
 
 const NOTHING = new Uint8Array(0)
@@ -108,8 +108,9 @@ class WatchStream implements StreamSource {
 }
 
 /**
- * With `hasCursors` the id of each event is its cursor. Otherwise only the last event of a revision has an id, the revision: a client that resumes
- * after it gets each revision whole. When there are no events, only an id is sent, which browsers do not show to the page.
+ * Returns the formatter of server-sent events. With `hasCursors` the id of each event is its cursor, the position just after it. Otherwise only the
+ * last event of a revision has an id, the revision: a client that resumes after it gets each revision whole. When there are no events, only the
+ * retry delay and the id are sent, which browsers do not show to the page.
  */
 function printerFrom(
   start: WatchPosition,

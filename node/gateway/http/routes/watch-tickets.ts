@@ -60,7 +60,7 @@ export function ticketHolderOf(parts: TicketParts, exchange: Exchange): Caller |
   if (!declaredNames(operation, 'query').includes('ticket')) return null
   const holder = holderOfTicket(parts.tokens(), { ticket, lastEventId: String(last), origin })
   if (!(holder instanceof Refusal)) return holder
-  // A node that has not caught up may not know the newest tokens, and a 401 would end the EventSource.
+  // A node that has not caught up may not know the newest tokens. It answers with a retriable error, since a 401 would end the EventSource.
   const { ready, reason } = parts.service.readiness()
   return ready ? holder : refuse('no-leader', reason)
 }

@@ -40,6 +40,6 @@ export function retryStream(
       ? accept === EVENT_STREAM
       : EVENT_STREAM in operation.answer && accept.includes(EVENT_STREAM)
   if (!error.retriable || request.method !== 'GET' || !isStream) return null
-  // By the HTML standard, an event without an id at the start of a stream clears the last one.
+  // Repeat the client's id: by the HTML standard, an event without an id at the start of a stream would clear its Last-Event-ID.
   return `retry: ${RETRY_MS}\n${id === undefined ? '' : `id: ${id}\n`}${errorEvent(error)}`
 }

@@ -13,7 +13,7 @@ const DECODERS = new Map([
   ['deflate', inflateSync],
 ])
 
-/** What zlib returns with `info`. */
+/** What zlib returns with the option `info`: the output, and how many input bytes it consumed. */
 interface Decoded {
   readonly buffer: Buffer
   readonly engine: { readonly bytesWritten: number }
@@ -29,7 +29,7 @@ export function codingOf(headers: IncomingHttpHeaders): string {
 
 /** Returns the refusal for a coding that the node cannot decode, and otherwise null. */
 export function unknownCoding(headers: IncomingHttpHeaders): [Refusal, ProblemOptions] | null {
-  // The parser undoes only the chunks of `gzip, chunked`.
+  // For `Transfer-Encoding: gzip, chunked` the HTTP parser would undo only the chunking, so anything but `chunked` is refused.
   const transfer = headers['transfer-encoding'] ?? 'chunked'
   if (transfer.toLowerCase() !== 'chunked') {
     return [

@@ -1,5 +1,5 @@
 /**
- * One HTTP request and its answer. It is answered exactly once, whatever happens: by its handler, by a refusal, or by
+ * One HTTP request and its answer. Unless the client goes first, it is answered exactly once: by its handler, by a refusal, or by
  * `interrupt` when the node closes. Knows nothing of keys or of Raft.
  */
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
@@ -27,7 +27,7 @@ export class Exchange {
   target: Target = NO_TARGET
   /** The OpenAPI description of the request's route, or null until the route is found. */
   operation: Operation | null = null
-  /** Null for requests that are open to every caller. */
+  /** Who sent the request. It is null before authentication, and for routes that are open to every caller. */
   caller: Caller | null = null
   readonly hasBody: boolean
   readonly #headers: OutgoingHttpHeaders = {
@@ -69,7 +69,7 @@ export class Exchange {
     return this.call.whenRoom('read', decode, ({ length }) => length)
   }
 
-  /** `bytesMax` is the limit that a refusal names. */
+  /** Reads the body as it was sent, up to `sentBytesMax`. A refusal names `bytesMax`, the limit after decompression. */
   #receive(what: string, bytesMax: number, sentBytesMax: number): Uint8Array | Promise<Uint8Array> {
     const announced = Number(this.request.headers['content-length'] ?? 0)
     if (announced > sentBytesMax) throw tooLarge(what, announced, bytesMax)
@@ -90,7 +90,7 @@ export class Exchange {
     this.#wire.send(reply, headers)
   }
 
-  /** Sends a body in parts, each made when the one before has left. It is cut off when a part cannot be made. */
+  /** Sends a body in parts, each made when the socket has room for it. The connection is cut when a part cannot be made. */
   stream(source: StreamSource): void {
     if (this.answered) return source.close()
     this.call.answered()
@@ -110,7 +110,7 @@ export class Exchange {
     this.reply({ status: 200, headers, body: `${JSON.stringify(value)}\n` })
   }
 
-  /** Works like `json`, but takes the text in pieces. Each piece is one slice of the read budget. */
+  /** Works like `json`, but takes the text in pieces. It yields the size of each, so that the read budget can pause it between them. */
   *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
     const parts: Uint8Array[] = []
     for (const piece of pieces) {
@@ -133,7 +133,7 @@ export class Exchange {
     this.reply({ status, headers, body: text })
   }
 
-  /** Answers at once because the node closes, and cancels what the handler waits for. */
+  /** Called when the node closes. It refuses the request with `closing` and cancels what the handler waits for, or interrupts a running stream. */
   interrupt(): void {
     this.header({ connection: 'close' })
     const refusal = new Refusal(errorBody('closing', 'the node is stopping'))

@@ -3,12 +3,12 @@ import { IncomingMessage } from 'node:http'
 import { type Refusal, refuse } from '../../requests/refusal.ts'
 import { splitAuthority } from './request-target.ts'
 
-/** A server may ignore an offer to upgrade. Java's HttpClient offers h2c with every request. */
+/** Only an upgrade to WebSocket is taken. A server may ignore other offers, such as the h2c that Java's HttpClient sends with every request. */
 function wantsWebSocket({ headers }: IncomingMessage): boolean {
   return /\bwebsocket\b/i.test(headers.upgrade ?? '')
 }
 
-/** Node 20 and Deno ignore `shouldUpgradeCallback`. They serve a request as an ordinary one, with its body, when its `upgrade` is false. */
+/** Hides other upgrade offers from Node 20 and Deno, which ignore `shouldUpgradeCallback`. With `upgrade` false they serve an ordinary request. */
 class WebSocketUpgradesOnly extends IncomingMessage {
   /** Not private, and without an initial value: the constructor of the base class sets it. */
   declare offersUpgrade: boolean | null
@@ -22,7 +22,7 @@ class WebSocketUpgradesOnly extends IncomingMessage {
   }
 }
 
-/** Options of `createServer`. */
+/** The options of `createServer` that make it ignore offers to upgrade to anything but WebSocket. */
 export const UPGRADE_SETTINGS = {
   IncomingMessage: WebSocketUpgradesOnly,
   shouldUpgradeCallback: wantsWebSocket,
@@ -41,7 +41,7 @@ export function headBytesMaxFor(keyBytesMax: number): number {
   return Math.max(16 * 1024, 10 * 1024 + 6 * keyBytesMax)
 }
 
-/** The answer to an error of the parser. */
+/** Returns the refusal and the status for a request that the HTTP parser rejected, or that timed out. */
 export function refusalOfUnparsed(
   { code }: NodeJS.ErrnoException,
   headBytesMax: number,

@@ -33,7 +33,7 @@ export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
   quota: { status: 507, title: 'The state has reached its limit' },
 }
 
-/** The status when an `Idempotency-Key` came with another request. */
+/** The status when an `Idempotency-Key` was already used for a different request. */
 export const OTHER_REQUEST = 422
 
 /** For an answer whose status is not that of its code, such as 405. */

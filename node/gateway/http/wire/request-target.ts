@@ -50,7 +50,7 @@ function nameOf(encoded: string): string {
   return encoded.replaceAll('+', ' ').replace(/%[0-7][0-9a-f]/gi, decodeURIComponent)
 }
 
-/** In a `form` (the query), "+" is a space; in a `path` it is itself. Throws a Refusal. */
+/** Undoes percent-encoding. In a `form` (the query), "+" is a space; in a `path` it is itself. Throws a Refusal. */
 export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array {
   const bytes = new Uint8Array(text.length)
   let length = 0
@@ -76,7 +76,7 @@ export function decodePercent(text: string, where: 'path' | 'form'): Uint8Array 
   return length === bytes.length ? bytes : bytes.slice(0, length)
 }
 
-/** A parameter as text, or null when it is absent. Only for parameters whose values are ASCII words and numbers. */
+/** A parameter as text, cut to 64 bytes, or null when it is absent. Only for parameters whose values are ASCII words and numbers. */
 export function wordOf(target: Target, name: string): string | null {
   const bytes = target.query.get(name)
   return bytes === undefined ? null : String.fromCharCode(...bytes.subarray(0, 64))

@@ -4,7 +4,7 @@ import type { ErrorBody } from '../../../../protocol/protocol.ts'
 import type { Call } from '../../requests/call.ts'
 import { refuse, tooLarge } from '../../requests/refusal.ts'
 
-/** After an early answer the rest of the body is thrown away. Beyond this many bytes the connection is cut. */
+/** After an answer that precedes the end of the request, the rest of the body is discarded. Beyond this many bytes the connection is cut. */
 const LINGER_BYTES_MAX = 8 * 1024 * 1024
 
 const SMALL_BODY_BYTES = 64 * 1024
@@ -25,11 +25,11 @@ export interface StreamSource {
   readonly headers: OutgoingHttpHeaders
   /** The length of the body. When it is null, an empty part ends the stream. */
   readonly sizeBytes: number | null
-  /** Gives the next part in a later turn; null when there is none because of a failure. */
+  /** Calls `give` with the next part, now or later. Null means a failure, and cuts the connection. */
   next(give: (bytes: Uint8Array | null) => void): void
   /**
-   * Called when the node closes or the caller's token expires. A stream without this method continues: briefly when the node closes, and to its
-   * end when the token has expired.
+   * Called when the node closes or the caller's token expires, and just before `close`. A stream without this method continues: briefly when the
+   * node closes, and to its end when the token has expired.
    */
   interrupt?(error: ErrorBody): void
   /** Called once, when the answer has left or the client is gone. */
@@ -38,7 +38,7 @@ export interface StreamSource {
 
 export interface BodyLimit {
   readonly what: string
-  /** The limit that a refusal names. */
+  /** The limit after decompression, which a refusal names. `sentBytesMax` is the limit on the bytes as they arrive. */
   readonly bytesMax: number
   readonly sentBytesMax: number
 }
@@ -87,7 +87,7 @@ export class Wire {
           stop()
           reject(tooLarge(what, length, bytesMax))
         } else if (length > SMALL_BODY_BYTES && !call.reader.received(chunk.length)) {
-          // Node would read up to 2 MiB of each connection in one turn.
+          // The turn's read budget is spent, so pause until the next turn. Node would otherwise read up to 2 MiB of each connection in one.
           request.pause()
           resuming = setImmediate(() => request.resume())
         }
@@ -143,7 +143,7 @@ export class Wire {
     step()
   }
 
-  /** True unless the client waits for `100 Continue`, which it will not get any more. */
+  /** Returns whether the client sends its body now. It does not while it waits for a `100 Continue` that has not been sent. */
   #expectsMore(): boolean {
     // HTTP/1.0 has no interim answers (RFC 9110, 10.1.1).
     const { headers, httpVersion } = this.request

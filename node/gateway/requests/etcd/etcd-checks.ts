@@ -1,4 +1,4 @@
-/** The checks of etcd's requests before they are encoded, in etcd's order and with its messages. Each throws a Refusal. */
+/** The checks of etcd's requests before they are encoded, in etcd's order and with its messages where it has some. Each throws a Refusal. */
 import {
   COMPARE_RESULT,
   COMPARE_TARGET,
@@ -20,10 +20,10 @@ import {
 import { Refusal, refuse } from '../refusal.ts'
 import { requireKey, requireSize, type SizeLimits } from '../request-checks.ts'
 
-/** The most comparisons and steps of all nesting levels together. Three times `stepsMax` applies if that is more. */
+/** The most comparisons and steps (operations) of a transaction, over all nesting levels. Three times `stepsMax` applies if that is more. */
 const NESTED_STEPS_MAX = 4096
 
-/** etcd's clients recognise its errors by these texts. */
+/** The error code and message of each reason. etcd's clients recognise errors by the texts, so those without `raft-p2p:` are etcd's own. */
 const REASONS: Readonly<Record<EtcdReason, readonly [code: ErrorCode, message: string]>> = {
   'empty-key': ['bad-request', 'etcdserver: key is not provided'],
   'key-not-found': ['not-found', 'etcdserver: key not found'],
@@ -128,8 +128,8 @@ interface Writes {
 }
 
 /**
- * Collects the writes of the steps, and refuses a put of a key that another step may put or delete. As in etcd, this overlooks a delete to the end
- * of all keys, and one in a later nested transaction: such steps run in their order.
+ * Collects the writes of the steps, and refuses a put of a key that another step may put or delete. As in etcd, two deletes are not seen as
+ * conflicts: one of a range without an upper bound, and one in a nested transaction after that of the put. Such steps run in their order.
  */
 function writesOf(steps: readonly KvRequest[]): Writes {
   const all: Writes = { puts: new Map(), deletes: [] }

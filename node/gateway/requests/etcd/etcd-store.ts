@@ -25,14 +25,14 @@ import { refuse } from '../refusal.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
 
-/** The most attempts of one request. It switches between log and query again only when another write changes the compared keys in between. */
+/** The most attempts of one request, which alternate between the log and a query (`#run`). Only writes to its compared keys cause many. */
 const ROUTES_MAX = 32
 const MISROUTED = Symbol()
 
 export interface EtcdStoreParts {
   readonly service: Service
   readonly limits: GatewayLimits
-  /** Returns the machine's result. */
+  /** Sends an operation through the log, and returns the state machine's result. */
   readonly write: (call: Call, operation: Uint8Array) => Promise<Uint8Array>
   /** Waits until the query may be answered. The returned function reads the answer. */
   readonly prepareRead: (
@@ -56,7 +56,7 @@ export class EtcdStore {
     return Math.max(1, this.#parts.service.revision())
   }
 
-  /** Runs a Range, Put, DeleteRange or Txn. `print` runs inside the read budget. */
+  /** Runs a Range, Put, DeleteRange or Txn. `print` formats the result, inside the read budget unless it is the small result of a write. */
   async kv<Request extends KvRequest, Printed>(
     call: Call,
     request: Request,
@@ -70,7 +70,7 @@ export class EtcdStore {
     return this.#ask(call, { type: 'compact', revision })
   }
 
-  /** With `id` 0 the cluster chooses one. `ttl` is in seconds. */
+  /** Grants a lease. With `id` 0 the cluster chooses the id. `ttl` is in seconds, and is raised to the minimum. */
   async grant(call: Call, { id, ttl }: { id: bigint; ttl: number }): Promise<LeaseStatus> {
     if (ttl > LEASE_SECONDS.max) throw refuseEtcd('lease-ttl-too-large')
     return await this.#ask(call, { type: 'grant', id, ttl: Math.max(ttl, LEASE_SECONDS.min) })
@@ -92,7 +92,7 @@ export class EtcdStore {
     return this.#ask(call, { type: 'leases' })
   }
 
-  /** Begins with a linearizable read, so that a watch from the present misses no write that was answered before. */
+  /** Opens a watch. It begins with a linearizable read, so that a watch from the present misses no write that was answered before. */
   async watch(call: Call, request: WatchCreateRequest): Promise<EtcdWatch> {
     const { service, limits } = this.#parts
     const range = rangeOfWatch(request, limits)
@@ -106,8 +106,9 @@ export class EtcdStore {
   }
 
   /**
-   * A request that may write goes into the log. If it then only reads, and its answer is large, it is asked again as a query: that way members
-   * need not keep the large reply of a failed compare-and-swap in their session tables. Whichever attempt answers is the only one with an effect.
+   * Runs a request that may write through the log, and any other as a query. The state machine answers `misrouted`, with no effect, when the
+   * request must take the other way. For example, a logged transaction whose chosen branch only reads much data is asked again as a query, so that
+   * members need not keep the large reply of a failed compare-and-swap in their session tables. A query that would write goes back to the log.
    */
   async #run<Result, Printed>(
     call: Call,
@@ -147,7 +148,7 @@ export class EtcdStore {
     )
   }
 
-  /** As in etcd, a serializable read sees every write that this node has answered. */
+  /** As in etcd, a serializable read must see every write that this node has answered. Until the node has applied those, it is linearizable. */
   #consistencyOf(request: EtcdRequest): Consistency {
     const isStale = isSerializable(request) && this.revision >= this.#answeredRevision
     return isStale ? 'stale' : 'linearizable'

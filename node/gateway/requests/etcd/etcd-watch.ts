@@ -1,6 +1,6 @@
 /**
- * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. It follows the longest prefix that holds the range
- * (watch-answers.ts), and drops the other events.
+ * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. The node can watch only a key or a prefix
+ * (watch-answers.ts), so this watches a prefix that covers the range, and drops the events outside the range.
  */
 import { compareBytes, equalBytes } from '../../../../protocol/bytes.ts'
 import type {
@@ -138,7 +138,7 @@ export class EtcdWatch {
       const isWanted = !this.#dropped[event.type] && isInRange(event.item.key, this.#range)
       if (isWanted) all.push(this.#eventOf(event))
     }
-    // More events of revision `from` may follow.
+    // More events of revision `from` may follow, so those read so far are held back.
     const whole = all.findLastIndex(({ kv }) => kv.modRevision < from) + 1
     this.#partial = whole === 0 ? all : all.slice(whole)
     return { events: all.slice(0, whole), revision: this.progress }
@@ -161,7 +161,7 @@ export class EtcdWatch {
   }
 }
 
-/** The longest prefix of all keys in the range, or a shorter one. */
+/** Returns a prefix that all keys in the range share. It is not always the longest one. */
 function prefixOf({ from, to }: KeyRange): Uint8Array {
   if (to === null) return from.subarray(0, 0)
   if (equalBytes(rangeOf(from).to ?? from, to)) return from

@@ -1,7 +1,7 @@
 /**
- * A topic with text around it, such as quotes, can be read in two ways (protocol/secure/written-topic.ts): the meant reading strips it, and the
- * former reading of version 0.1.0 does not. This module chooses by the data on this host. A data directory that was made under the former reading keeps
- * it, because under the other one its node would start blank, in another cluster.
+ * A topic with text around it, such as quotes, can be read in two ways (protocol/secure/written-topic.ts): the `meant` reading strips that text,
+ * and the `former` reading of version 0.1.0 does not. This module chooses the former reading if this host has a data directory that was made under
+ * it, because under the meant reading that node would start blank, in another cluster.
  */
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -39,7 +39,7 @@ export function topicInText(text: string): WrittenTopic {
   return isMistake ? { text, meant: fileNameError(), former: text } : written
 }
 
-/** Whether `path` looks like a topic file. An unrelated file that happens to be named like the phrase, such as a script, does not count. */
+/** Whether `path` is an existing file whose name has a dot, a slash or "topic" in it, or which holds a generated topic rather than a phrase. */
 function namesTopicFile(path: string): boolean {
   try {
     if (!statSync(path).isFile()) return false
@@ -51,7 +51,7 @@ function namesTopicFile(path: string): boolean {
   }
 }
 
-/** Throws TopicError. */
+/** Chooses the former reading if this host has data of it, and otherwise the meant one. Throws TopicError. */
 export async function settleTopic(
   written: WrittenTopic,
   location: DataLocation,

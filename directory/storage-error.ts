@@ -1,4 +1,4 @@
-/** The error of every operation on a data directory. */
+/** The error type for failed operations on a data directory. */
 
 export type StorageErrorCode =
   /** The disk is full. The batch was not saved, and the log is unchanged. */

@@ -11,7 +11,7 @@ const APPLICATION_FOLDER = 'raft-p2p'
 const FILE_NAME = 'stretched-topics.json'
 const PHRASES_MAX = 32
 
-/** `dataRoot` is the result of `dataRoot()` in directory.ts. The file is stored beside the slot folders of the topics. */
+/** Opens the cache in `<dataRoot>/raft-p2p/`, where `dataRoot` is the user's data folder. It keeps the 32 phrases that were stored last. */
 export function openStretchCache(disk: HostDisk, dataRoot: string): StretchCache {
   const directory = join(dataRoot, APPLICATION_FOLDER)
   const path = join(directory, FILE_NAME)
@@ -50,6 +50,6 @@ function write(disk: HostDisk, path: string, directory: string, entries: readonl
     disk.makeDirectory(directory)
     disk.replace(path, new TextEncoder().encode(JSON.stringify(entries)))
   } catch {
-    // The phrase is stretched again at the next start.
+    // The next start runs scrypt again.
   }
 }

@@ -1,6 +1,5 @@
 /**
- * The addresses of this machine and what can be reached at them. It only asks the kernel: it never resolves a name and
- * never sends a packet.
+ * Lists the addresses of this machine and the URLs at which its listeners can be reached, and parses and classifies addresses.
  */
 import { createSocket } from 'node:dgram'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
@@ -8,7 +7,7 @@ import { networkInterfaces } from 'node:os'
 
 /** A host and a port. */
 export interface Endpoint {
-  /** An IPv4 literal or, where documented, a host name. */
+  /** An IP address or a host name. */
   readonly host: string
   /** 0 to 65535. */
   readonly port: number
@@ -24,7 +23,7 @@ export interface OwnAddress {
 export interface WorkingAddresses {
   /** The local address of each link. */
   readonly ofLinks: readonly string[]
-  /** The local address of the link on which the list will be sent. */
+  /** The local address of the link over which this node is about to send its URLs. */
   readonly ofThisLink: string | null
 }
 
@@ -139,13 +138,13 @@ export function reachableUrls(listener: {
     .map((host) => urlOf({ host, port: listener.port }, scheme))
 }
 
-/** A ws:// or wss:// URL of bounded length: all that a hint may carry. */
+/** Whether `url` is a ws:// or wss:// URL of at most 256 characters, as a discovered address (a hint) must be. */
 export function isHintUrl(url: unknown): url is string {
   if (typeof url !== 'string' || url.length > 256 || !/^wss?:\/\//.test(url)) return false
   return URL.canParse(url)
 }
 
-/** The own address the kernel would use towards `target`; null without a route. Sends nothing. */
+/** The own address the kernel would use towards `target`; null without a route. Sends nothing to the target. */
 export function sourceAddressTowards(target: Endpoint): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4')

@@ -30,13 +30,13 @@ export type CombinedDiscovery = Omit<Discovery, 'name'>
 
 export interface NetworkDiscovery extends CombinedDiscovery {
   view(): NetworkView
-  /** Opens a hole-punched stream to a node that was offered. Returns a function that aborts the attempt. */
+  /** Opens a hole-punched stream to the node with this key. Returns a function that aborts the attempt. */
   punch(nodeKey: string, punched: Punched): () => void
   /** A punch through a router with random ports is under way, which may take half a minute. */
   isGuessingPorts(): boolean
 }
 
-/** Creates the discovery sources that the options ask for. Nothing starts before `announce`. Without `punch` no stream carries a link. */
+/** Creates the discovery sources that the options ask for. Nothing starts before `announce`. Without `punch`, hole punching is off. */
 export function discover(options: DiscoverOptions, punch?: PunchEvents): NetworkDiscovery {
   let dht: DhtDiscovery | null = null
   let lan: LanDiscovery | null = null
@@ -60,7 +60,7 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
     local = new LocalDiscovery({ directory: options.local, onDhtNode, dhtAddress })
   }
   const seeds = options.seeds.length > 0 ? createSeedsDiscovery(options.seeds) : null
-  // The fast sources come first, so that their hints are dialled while the DHT still loads.
+  // The fast sources come first, so that their hints (candidate addresses) are dialled while the DHT still loads.
   const parts = [seeds, local, lan, dht].filter((part) => part !== null)
   return {
     ...createDiscovery(parts),

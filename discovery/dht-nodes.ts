@@ -1,7 +1,7 @@
 /**
- * Opens the HyperDHT nodes of one process. A private DHT is made of the members themselves: each process runs a persistent
- * node that stores records and an ephemeral client that asks (a node never asks itself). It must never learn of a public
- * bootstrap node: every way in is filtered here. On Bun and Deno no native code may be touched: it kills the process.
+ * Opens the HyperDHT nodes of one process. A private DHT is made of the members themselves: each process runs a persistent storage node, which
+ * holds records, and an ephemeral client for queries, because a DHT node never queries itself. A private DHT must never learn of a public bootstrap
+ * node, so every source of DHT nodes is filtered here. On Bun and Deno the native UDX transport must not be used: it kills the process.
  */
 import { createSocket } from 'node:dgram'
 import { createRequire, Module } from 'node:module'
@@ -13,8 +13,8 @@ import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
 const LEARNED_MAX = 32
 const BIND_ATTEMPTS = 4
 /**
- * A punch with a router that randomises ports costs it 256 mappings, and the other router 50 a second. HyperDHT allows one every 20 s, so
- * that three homes would need a minute to link, and a second command would wait for the first one's pause.
+ * Allows one hole punch per second through a router that randomises ports. Such a punch costs that router 256 NAT mappings, and the other router
+ * 50 a second. With HyperDHT's default of one per 20 s, nodes in three homes would need a minute to link, and a second command would have to wait.
  */
 const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
 
@@ -43,7 +43,7 @@ export interface DhtNodes {
   readonly address: Endpoint | null
   /** Adds a bootstrap node. Returns true when it is new and was accepted. */
   addBootstrap(node: Endpoint): boolean
-  /** Frees every socket and timer; the client may have been destroyed before. */
+  /** Frees every socket and timer. It is safe to call when `client` is already destroyed. */
   destroy(): Promise<void>
 }
 
@@ -101,7 +101,7 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
   })
   const store = await openStore(HyperDHT, options, others)
   const self = { host: options.host, port: store.port }
-  // `bootstrap` is never omitted: hyperdht would take the public list. An array as port keeps it from defaulting, too.
+  // `bootstrap` is never omitted: hyperdht would take the public list. Likewise, the port range [0, 0] keeps it from taking its default port.
   const bootstrap = [self, ...others.filter((node) => !sameEndpoint(node, self))]
   const made: Made[] = [store]
   const destroy = async (): Promise<void> => {
@@ -120,7 +120,7 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
     return one.node
   }
   const client = await add({ firewalled: false, bootstrap })
-  // A punch needs DHT nodes on the other side of the router. The own storage node and those of the LAN would name a private address.
+  // Punches get a separate DHT node that bootstraps only from `others`: storage nodes on this machine or the LAN would report a private address.
   const isApart = options.punches === true && others.length > 0
   const streams = isApart ? await add({ bootstrap: others }) : client
   for (const { node } of made) {
@@ -212,7 +212,7 @@ interface Made {
   readonly udx: UdxOverDgram | null
 }
 
-/** Makes a node on the runtime's own datagrams and waits until its sockets are bound. */
+/** Makes a DHT node, on native UDX or else on node:dgram, and waits until its sockets are bound. */
 async function create(
   host: string,
   port: number,
@@ -235,7 +235,7 @@ async function destroyNode(node: HyperDhtNode): Promise<void> {
   try {
     await node.destroy({ force: true })
   } catch {
-    // A node whose bind failed cannot be destroyed to the end; its watcher would keep the process alive.
+    // Destroying a node whose bind failed throws halfway. Stop its network interface watcher, which would keep the process alive.
     node.io.networkInterfaces.destroy()
   }
 }
@@ -248,7 +248,7 @@ function giveUpSoon(node: HyperDhtNode): void {
   node._backgroundQuery = (target) => Object.assign(backgroundQuery(target), { retries: 1 })
 }
 
-/** Addresses and names of the public network's bootstrap nodes. */
+/** Returns a test of whether a host is the address or name of one of the public DHT's bootstrap nodes. */
 function publicNetworkOf(HyperDHT: HyperDhtClass): (host: string) => boolean {
   const hosts = new Set<string>()
   for (const text of HyperDHT.BOOTSTRAP) {

@@ -4,7 +4,7 @@
  *
  *     192.168.1.2:7700   203.0.113.5:7700   0.0.0.0:11
  *
- * Bit 0: it accepts punched links. Bit 1: the endpoint before the note is its router's. Bits 2 and 3: the kind of NAT.
+ * Bit 0: the node accepts hole-punched links. Bit 1: the endpoint before the note is its router's. Bits 2 and 3: the kind of NAT.
  */
 import { type Endpoint, isHostIPv4, isLoopback, isPort, reachableHosts } from './addresses.ts'
 import type { Announcement } from './discovery.ts'

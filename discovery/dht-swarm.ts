@@ -1,8 +1,8 @@
 /**
- * Hyperswarm, on Node only: it reaches peers behind NATs, where the record of the DHT alone is of no use. A stream has one of two uses,
- * and the first bytes of the end that dialled tell which. A request for a WebSocket makes it the carrier of a link (punches.ts). A node
- * that carries no links, such as one of 0.1.0, says in one line of JSON where its WebSocket listens, and gets such a line back. Nothing
- * else is accepted; a node that knows the discovery key is still a stranger.
+ * Runs Hyperswarm, on Node only. It reaches peers behind NATs, where an address from the DHT alone is of no use. A stream has one of two uses,
+ * and the dialling end's first bytes tell which. An HTTP GET for a WebSocket makes the stream the carrier of a link (punches.ts). A node without
+ * hole-punched links, such as one of 0.1.0, sends an introduction instead: one line of JSON that says where its WebSocket listens. It gets such a
+ * line back. Nothing else is accepted, and a peer is not trusted just because it knows the discovery key.
  */
 import type { Duplex } from 'node:stream'
 import b4a from 'b4a'
@@ -18,7 +18,7 @@ const PEERS_MAX = 32
 /** The limit of streams that have not sent their first bytes yet, and how long they may take. */
 const SILENT_MAX = 64
 const SILENT_MS = 15_000
-/** HyperDHT keeps this many DHT nodes that pass handshakes on. */
+/** HyperDHT keeps this many DHT nodes that relay incoming handshakes to this node. */
 const RELAYS = 3
 
 export interface SwarmOptions {
@@ -29,7 +29,7 @@ export interface SwarmOptions {
   introduction(): Introduction
   /** What a proven holder of `nodeKey` says about itself. */
   introduced(nodeKey: string, urls: readonly string[]): void
-  /** Takes the streams that ask for a link. With null, this node carries no links, and dials its peers for their introductions. */
+  /** Takes the streams that ask for a link. With null, this node has no hole-punched links, and dials its peers for their introductions. */
   readonly accept: ((socket: Duplex) => void) | null
 }
 
@@ -43,7 +43,7 @@ export interface OpenSwarm {
   refresh(): void
   /** Refreshes the DHT nodes that relay handshakes to this node: always after its address has changed, otherwise only if more are available. */
   renew(dht: { readonly nodes: number } | 'moved'): void
-  /** Destroys the client too, as hyperswarm does. */
+  /** Destroys the swarm, and with it the DHT node `client`. */
   destroy(options: { force: boolean }): Promise<void>
 }
 
@@ -123,7 +123,7 @@ export function encodeIntroduction({ port, urls }: Introduction): Uint8Array {
   return b4a.from(`${JSON.stringify({ port, urls: urls.slice(0, URLS_MAX) })}\n`)
 }
 
-/** Returns null for anything but `{port, urls}` within the limits. */
+/** Returns null unless the line is JSON `{port, urls}` within the size limit. Invalid and surplus URLs are dropped. */
 export function parseIntroduction(line: Uint8Array): Introduction | null {
   const { port, urls } = line.length > LINE_BYTES_MAX ? {} : (decodeJsonObject(line) ?? {})
   if (!isPort(port) || !Array.isArray(urls)) return null

@@ -1,8 +1,7 @@
 /**
- * Discovery through a DHT. Two topics are announced and looked up: the discovery key with Hyperswarm (Node only), and a
- * second one whose records carry WebSocket endpoints, on every runtime. The DHT is private (the members themselves) or
- * the public network; the public one only where it was asked for and nothing forbids it. A record is never trusted and
- * may outlive its node by 20 minutes.
+ * Discovery through a DHT. A node announces itself under two DHT keys: the discovery key, with Hyperswarm (Node only), and on every runtime a
+ * second key, whose records carry WebSocket endpoints. The DHT is private, where each member runs a storage node that holds records, or it is the
+ * public network, if that was asked for and RAFT_P2P_DHT does not forbid it. A record is never trusted and may outlive its node by 20 minutes.
  */
 import { createHash } from 'node:crypto'
 import type { Duplex } from 'node:stream'
@@ -33,7 +32,7 @@ import { failSoon, type Punched, Punches } from './punches.ts'
 import { type SeenEvents, SeenNodes } from './seen-nodes.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
-/** Records live 20 minutes on the storage nodes: the longest wait stays well below. */
+/** Records live 20 minutes on the storage nodes: the longest wait between announcements stays well below that. */
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
 const ROUND_MS_MAX = 10_000
 /** The retry delay of a lone node, whose storage node accepts records only a moment after it starts. */
@@ -59,12 +58,12 @@ export interface DhtOptions {
   readonly onAddress?: (address: Endpoint | null) => void
 }
 
-/** The topic whose records carry WebSocket endpoints; native peers put relay addresses into those of the first. */
+/** Returns the second DHT key, whose records carry WebSocket endpoints. Those under the discovery key hold Hyperswarm's relay addresses. */
 export function wsTopicOf(discoveryKey: Uint8Array): Uint8Array {
   return createHash('sha256').update(discoveryKey).update('ws').digest()
 }
 
-/** The open DHT nodes and their helpers. A session is replaced as a whole when the machine's addresses change. */
+/** The open DHT nodes and their helpers. They are replaced together when the storage node must bind another address. */
 interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
@@ -135,7 +134,7 @@ export class DhtDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** LAN and same-machine discovery feed the private DHT with this. Ignored in public mode. */
+  /** Adds a DHT node that LAN or local discovery found to the private DHT. Ignored in public mode. */
   addBootstrap(host: string, port: number): void {
     if (!isHostIPv4(host) || !isPort(port) || this.#pace.closed) return
     const key = `${host}:${port}`
@@ -153,7 +152,7 @@ export class DhtDiscovery implements Discovery {
         await this.#reopenIfMoved(self)
         const session = this.#session ?? (await this.#open(self))
         if (this.#pace.closed) {
-          // Closed while opening: `close` did not see this session.
+          // If `close` ran while these DHT nodes were opening, it did not see them, so close them here.
           if (session !== this.#session) await closeSession(session, null)
           return
         }
@@ -175,12 +174,12 @@ export class DhtDiscovery implements Discovery {
     }
   }
 
-  /** Announces and looks up in one query. Results are emitted as hints while the query still runs. */
+  /** Announces and looks up in one query. Results are emitted as hints (candidate addresses) while the query still runs. */
   async #round({ nodes, swarm, nat, punches }: Session, self: Announcement): Promise<void> {
     swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
     const record = encodeRecord(self, nat.finding, punches !== null)
-    // A DHT node keeps the first record of a key and ignores later ones, until that one is removed.
+    // A DHT node keeps a peer's first record and ignores later ones, so remove the old record when this one differs.
     const clear = this.#stored !== formatRecord(record)
     this.#stored = formatRecord(record)
     const query =
@@ -298,7 +297,7 @@ export class DhtDiscovery implements Discovery {
     return ownIPv4()[0] ?? LOOPBACK
   }
 
-  /** A network was connected or disconnected: the machine may no longer have the address that is bound. */
+  /** After the machine's addresses have changed, closes the DHT nodes if another address should be bound. The loop then opens new ones. */
   async #reopenIfMoved(self: Announcement): Promise<void> {
     if (!this.#addressesChanged) return
     this.#addressesChanged = false
@@ -323,7 +322,7 @@ export class DhtDiscovery implements Discovery {
   }
 }
 
-/** Withdraws the records from the nodes that answer in time, then frees everything. */
+/** Withdraws the records from the DHT nodes that answer in time, then frees everything. Without `self`, the endpoint record stays. */
 async function closeSession(
   { nodes, swarm, nat, punches }: Session,
   self: Announcement | null,

@@ -30,10 +30,10 @@ export interface Announcement {
   readonly urls: readonly string[]
 }
 
-/** No event follows `close`. A source may repeat itself: `createDiscovery` (all.ts) passes on `swept` and each warning only once. */
+/** A source may send events repeatedly or late. `createDiscovery` (all.ts) passes on `swept` and each warning only once, and nothing after `close`. */
 export interface DiscoveryEvents {
   hint(hint: Hint): void
-  /** Called once, when every source has finished its first search, whether or not it found anything (F9). */
+  /** Called once, when every source has finished its first search, whether or not it found anything. Founding waits for this (F9). */
   swept(): void
   /** Reports a problem to log once, such as a port in use or no multicast. Discovery continues regardless. */
   warning(code: string, detail: string): void

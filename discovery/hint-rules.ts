@@ -1,7 +1,7 @@
 /**
- * Restricts the addresses that a hint may name, depending on its source. Otherwise a stranger on the network could make a node send requests
- * to services that only this machine reaches (SSRF), such as a database on loopback or a cloud's metadata service. These checks look only at
- * the text; a host name is checked again when it is resolved.
+ * Restricts what a hint, an address from discovery, may name, depending on its source. Otherwise a stranger on the network could make a node send
+ * requests to services that only this machine reaches (SSRF), such as a database on loopback or a cloud's metadata service. These checks look only
+ * at the text; a host name is checked again when it is resolved.
  */
 import { inNetworks } from './addresses.ts'
 import type { Hint } from './discovery.ts'
@@ -26,7 +26,10 @@ export function isAddressHere(address: string): boolean {
   return isHere(address.replace(/^\[|\]$/g, '').replace(/%.*$/, ''))
 }
 
-/** `URL` has already turned decimal, octal and hexadecimal spellings of an address into the usual one. */
+/**
+ * Returns whether a URL names localhost or a loopback, link-local or wildcard address, or cannot be parsed. `URL` normalizes the decimal, octal and
+ * hexadecimal spellings of an address.
+ */
 export function namesHere(url: string): boolean {
   if (!URL.canParse(url)) return true
   const host = new URL(url).hostname.replace(/\.$/, '')
@@ -42,7 +45,7 @@ export function isOnlyHere(urls: readonly string[]): boolean {
   return urls.length > 0 && urls.every(namesHere)
 }
 
-/** The operator may name any address. Every other source may name only a host and a port. */
+/** The operator's seeds may be any URL. Other hints may have no path, and only those from this machine may name loopback or link-local hosts. */
 export function mayHint({ source, url, isFromHere }: Hint): boolean {
   if (source === 'seeds' || source === 'dns') return true
   if (!URL.canParse(url) || !/^\/?$/.test(new URL(url).pathname)) return false

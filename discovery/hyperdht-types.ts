@@ -37,7 +37,7 @@ export interface HyperDhtNode extends EventEmitter {
   /** Returns the address at which the node tells its peers that it is reachable without hole punching, or null. */
   remoteAddress(): Endpoint | null
   ping(node: Endpoint): Promise<NatSample>
-  /** `holepunch` is asked when both ends know their NATs, just before they punch. */
+  /** `holepunch` is called with both ends' NAT types just before they punch, and returns whether to go on. */
   connect(
     key: Uint8Array,
     options: { keyPair: KeyPair; holepunch(theirs: number, own: number): boolean },
@@ -85,7 +85,7 @@ export interface SwarmSession {
 
 export interface Swarm extends EventEmitter {
   readonly connections: ReadonlySet<SwarmStream>
-  /** `relayAddresses`: the DHT nodes that pass handshakes on to it. `refresh` looks for them anew. */
+  /** `relayAddresses`: the DHT nodes that relay incoming handshakes to this node. `refresh` looks for them anew. */
   readonly server: { readonly relayAddresses: readonly Endpoint[]; refresh(): void }
   join(topic: Uint8Array, options: { server: boolean; client: boolean }): SwarmSession
   destroy(options?: { force?: boolean }): Promise<void>

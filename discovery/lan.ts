@@ -1,7 +1,7 @@
 /**
  * Discovery on the local network by multicast DNS, with no address known: one socket per own IPv4 interface. It finds WebSocket endpoints
- * and the DHT nodes of the others. A node whose listener is on loopback sends nothing: no other machine could reach it, and `local`
- * serves this machine.
+ * and the DHT nodes of the others. A node whose listener is on loopback sends nothing: no other machine could reach it, and local.ts
+ * finds the nodes of this machine.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import b4a from 'b4a'
@@ -26,7 +26,7 @@ import {
 import { Pace } from './pace.ts'
 
 const PACE = { eagerMs: 1000, quietMsMin: 30_000, quietMsMax: 5 * 60_000 }
-/** Members answer within milliseconds; a second question covers a lost packet. */
+/** The pause after each of the first two questions. Members answer within milliseconds; the second question covers a lost packet. */
 const SWEEP_PAUSE_MS = 400
 /** The minimum time between answers. One multicast answer serves all nodes that have just asked. */
 const ANSWER_GAP_MS = 250
@@ -36,9 +36,9 @@ const PACKETS_PER_SECOND_MAX = 200
 const UNANSWERED_MAX = 4
 
 export interface LanOptions {
-  /** Called with the DHT storage node of a member, at the address that its answer came from. */
+  /** Called with the endpoint of another member's node in the private DHT. The host is the address that its answer came from. */
   readonly onDhtNode?: (host: string, port: number) => void
-  /** Where the own DHT storage node is, null while there is none. */
+  /** Returns the endpoint of this process's node in the private DHT, or null while there is none. */
   readonly dhtAddress?: () => Endpoint | null
 }
 
@@ -103,7 +103,7 @@ export class LanDiscovery implements Discovery {
     this.#pace.eager(wanted)
   }
 
-  /** Queries and answers again at once. Call it when something about this node has changed. */
+  /** Announces this node again, and brings the next query forward. Call it when something about this node has changed. */
   refresh(): void {
     for (const socket of this.#sockets.values()) this.#answerSoon(socket)
     this.#pace.wake()
@@ -140,7 +140,7 @@ export class LanDiscovery implements Discovery {
       const socket = this.#sockets.get(address) ?? this.#open(open, address)
       socket.unansweredQuestions++
       socket.mdns.query(questionFor(this.#service), (error) => this.#sent(address, error))
-      // Members that have backed off ask only rarely, and should still hear of this node.
+      // Announce this node unasked on a new socket, because members that have backed off ask only rarely.
       if (isNew) this.#answerSoon(socket)
     }
   }
@@ -162,7 +162,7 @@ export class LanDiscovery implements Discovery {
       socket.failed = true
       this.#events?.warning('lan-failed', `multicast DNS on ${address}: ${error.message}`)
     })
-    // A stranger's malformed packet, or a membership that could not be joined: multicast-dns tries that again itself.
+    // Ignore warnings. They mean a stranger's malformed packet, or a failure to join the multicast group, which multicast-dns retries itself.
     mdns.on('warning', () => {})
     mdns.on('query', (packet) => {
       if (this.#flooded(socket) || !asksFor(packet, this.#service)) return

@@ -1,6 +1,6 @@
 /**
  * Discovery on one machine, or between containers that share a volume: each node keeps one small file in
- * `<directory>/live`, and reads the others'. A file may be left over from a killed process: it is a hint like any other.
+ * `<directory>/live`, and reads the others'. A file may be left over from a killed process, so its addresses are only candidates to dial.
  */
 import { constants } from 'node:fs'
 import { lstat, open, readdir, unlink, utimes } from 'node:fs/promises'
@@ -28,7 +28,7 @@ const FILES_MAX = 256
 const FILE_BYTES_MAX = 16 * 1024
 const URLS_MAX = 16
 const FORGET_MS = 24 * 60 * 60_000
-/** A running node touches its file at about this interval. The DHT node in a file older than ALIVE_MS is not used. */
+/** A running node touches its file at about this interval. The DHT endpoint in a file older than ALIVE_MS is not used. */
 const TOUCH_MS = 60_000
 const ALIVE_MS = 3 * TOUCH_MS
 
@@ -36,7 +36,7 @@ export interface LocalOptions {
   /** The folder that all nodes of the topic on this machine share. */
   readonly directory: string
   readonly onDhtNode?: (host: string, port: number) => void
-  /** Where the own DHT storage node is, null while there is none. */
+  /** Returns the endpoint of this process's node in the private DHT, or null while there is none. */
   readonly dhtAddress?: () => Endpoint | null
 }
 
@@ -162,7 +162,7 @@ function localUrls(self: Announcement): string[] {
   return [...new Set(urls)].filter(isHintUrl).slice(0, URLS_MAX)
 }
 
-/** Returns null when the file is missing, too large, or not a regular file. */
+/** Returns null when the file is missing, unreadable, too large, or not a regular file. */
 async function readSmallFile(path: string): Promise<{ bytes: Uint8Array; ageMs: number } | null> {
   try {
     const handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW)
@@ -183,7 +183,7 @@ export function encodeLiveRecord({ service, nodeKey, urls, dht }: LiveRecord): s
   return `${JSON.stringify({ service, nodeKey, urls, ...endpoint })}\n`
 }
 
-/** Returns null for anything but a record within the limits. */
+/** Returns null when `service`, `nodeKey` or `urls` is missing or malformed. Invalid and surplus URLs are dropped. */
 export function parseLiveRecord(bytes: Uint8Array) {
   const { service, nodeKey, urls, dht } = decodeJsonObject(bytes) ?? {}
   if (typeof service !== 'string' || typeof nodeKey !== 'string' || !Array.isArray(urls))

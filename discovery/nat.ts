@@ -1,6 +1,6 @@
 /**
  * What the DHT shows of NAT. Each reply of a DHT node says from which address the request came: that is this machine as the outside sees
- * it. It is for diagnosis and for hints, and never believed beyond that.
+ * it. The result serves diagnosis, hole punching and the choice of addresses to dial, and is never trusted beyond that.
  */
 import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
 

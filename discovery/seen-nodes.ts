@@ -1,13 +1,13 @@
-/** The nodes that have a record in the DHT, and which of them can be punched. Bounded: anybody who knows the discovery key can add some. */
+/** The nodes that have a record in the DHT, and which of them accept hole punching. Bounded: anybody who knows the discovery key can add some. */
 import type { DhtRecord } from './dht-record.ts'
 import type { SeenNode } from './nat.ts'
 
 const NODES_MAX = 128
-/** A lookup returns only some of many records, so one round without a node does not mean that it has left. */
+/** A lookup returns only some of many records, so a node is dropped only after it has been missing for this long. */
 const FORGET_MS = 30_000
 
 export interface SeenEvents {
-  /** The node accepts punched links, or has a new address. */
+  /** Called when a node is first seen to accept hole-punched links, and again when its outside address changes. */
   offer(nodeKey: string): void
   withdraw(nodeKey: string): void
 }
@@ -50,7 +50,7 @@ export class SeenNodes {
     if (entry !== undefined) entry.answeredMs = performance.now()
   }
 
-  /** Drops the nodes that no recent lookup has returned. Call it after each DHT round. */
+  /** Drops the nodes that no recent lookup has returned. Call it after each successful lookup. */
   dropMissing(): void {
     for (const [nodeKey, { seenMs }] of this.#nodes) {
       if (performance.now() - seenMs > FORGET_MS) this.#drop(nodeKey)

@@ -4,7 +4,10 @@
 import { Duplex } from 'node:stream'
 import type { SwarmStream } from './hyperdht-types.ts'
 
-/** UDX has no receive window: a peer can keep sending while this end does not read. Links and clients stay far below this. */
+/**
+ * The socket is destroyed above this many unread bytes. UDX, HyperDHT's transport, has no receive window, so a peer can keep sending while this end
+ * does not read. Links and clients stay far below the limit.
+ */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024
 /** How long the last bytes, such as the reason of a refusal, may take to be acknowledged. For TCP the kernel does this. */
 const LINGER_MS = 1000
@@ -13,7 +16,7 @@ export class SwarmSocket extends Duplex {
   static readonly #lingering = new Set<Promise<unknown>>()
   readonly #stream: SwarmStream
 
-  /** Resolves when the sockets that are destroyed by now have sent their last bytes. Await it before destroying their DHT node. */
+  /** Resolves when the sockets that are destroyed by now have sent their last bytes or timed out. Await it before destroying their DHT node. */
   static async lingered(): Promise<void> {
     await Promise.all(SwarmSocket.#lingering)
   }
@@ -29,7 +32,7 @@ export class SwarmSocket extends Duplex {
     })
     stream.on('end', () => this.push(null))
     stream.on('close', () => this.destroy())
-    // `close` follows each error.
+    // Errors can be ignored, because `close` follows each one.
     this.on('error', () => {})
   }
 

@@ -1,6 +1,6 @@
 /**
- * A stand-in for the native `udx` of dht-rpc, on node:dgram: datagrams only, no streams. Bun and Deno need it, because the native package
- * crashes them. dht-rpc binds synchronously, node:dgram does not: the sockets are bound beforehand.
+ * A stand-in for dht-rpc's native UDP transport `udx`, on node:dgram: datagrams only, no streams. Bun and Deno need it, because the
+ * native package crashes them. dht-rpc binds synchronously, node:dgram does not: the sockets are bound beforehand.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
@@ -45,7 +45,7 @@ export class UdxOverDgram {
     })
   }
 
-  /** Never reports a change: the discovery polls the addresses itself and opens new nodes. */
+  /** Never reports a change: dht.ts polls the addresses itself and opens new DHT nodes. */
   watchNetworkInterfaces(): EventEmitter & { interfaces: unknown[]; destroy: () => void } {
     return Object.assign(new EventEmitter(), {
       interfaces: this.networkInterfaces(),
@@ -59,7 +59,7 @@ export class UdxOverDgram {
     })
   }
 
-  /** Closes the sockets that were not taken. */
+  /** Closes the pre-bound sockets that dht-rpc has not taken. */
   close(): void {
     for (const socket of this.#ready.splice(0)) socket.close()
   }

@@ -1,4 +1,7 @@
-/** Determines a request's client address and scheme. Only the host and trusted proxies may supply them; the caller's own headers are ignored. */
+/**
+ * Determines the client address and scheme of a request to a function. Only the host (`raft-p2p serve`, which forwards requests to the function's
+ * process) and trusted proxies may supply them; the caller's own headers are ignored.
+ */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 
@@ -13,7 +16,7 @@ export interface Trust {
   readonly isProxy: (address: string) => boolean
 }
 
-/** On a request that the host forwards: the key, a space, and the address at the other end of the host's connection. */
+/** On a request that the host forwards: `peerKey`, a space, and the address at the other end of the host's connection. */
 export const PEER_HEADER = 'x-raft-p2p-peer'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
 

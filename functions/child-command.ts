@@ -10,7 +10,7 @@ const TRUST_PATHS = ['NODE_EXTRA_CA_CERTS', 'DENO_CERT', 'SSL_CERT_FILE']
 const TRUST_SETTINGS = ['SSL_CERT_DIR', 'NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
 const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
 
-/** Throws on Bun, unless `unconfined`. */
+/** Returns the command that starts the process. Throws on Bun, which has no permission model, unless `unconfined` accepts that. */
 export function childCommand(unconfined: boolean): [file: string, args: string[]] {
   // child.mjs is a bundle that includes all its imports (scripts/bundle-function.ts).
   const child = fileURLToPath(new URL('./child.mjs', import.meta.url))
@@ -24,7 +24,7 @@ export function childEnvironment(): NodeJS.ProcessEnv {
   for (const name of TRUST_SETTINGS) if (env[name]) passed[name] = env[name]
   // Make the paths absolute, because the child has another working directory.
   for (const name of TRUST_PATHS) if (env[name]) passed[name] = resolve(env[name])
-  // Deno's `fetch` knows only its own variable.
+  // Deno's `fetch` reads only DENO_CERT.
   if (passed.NODE_EXTRA_CA_CERTS) passed.DENO_CERT ??= passed.NODE_EXTRA_CA_CERTS
   return passed
 }
@@ -32,7 +32,7 @@ export function childEnvironment(): NodeJS.ProcessEnv {
 function runtimeFlags(child: string, unconfined: boolean): string[] {
   if ('Bun' in globalThis) {
     if (!unconfined) throw new Error(NOT_ON_BUN)
-    // Bun would download a package that an import names.
+    // Without `--no-install`, Bun would download a package that an import names.
     return ['--no-install', '--no-env-file']
   }
   if ('Deno' in globalThis) {

@@ -1,4 +1,4 @@
-/** The program that runs one function, in a process of its own (function-process.ts). It gives the module what a Worker finds in workerd. */
+/** The program that runs one function, in a process of its own (function-process.ts). It emulates workerd, Cloudflare's Workers runtime. */
 import { trustAlso } from './host/authorities.ts'
 import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
 import type { StartMessage } from './messages.ts'

@@ -1,4 +1,7 @@
-/** The child's side of the link to the host: IPC, sockets, and the count of unfinished work. It knows nothing of the Fetch API. */
+/**
+ * Connects a function's process to its parent, the host (`raft-p2p serve`): IPC, sockets, and the count of unfinished work. It knows nothing of the
+ * Fetch API.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -21,8 +24,8 @@ export interface Handlers {
 
 const FINISH_POLL_MS = 50
 /**
- * As in workerd, `waitUntil` has 30 s after the response. The time is counted in pings, one per second, so that a suspended machine does not
- * use it up.
+ * As in workerd, `waitUntil` has 30 s after the response. The time is counted in the host's pings, one per second, so that a suspended
+ * machine does not use it up.
  */
 const QUIET_PINGS_MAX = 30
 
@@ -37,7 +40,7 @@ let isRetired = false
 
 /** Resolves with the host's first message. From now on the process ends with its host. */
 export function linkToHost(): Promise<StartMessage> {
-  // A logout signals the whole process group. The parent decides whether that ends it.
+  // A logout sends SIGHUP to the whole process group. Ignore it: this process ends when the host does.
   process.on('SIGHUP', () => {})
   process.on('disconnect', () => process.exit(0))
   return new Promise((resolve) => {
@@ -51,7 +54,7 @@ export function linkToHost(): Promise<StartMessage> {
   })
 }
 
-/** Tells the host that the module is loaded. */
+/** Starts the HTTP server on loopback, then tells the host its port and that the module is loaded. */
 export function serve(given: Handlers): void {
   handlers = given
   http = new HttpServer({
@@ -77,7 +80,7 @@ export function failToStart(reason: string): void {
   tell({ type: 'failed', reason })
 }
 
-/** Keeps the process alive for `waitUntil` until `work` has settled or QUIET_PINGS_MAX has passed. */
+/** Keeps the process alive for `waitUntil` until `work` has settled, or QUIET_PINGS_MAX pings have passed without a request. */
 export function stayFor(work: Promise<unknown>): void {
   awaited++
   quietPings = 0

@@ -1,6 +1,7 @@
 /**
- * The HTTP server of the host and of each function's process, so that both treat callers alike. Between two requests a connection can move from one to
- * the other: to close it instead would fail the request that the caller is sending at that moment.
+ * The HTTP server of the host (`raft-p2p serve`) and of each function's process, so that both treat callers alike. Between two requests a connection
+ * can move from one to the other: to close it instead would fail the request that the caller is sending at that moment. A connection that this
+ * server did not accept on its own port is called adopted, and only those can move.
  */
 import {
   createServer,
@@ -144,7 +145,7 @@ export class HttpServer {
     return connection
   }
 
-  /** Hands over an idle adopted connection in the next event-loop turn. Node still has calls queued that would resume reading. */
+  /** Hands over an idle adopted connection in the next event-loop turn, because in this one Node still has calls queued that resume reading. */
   #moveSoon(socket: Socket, connection: Connection): void {
     if (!connection.isAdopted || this.#parts.takerOf(socket) === null) return
     setImmediate(() => {
@@ -155,7 +156,7 @@ export class HttpServer {
   }
 
   #unparsed(error: Error, socket: Duplex): void {
-    // The parser fails again with each further piece of the request.
+    // The request was already refused. The parser fails again with each further chunk of it.
     if (socket.writableEnded) return
     const { refusal, status } = refusalOfUnparsed(error, HEAD_BYTES_MAX)
     // Send no error while a request is open: the caller would take it for the answer to that request.

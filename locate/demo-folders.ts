@@ -1,5 +1,5 @@
 /**
- * Where demos keep their data, and how commands in another terminal find them. A demo writes nothing
+ * Where `raft-p2p demo` keeps its data, in the temporary folder, and how commands in another terminal find its nodes. A demo writes nothing
  * into the user's data folder, so that nothing stays there after a kill -9.
  */
 import { createHash } from 'node:crypto'
@@ -13,7 +13,7 @@ import type { NodeDirectory } from '../directory/directory.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 
-/** Returns the path prefix of demo folders. It contains a hash of the data root, so commands with another root do not see the demo. */
+/** Returns the path prefix of demo folders. It contains a hash of `root`, the user's data folder, so commands with another one do not see the demo. */
 export function demoPathPrefix(root: string): string {
   const digits = createHash('sha256').update(root).digest('hex').slice(0, 8)
   return join(tmpdir(), `${DEMO_FOLDER_PREFIX}${digits}-`)

@@ -1,6 +1,6 @@
 /**
- * Finds nodes of a topic on the local network and in the DHT, for a client without a node on its own machine. The addresses are hints,
- * and the client connects to them. It announces nothing, and never accepts a connection.
+ * Finds nodes of a topic on the local network and in the DHT, for a client without a node on its own machine. The addresses are unverified
+ * until the client connects to them. The search announces nothing, and never accepts a connection.
  */
 import type { OpenFinder } from '../client/connection/node-finder.ts'
 import { type GivenOptions, resolveOptions } from '../options/config.ts'
@@ -14,8 +14,8 @@ const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'no-punch', 'peer']
 const UNUSED_MS = 2000
 
 /**
- * Searches for all `topics` at once, and returns the first one that has nodes. `given` holds the discovery options, as for `join`. `isPatient`
- * is true if the user set no timeout, so that hole punching may take longer.
+ * Searches for all `topics` at once, and returns the first one that has nodes, or null. `given` holds the discovery options, as for `join`.
+ * `isPatient` is true if the user set no timeout, so that hole punching may take longer.
  */
 export async function discoverCluster(
   topics: readonly DerivedTopic[],

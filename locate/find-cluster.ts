@@ -1,4 +1,4 @@
-/** How a command finds its cluster: known-cluster.ts with discovery, which is loaded only when no node runs on this machine. */
+/** Finds a command's cluster: by the given addresses, among local nodes, or else by network discovery, whose code is loaded only then. */
 import { loadNativeCode } from '../base/native-code.ts'
 import { findKnownCluster, type Target } from './known-cluster.ts'
 import type { Wanted } from './wanted.ts'

@@ -1,5 +1,5 @@
 /**
- * Locates the cluster that a command talks to, and chooses the token. It tries `--connect`, then the topic's nodes on this machine, then
+ * Locates the cluster that a command talks to, and chooses the token. It tries `--data`, `--connect`, the topic's nodes on this machine, and then
  * discovery. It is read-only: it must never announce, take a lock or write into a data directory.
  */
 
@@ -45,7 +45,7 @@ export interface Target {
   readonly urls: readonly string[]
   /** Null for discovered addresses: a token is sent only to addresses that the user named or a local node recorded. */
   readonly token: string | null
-  /** Set when the token is from a data directory. */
+  /** Set when the token is from a local node's data directory. It supplies the token only while that node runs. */
   readonly local?: LocalAccess | undefined
   /** Set if the addresses were discovered. The finder keeps them current, and can reach nodes behind NAT. */
   readonly finder?: OpenFinder | undefined
@@ -54,8 +54,8 @@ export interface Target {
   /** Which certificates count for wss://. Default: those that the system's authorities vouch for. */
   readonly tls?: TlsTrust | undefined
   /**
-   * Resolves with the topic's link capability, or null if the command does not know the topic. Client and node prove to each other that they
-   * know it, so it is safe to use with any address.
+   * Resolves with the link capability, a key derived from the topic, or null if the command does not know the topic. Client and node prove to each
+   * other that they know the key without sending it, so it is safe to use with any address.
    */
   readonly proof: () => Promise<Uint8Array | null>
 }
@@ -118,7 +118,7 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
     if (textFlag(wanted, 'token') !== null) {
       warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
     }
-    // Each way to parse the topic has its own discovery key, so the search that succeeded tells which one the cluster uses.
+    // Version 0.1.0 parses some topics differently. Each reading has its own discovery key, so the successful search tells which one the cluster uses.
     const { index, ...found } = discovered
     const reading = named.settle(candidates[index] as string)
     return { ...found, token: null, proof: proofOf(reading, env) }
@@ -132,7 +132,7 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   )
 }
 
-/** Reads a credential from the environment. Returns null under a saved context, because the variable may be meant for another cluster. */
+/** Reads a credential from the environment. Returns null under a saved `--context`, because the variable may be meant for another cluster. */
 function credentialIn(wanted: Wanted, variable: string): string | null {
   const context = textFlag(wanted, 'context') ?? LOCAL
   return context === LOCAL ? wanted.io.env[variable] || null : null
@@ -197,8 +197,8 @@ export async function derive(topic: string, env: Env): Promise<DerivedTopic> {
 // --- nodes on this machine ------------------------------------------------------------------------------------
 
 /**
- * The data directories on this machine that fit the command line: the one that `--data` names, else those of the topic, else all. Every
- * command uses this function, so that all find the same nodes.
+ * The data directories on this machine that fit the command line: the one that `--data` names, else this user's directories of the topic, else all
+ * of this user's. Commands share this function, so that they find the same nodes.
  */
 export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
   const { data } = namedCluster(wanted)
@@ -261,7 +261,7 @@ interface Listening extends NodeDirectory {
   readonly endpoint: Endpoint
 }
 
-/** Uses the admin token from the node's data directory. */
+/** Builds the target for running local nodes. Without `token` it uses the admin token in their data directory. Throws if their topics differ. */
 function targetOf(nodes: readonly Listening[], token: string | null, env: Env): Target {
   const topics = new Set(nodes.map(({ discovery }) => discovery)).size
   if (topics > 1) {

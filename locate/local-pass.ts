@@ -5,7 +5,10 @@ import { directoryAt, type Endpoint, type NodeDirectory } from '../directory/dir
 import { nodeDisk } from '../directory/node-disk.ts'
 import { runsInOtherContainer } from '../directory/pid-namespace.ts'
 
-/** Picks the token for `url` from the endpoints of running nodes. If containers that share a volume record the same address, this container's wins. */
+/**
+ * Picks the token of the running node that recorded `url` as its address, or returns null. For the write role it falls back to the admin token if the
+ * node recorded no write token. If containers that share a volume record the same address, this container's node wins.
+ */
 export function passAmong(
   endpoints: readonly Endpoint[],
   url: string,

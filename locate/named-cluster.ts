@@ -23,7 +23,7 @@ export function givenOptions({ io, config }: Wanted, flags: Wanted['flags'] = {}
   return withLocalPaths(gatherOptions({ flags, env: io.env, file: config ?? null }))
 }
 
-/** Any flag that names a cluster wins over the environment. A data directory wins over an address, and an address over a topic. */
+/** Returns the data directory, addresses and topic that the user named. If a flag names a cluster, the environment and config file are ignored. */
 export function namedCluster(wanted: Wanted): NamedCluster {
   const [data, connect] = [textFlag(wanted, 'data'), textFlag(wanted, 'connect')]
   const topic = topicOfFlags(wanted)
@@ -59,7 +59,7 @@ export function existing(topic: TopicSource | null): TopicSource | null {
   return topic?.kind === 'default-file' && !existsSync(topic.value) ? null : topic
 }
 
-/** For a command that prepares the directory which `join` will use: `--data` and `--name` default to what `join` reads. */
+/** Defaults `--data` and `--name` from the environment and the config file, as `join` does. It is for commands that prepare a node's directory. */
 export function withNodeSettings<Given extends Wanted>(wanted: Given): Given {
   const given = givenOptions(wanted)
   const [data, name] = ['data', 'name'].map((flag) => wanted.flags[flag] ?? given.get(flag)?.text)

@@ -1,7 +1,7 @@
 /**
- * Resolves the topic of a command. Some written topics have two readings: the intended one (`meant`), and the one that version 0.1.0 used
- * (`former`); see protocol/secure/written-topic.ts. Local data decides between them, or else the remote nodes do. This file is imported lazily,
- * because a command that talks to a local node needs no topic.
+ * Resolves the topic of a command. A topic with text around it, such as quotes, has two readings: the intended one (`meant`) strips that text, and
+ * that of version 0.1.0 (`former`) does not; see protocol/secure/written-topic.ts. Local data decides between them, or else the remote nodes do.
+ * This file is imported lazily, because a command that talks to a local node needs no topic.
  */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
@@ -25,7 +25,7 @@ export function derive(topic: string, env: Env): Promise<DerivedTopic> {
   return deriveTopic(parseTopic(topic).text, { cache: openStretchCache(nodeDisk, dataRoot(env)) })
 }
 
-/** Throws CommandError. */
+/** Reads the topic from its text or file. Throws CommandError. */
 export function topicFrom({ kind, value }: TopicSource): WrittenTopic {
   return kind === 'text' ? topicInText(value) : topicInFile(value)
 }

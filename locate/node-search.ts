@@ -73,7 +73,8 @@ export class NodeSearch implements NodeFinder {
   }
 
   /**
-   * Returns the addresses, best first. Those of nodes behind another NAT come last, because a private address of theirs is not valid on this network.
+   * Returns the addresses, best first. For nodes behind another NAT, hole punching comes before their direct addresses, because a private address
+   * of theirs is not valid on this network.
    */
   urls(): string[] {
     const { seen } = this.#discovery.view()
@@ -87,8 +88,8 @@ export class NodeSearch implements NodeFinder {
   }
 
   /**
-   * Returns a hole-punching address for a node behind another NAT. Returns null if a router randomises ports: guessing is too costly just to
-   * save a hop.
+   * Returns a hole-punching address for a node behind another NAT. Returns null for any other node, when either end cannot punch, and when a router
+   * randomises ports: guessing them is too costly just to talk to this node directly.
    */
   urlOfNode(nodeKey: string): string | null {
     const view = this.#discovery.view()

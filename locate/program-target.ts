@@ -54,7 +54,7 @@ export async function destinationOf(
   if (topic !== undefined) return destination
   // Withhold the admin token unless the program asks for that role. A local program gets the write role by its OS user or the write token.
   if (target.local !== undefined && role !== 'admin') return destination
-  // With a custom WebSocket class, the token would also be sent to any program that takes over the node's port later.
+  // Withhold it with a custom WebSocket class too, which would send it to any program that takes over the node's port later.
   if (target.local !== undefined && given.WebSocket !== undefined) return destination
   const credentials =
     target.token === null ? { topic: await topicOf(target) } : { token: target.token }
@@ -65,7 +65,7 @@ export async function destinationOf(
   }
 }
 
-/** Returns the write token of the node at `url`, if that node is this user's and runs in this container. Never rejects. */
+/** Returns the write token (or, lacking one, the admin token) of the node at `url`, if it is this user's and runs in this container. Never rejects. */
 export async function writePassAt(url: string): Promise<LocalPass | null> {
   try {
     const wanted = await wantedWith({})
@@ -80,7 +80,10 @@ export async function writePassAt(url: string): Promise<LocalPass | null> {
   }
 }
 
-/** Returns the link capability. A bundled program may lack the native code to derive it, which is tolerated for a local node that may not need it. */
+/**
+ * Returns the link capability, the key with which a client proves that it knows the topic. A bundled program may lack the native code to derive it.
+ * That is tolerated for a local node, which may not need the proof.
+ */
 async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined> {
   try {
     return (await proof()) ?? undefined
@@ -90,7 +93,7 @@ async function topicOf({ proof, urls }: Target): Promise<Uint8Array | undefined>
   }
 }
 
-/** Returns the topic as text for discovery. Returns undefined for a link capability, which cannot find nodes, and for ambiguous file contents. */
+/** Returns the topic as text for discovery. Returns undefined for a link capability, which cannot find nodes, and for malformed or ambiguous bytes. */
 async function topicText(topic: ConnectOptions['topic']): Promise<string | undefined> {
   if (!(topic instanceof Uint8Array)) return topic
   if (topic.length === CAPABILITY_BYTES) return undefined

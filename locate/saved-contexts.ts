@@ -50,7 +50,7 @@ export function loadContexts(env: Env): SavedContexts {
   throw new CommandError('io', `${path} is damaged`, 'Remove it, then: raft-p2p context add <name>')
 }
 
-/** Reads the file under a lock, so that commands that run at once do not undo each other's changes. */
+/** Runs `change` on the saved contexts under a lock, so that commands that run at once do not undo each other's changes. */
 export async function changeContexts<T>(
   env: Env,
   change: (saved: SavedContexts) => T | Promise<T>,

@@ -1,4 +1,4 @@
-/** The file of `--topic-file`. */
+/** Reads the file that `--topic-file` names. */
 
 import { CommandError } from '../base/command-error.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../base/text/read.ts'

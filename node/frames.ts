@@ -19,7 +19,7 @@ const OUTCOMES = [
 export interface ForwardReply {
   /** The `requestId` of the `forward` frame that this answers. */
   readonly requestId: number
-  /** The position of the write in its batch; 0 for other requests. */
+  /** The position of the write among those of its `forward` frame; 0 for other requests. */
   readonly position: number
   readonly outcome: (typeof OUTCOMES)[number]
   readonly index: number
@@ -65,7 +65,7 @@ const checksum = hex(32)
  * clusterId; `founding` frames travel between any two nodes of a topic.
  */
 export const PEER_FRAMES = {
-  /** JSON text of a founding message (founding/record.ts): records and soft fields. */
+  /** JSON text of a founding message (founding/record.ts): the nodes' durable pledges, and the sender's options and links. */
   founding: { code: 16, fields: { body: rest } },
   /**
    * Requests forwarded to the leader; never forwarded again. `command`: a batch of client writes (command-batch.ts). `readIndex`: empty body.
@@ -81,7 +81,7 @@ export const PEER_FRAMES = {
   leaderView: { code: 19, fields: { term: u64, body: rest } },
   /** The receiver was removed from the cluster by a configuration that is committed. It stops when enough voters say so. */
   removed: { code: 20, fields: {} },
-  /** A follower's answer to a view that names missing voters: which of them it has links to; JSON (autopilot-driver.ts). */
+  /** A follower's answer to a `leaderView` that names voters the leader has lost: which of them it has links to; JSON (autopilot-driver.ts). */
   reach: { code: 21, fields: { term: u64, body: rest } },
   /**
    * Shows that the sender holds the members' secret (member-proof.ts): 32 bytes for each epoch that it knows. An empty list means that the sender
@@ -90,7 +90,7 @@ export const PEER_FRAMES = {
   memberProof: { code: 22, fields: { proofs: rest } },
   /** The invitation key that a newcomer got from `raft-p2p invite`. */
   invitation: { code: 23, fields: { key: hex(16) } },
-  /** Asks for bytes of the snapshot file that was offered. */
+  /** Asks for bytes of the snapshot file that the leader offered, identified by its checksum. */
   snapshotPull: { code: 24, fields: { checksum, offset: u64, lengthBytes: u32 } },
   /** Answers a `snapshotPull`. Empty `bytes` mean that the sender no longer has the file. */
   snapshotChunk: { code: 25, fields: { checksum, offset: u64, bytes: rest } },

@@ -1,4 +1,4 @@
-/** The list of a version's static assets, which `deploy` stores as a blob. */
+/** The list of the static assets of a function's version, with Cloudflare's `_redirects` and `_headers` rules. `deploy` stores it as a blob. */
 import { decodeJsonObject } from '../../base/json.ts'
 import type { BlobId } from '../store/blobs.ts'
 
@@ -33,7 +33,7 @@ export function manifestIn(bytes: Uint8Array): Manifest {
   return decodeJsonObject(bytes) as unknown as Manifest
 }
 
-/** `*` matches anything and is named `splat`; `:name` matches a segment of the path or a label of the host. */
+/** Compiles a rule's pattern. `*` matches anything and is named `splat`; `:name` matches a segment of the path or a label of the host. */
 export function expressionOf(pattern: string): RegExp {
   const pathAt = pattern.startsWith('https://') ? pattern.indexOf('/', 'https://'.length) : 0
   const source = pattern.replaceAll(/:([A-Za-z]\w*)|\W/g, (part, name: string, at: number) => {

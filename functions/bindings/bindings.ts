@@ -1,4 +1,4 @@
-/** What a project's configuration adds to `env`. This runs in the function's process. */
+/** What a Workers project's configuration adds to `env`: variables, KV namespaces and static assets. This runs in the function's process. */
 import type { Client } from '../../client/client.ts'
 import { loadBlob } from '../store/blobs.ts'
 import type { Bindings } from '../store/record.ts'

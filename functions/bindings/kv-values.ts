@@ -1,7 +1,7 @@
-/** The keys and values that a KV binding takes and returns. */
+/** Checks and converts the keys and values of a Workers KV binding. */
 
 const KEY_BYTES_MAX = 512
-/** The highest `--max-value`. The node checks its own limit. */
+/** The highest value that the node's `--max-value` allows. The node checks its configured limit, which may be lower. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024
 
 export function failure(method: string, status: number, text: string): Error {

@@ -1,10 +1,10 @@
-/** An administrator's connection, with the tokens that were valid when it was opened. */
+/** An admin connection to the cluster for managing and running functions, with the tokens that were valid when it was opened. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 
 export interface Access {
   readonly client: Client
-  /** The token from which the keys for signing and encrypting are derived. */
+  /** The token from which the keys for signing deployments and encrypting their secrets are derived. */
   readonly adminToken: string
   /** The token with which the functions access the cluster. */
   readonly writeToken: string

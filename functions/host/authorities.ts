@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import tls, { type SecureContext, type SecureContextOptions } from 'node:tls'
 
-/** The non-secret options that determine a TLS context. Connections that agree in all of them share one context. */
+/** Connections that agree in all SETTINGS share one TLS context. A connection that sets one of the OWN options gets its own. */
 const SETTINGS = ['ciphers', 'ecdhCurve', 'sigalgs', 'minVersion', 'maxVersion'] as const
 const OWN = ['cert', 'key', 'pfx', 'crl', 'secureProtocol', 'secureOptions', 'dhparam'] as const
 
-/** Runs in the host. Returns the PEM text to send instead of NODE_EXTRA_CA_CERTS, or null if the variable should be passed on as it is. */
+/** Runs in the parent process. Returns the PEM text to send instead of NODE_EXTRA_CA_CERTS, or null if the variable should be passed on as it is. */
 export function lateAuthorities(): string | null {
   const { NODE_EXTRA_CA_CERTS: path } = process.env
   const isNode20 =

@@ -1,4 +1,7 @@
-/** One function on this machine: which version it serves, and that version's process, which runs only while there is work. */
+/**
+ * One function in this machine's host (`raft-p2p serve`): which version it serves, and that version's process, which starts on demand and stops when
+ * idle. A record is the signed description of a version in the store. Triggers are the function's cron schedules and its watch of keys.
+ */
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsTrust } from '../../client/node.ts'
@@ -20,12 +23,12 @@ export interface FunctionSettings {
   readonly idleMs?: number
   /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies?: readonly string[]
-  /** Lets functions run on Bun. */
+  /** Lets functions run on Bun, which cannot restrict their access to files and processes. */
   readonly unconfined?: boolean
 }
 
 export interface FunctionParts extends FunctionSettings {
-  /** Takes a connection that a process has given back. */
+  /** Takes over a caller's idle connection from a process that is retiring, that is, finishing its work before it exits. */
   readonly adopt: (socket: Socket) => void
   /** Called when `record` or `failed` has changed. */
   readonly changed: () => void
@@ -35,7 +38,7 @@ export interface Deployment {
   readonly record: FunctionRecord
   /** The revision of the record's key. */
   readonly revision: number
-  /** The connection whose admin token the record was signed with. */
+  /** The admin connection whose token verified the record's signature. */
   readonly access: Access
 }
 
@@ -65,12 +68,12 @@ export class DeployedFunction {
   readonly #parts: FunctionParts
   #newest: Version
   #served: Version | null = null
-  /** The start of `#served`, or of `#newest` while none is served. It never rejects. */
+  /** The pending start of a process for `#served`, or for `#newest` while none is served. It never rejects. */
   #starting: Promise<void> | null = null
   /** All running processes, including retired ones that are still finishing their work. */
   readonly #processes = new Set<FunctionProcess>()
   #triggers = new AbortController()
-  /** Resolves when this host has stopped watching for the function, so that another host can take over. */
+  /** Resolves when this host has released the lock of the function's watch, so that another host can take over. */
   #following: Promise<void> = Promise.resolve()
   #isOver = false
 
@@ -126,7 +129,7 @@ export class DeployedFunction {
     this.#listen()
   }
 
-  /** Resolves when its processes have ended, and another machine can do its work. */
+  /** Stops the function here. Resolves when its processes have ended, and another machine can take over its triggers. */
   async end(): Promise<void> {
     this.#isOver = true
     this.#served = null
@@ -178,7 +181,7 @@ export class DeployedFunction {
     return starting
   }
 
-  /** Returns null when the version does not start. The failure is logged and reported. */
+  /** Returns null when the version does not start. Until `end`, the failure is logged, and for the newest version also stored in `failed`. */
   async #start(version: Version): Promise<FunctionProcess | null> {
     const { name, version: number } = version.record
     try {

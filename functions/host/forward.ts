@@ -1,4 +1,4 @@
-/** Passes requests and WebSockets from the host to a function's process, over kept-alive loopback connections. It buffers no body and has no timeout. */
+/** Proxies requests and WebSockets from the host (`raft-p2p serve`) to a function's process over loopback. It buffers no body and has no timeout. */
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -57,12 +57,12 @@ export class Forwarder {
       if (!outgoing.writableFinished || !hop.writableFinished) hop.destroy()
     })
     if (!hasBody) return void hop.end()
-    // Sends the head, as in `sendHead`.
+    // An empty write sends the request head at once, without garbling bytes beyond ASCII.
     hop.write('', 'latin1')
     incoming.pipe(hop)
   }
 
-  /** The process answers the handshake itself. */
+  /** Tunnels a WebSocket upgrade to the process, which answers the handshake itself. */
   upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer, done: () => void): void {
     const headers = without(incoming.rawHeaders, [PEER_HEADER])
     headers.push(PEER_HEADER, this.#peerOf(incoming))
@@ -97,7 +97,7 @@ function passBack(answer: IncomingMessage, outgoing: ServerResponse): void {
   try {
     outgoing.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
   } catch {
-    // Node parses some answers that it refuses to write. They must not end the host.
+    // Node parses some response heads that it refuses to write. Drop the connection, so that the exception does not end the host.
     return void outgoing.destroy()
   }
   if (answer.headers['content-length'] === undefined) sendHead(outgoing)
@@ -115,7 +115,7 @@ function headersOf({ rawHeaders, headers }: IncomingMessage, omitted: readonly s
   return kept
 }
 
-/** On Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun nothing else sends the whole head. */
+/** Sends the response head at once, by an empty write: on Node 20 `flushHeaders` garbles bytes beyond ASCII. On Bun only `flushHeaders` works. */
 function sendHead(outgoing: ServerResponse): void {
   if ('Bun' in globalThis) outgoing.flushHeaders()
   else outgoing.write('', 'latin1')

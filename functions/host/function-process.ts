@@ -1,4 +1,4 @@
-/** The process of one version of a function, as its host sees it. A process that stops answering is killed. */
+/** The process of one version of a function, as its parent, the host (`raft-p2p serve`), sees it. A process that stops answering is killed. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -20,11 +20,11 @@ import { Forwarder } from './forward.ts'
 export interface FunctionProcessParts {
   readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>
   readonly unconfined: boolean
-  /** What the function prints. */
+  /** Receives each line that the function prints, with secrets redacted. */
   readonly printed: (line: string) => void
   /** Called about once a second while the process is idle. `wasUsed` says whether it ever had work. */
   readonly idle: (idleMs: number, wasUsed: boolean) => void
-  /** Takes a connection that the process has given back. */
+  /** Takes back a caller's connection that was handed to the process with `take`. */
   readonly adopt: (socket: Socket) => void
 }
 
@@ -62,10 +62,10 @@ export class FunctionProcess {
   readonly #events = new Map<number, (error: string | null) => void>()
   /** Forwarded requests and events under way. */
   #open = 0
-  /** Connections that the process has not taken yet. */
+  /** Connections that were sent to the process, and whose receipt it has not confirmed yet. */
   readonly #offered = new Map<number, Socket>()
   #isRetired = false
-  /** Why the host has killed it. */
+  /** Why the host has killed the process. */
   #problem: string | null = null
   #firstError = ''
 
@@ -114,16 +114,16 @@ export class FunctionProcess {
     this.#begin()
   }
 
-  /** Hands a paused connection to the process, which serves it directly until it retires. */
+  /** Hands a caller's paused connection to the process, which serves it directly. After `retire` the process gives it back. */
   take(socket: Socket): void {
     const id = ++this.#lastId
     this.#offered.set(id, socket)
-    // Keep the socket and close it here: Node never closes one whose receiver was killed before taking it.
+    // Keep this copy of the socket open until the process confirms or ends: Node never closes one whose receiver was killed before taking it.
     const message = { type: 'connection', id } satisfies ToFunction
     this.#child.send(message, socket, { keepOpen: true }, () => {})
   }
 
-  /** Resolves with what the function threw, or null. */
+  /** Runs a `scheduled` or `changed` event. Resolves with null on success, or else with the text of the error or the reason why the process ended. */
   async run(event: FunctionEvent): Promise<string | null> {
     this.#begin()
     const id = ++this.#lastId

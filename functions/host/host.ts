@@ -1,6 +1,6 @@
 /**
- * Runs the functions of the cluster on this machine: each in a process of its own, in the newest version that starts. It is a program beside the node and uses the
- * client library alone, so that what functions do cannot hold up heartbeats.
+ * The host runs the cluster's functions on this machine, each in a process of its own. A version is served until a newer one starts. The host is a
+ * program beside the node and uses the client library alone, so that what functions do cannot hold up heartbeats.
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
@@ -158,7 +158,7 @@ export class FunctionHost {
     }
   }
 
-  /** Signs the records again after a token rotation. It signs only those that this host accepted before the rotation. */
+  /** After a token rotation, signs the functions' stored records with the new admin token. It signs only those that this host accepted before. */
   async #signAnew({ client, adminToken }: Access): Promise<void> {
     for (const { deployment } of this.#functions.values()) {
       const { record, revision, access } = deployment
@@ -192,7 +192,7 @@ export class FunctionHost {
     ])
   }
 
-  /** Starts, replaces or ends the function, as its key says now. */
+  /** Reads the function's record from the store, and starts or replaces the function. Ends it if the record is missing or not validly signed. */
   async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
     const item = await access.client.getItem(keyOf(name))
     await confirmAccess(access)

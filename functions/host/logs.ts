@@ -1,7 +1,6 @@
 /**
- * What functions print, on its way to `functions logs`. Each host keeps the last lines in memory. A
- * reader puts a key with a lease, and the hosts put their lines below that key, encrypted. So the
- * Raft log carries lines only while an administrator reads them.
+ * Delivers what functions print to the command `functions logs`. Each host (`raft-p2p serve`) keeps the last lines in memory. A reader puts a key
+ * with a lease, and the hosts put their lines below that key, encrypted. So the Raft log carries lines only while an administrator reads them.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -30,7 +29,7 @@ interface LogRequest {
 }
 
 export const READERS_PREFIX = `${FUNCTIONS_PREFIX}.readers/`
-/** LINES_MAX and LINE_CHARS_MAX keep a batch within a value of 1 MiB, whatever its characters are. */
+/** LINES_MAX and LINE_CHARS_MAX keep the lines of one put within a value of 1 MiB, whatever its characters are. */
 const LINES_MAX = 100
 const LINE_CHARS_MAX = 1000
 const BATCH_MS = 200
@@ -70,7 +69,7 @@ export class FunctionLogs {
       const batch = encrypt({ node, lines }, location, access.adminToken)
       return access.client.put(location, batch, { lease: request.lease })
     }
-    // A put fails when the reader has gone.
+    // Ignore failures: a put fails once the reader has gone and its lease has ended.
     this.#sendAlways(request.name, send, reader.signal).catch(() => {})
   }
 
@@ -79,7 +78,7 @@ export class FunctionLogs {
     this.#readers.clear()
   }
 
-  /** The first batch is sent even when it is empty: the reader waits for one of each host. */
+  /** Sends the new lines every BATCH_MS. The first put is made even without lines, because the reader waits for one from each host. */
   async #sendAlways(
     name: string,
     send: (lines: readonly LogLine[]) => Promise<unknown>,
@@ -102,7 +101,7 @@ export class FunctionLogs {
   }
 }
 
-/** The last lines of each host, then the new ones. Ends when the signal aborts. */
+/** Yields the last lines of each host, then the new ones. Ends when the signal aborts. */
 export async function* followLogs(
   { client, adminToken }: Access,
   name: string,

@@ -1,4 +1,4 @@
-/** Which machines run functions: each host has a key that ends with its lease. */
+/** Which machines run functions: each host (`raft-p2p serve`) publishes its status, encrypted, in a key that ends with its lease. */
 
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../store/record.ts'
@@ -19,14 +19,14 @@ export interface FunctionStatus {
   readonly urls: readonly string[]
   /** The newest version, if it does not start here. */
   readonly failed: { readonly version: number; readonly reason: string } | null
-  /** Why its own port or one of its host names is not served here. */
+  /** Why its dedicated port or one of its host names is not served here. */
   readonly problems: readonly string[]
 }
 
 /** The leading dot keeps this prefix apart from function names. */
 const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 
-/** Resolves with the revision of the key. */
+/** Writes this host's key. Resolves with its revision. */
 export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {
   const key = `${HOSTS_PREFIX}${presence.node}`
   const value = encrypt(presence, key, access.adminToken)

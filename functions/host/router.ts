@@ -1,4 +1,7 @@
-/** Which function gets a request: by its own port, by a host name on the shared port, or by `/fn/NAME/` there. */
+/**
+ * Routes the requests of the host (`raft-p2p serve`) to functions: by a function's own, dedicated port, or on the port that all functions share, by
+ * host name or by the path `/fn/NAME/`.
+ */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
@@ -21,7 +24,7 @@ export interface RouterParts {
 }
 
 const PORT_DEFAULT = 7790
-/** Only Node is known to pass sockets on without loss. Elsewhere the host forwards each request. */
+/** On Node, connections to an own port are handed to the function's process. Bun and Deno might lose bytes, so there each request is proxied. */
 const MOVES_SOCKETS = !('Deno' in globalThis || 'Bun' in globalThis)
 
 export class Router {
@@ -30,7 +33,7 @@ export class Router {
   #host = ''
   #port = 0
   readonly #ports = new Map<number, OwnPort>()
-  /** The name of the function that has a port or a host name. */
+  /** Maps each own port and host name to the name of its function. */
   readonly #owners = new Map<number | string, string>()
 
   constructor(parts: RouterParts) {
@@ -73,7 +76,7 @@ export class Router {
     else socket.destroy()
   }
 
-  /** Updates ports and host names from the functions' records. If two claim one address, the first by name gets it, so that all hosts agree. */
+  /** Updates ports and host names from the functions' records. If two ask for one address, the first by name gets it, so that all hosts agree. */
   update(): void {
     const before = new Map(this.#owners)
     this.#owners.clear()

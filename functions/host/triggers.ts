@@ -1,4 +1,4 @@
-/** Runs a function's cron schedules and its watch of keys. The host runs them, so that they can wake a function whose process is stopped. */
+/** Runs a function's cron schedules and its watch of keys. The host (`raft-p2p serve`) runs them, so they can wake a stopped function. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import type { FunctionEvent } from '../messages.ts'
@@ -13,7 +13,7 @@ import {
 export interface TriggerParts {
   readonly client: Client
   readonly record: FunctionRecord
-  /** The revision of the record's key. */
+  /** The revision at which the function's record was stored. The first watch starts after it. */
   readonly revision: number
   /** Rejects when no process could be given the event. */
   readonly run: (event: FunctionEvent) => Promise<void>
@@ -21,7 +21,7 @@ export interface TriggerParts {
   readonly signal: AbortSignal
 }
 
-/** Runs the triggers until the signal aborts. Resolves once the watch's lock is released, so that another host can take over. */
+/** Runs schedules and watch until the signal aborts. Resolves once the watch's lock is free for another host, or at once if there is no watch. */
 export async function followTriggers(parts: TriggerParts): Promise<void> {
   const { client, record, run, failed, signal } = parts
   for (const cron of record.crons) {

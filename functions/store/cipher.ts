@@ -1,6 +1,6 @@
 /**
- * Hides a value from clients that can read every key. A list, a watch, the history and a comparison
- * all see only these bytes. The key comes from the admin token.
+ * Encrypts values, such as a function's secrets, to hide them from clients that can read every key. Lists, watches, the history and comparisons in
+ * transactions all see only the ciphertext. The encryption key is derived from the admin token.
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
 import { decodeJson, encodeJson } from '../../base/json.ts'
@@ -8,7 +8,7 @@ import { decodeJson, encodeJson } from '../../base/json.ts'
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
-/** Padding hides the length of a password. */
+/** Values are padded to a multiple of this size, to hide the length of a password. */
 const BLOCK_BYTES = 256
 
 /** Encrypts a value for `location`, the key under which it is stored. A copy at another location cannot be decrypted. */

@@ -1,6 +1,7 @@
 /**
  * A deployed function, as it lies in the key-value store: a signature, and the record in JSON. A client with a write token can change the key,
- * but only an administrator can make the signature, so only an administrator can run code on the machines.
+ * but only an administrator can make the signature, so only an administrator can run code on the machines. A host is the program
+ * `raft-p2p serve`, which reads the records and runs the functions.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
@@ -42,7 +43,7 @@ export interface Compatibility {
 export interface Bindings {
   /** JSON values. */
   readonly vars: Readonly<Record<string, unknown>>
-  /** The namespace of each binding. */
+  /** The KV namespace id for each binding name. */
   readonly kv: Variables
   readonly assets: Assets | null
   /** Absent without a wrangler file. */
@@ -54,11 +55,11 @@ export interface FunctionRecord {
   readonly version: number
   /** The version that introduced this code. It is lower than `version` after a rollback or a change of settings. */
   readonly codeOf: number
-  /** One ES module; empty if there is a `bundle`. Read it with `packedSourceOf`. */
+  /** One ES module; empty if the code is in the blob `bundle`. `packedSourceOf` reads either form. */
   readonly code: string
   readonly bundle: BlobId | null
   readonly bindings: Bindings
-  /** When `scheduled` runs. */
+  /** The schedules on which the `scheduled` handler runs. */
   readonly crons: readonly Cron[]
   /** The function's own port on each machine, or null. */
   readonly port: number | null
@@ -74,11 +75,11 @@ export interface FunctionRecord {
 
 /** The prefix of all keys that belong to functions. */
 export const FUNCTIONS_PREFIX = 'functions/'
-/** Leaves room for the record in a value of 1 MiB. */
+/** The most code that a record holds inline. It leaves room for the other fields in a value of 1 MiB. */
 export const CODE_BYTES_MAX = 900_000
 export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
 export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
-/** A host of 0.1.0 runs `code`, `cron` and `watch`, and ignores all else. It gets these in place of a version that it would run wrongly. */
+/** A host of 0.1.0 knows no bundles, bindings or multiple crons. For a version that has them, it is given this stub, which answers 503. */
 const REFUSAL = {
   code: `const text = 'this version of the function needs raft-p2p 0.2.0: upgrade this node'
 console.error(text)
@@ -146,7 +147,7 @@ export function openRecord(
   return secrets === undefined ? null : recordFrom({ ...record, secrets } as unknown as Stored)
 }
 
-/** Whether a host of 0.1.0 runs it. A version with bindings always has a bundle. */
+/** Whether a host of 0.1.0 can run the version. Bindings need no check, because a version with bindings always has a bundle. */
 export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
   return bundle === null && crons.length <= 1
 }

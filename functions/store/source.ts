@@ -1,4 +1,4 @@
-/** The code of a version: in its record, or compressed in a blob together with its source map. */
+/** The code of a function's version: inline in the version's stored record, or compressed in a blob together with its source map. */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 import type { Client } from '../../client/client.ts'
@@ -20,7 +20,7 @@ export function unpackSource(packed: Uint8Array): Source {
   return decodeJsonObject(gunzipSync(packed)) as unknown as Source
 }
 
-/** Rejects when the blob is missing or was changed. */
+/** Returns the gzipped source, wherever it is stored. Rejects when the blob is missing or was changed. */
 export async function packedSourceOf(client: Client, record: FunctionRecord): Promise<Uint8Array> {
   if (record.bundle === null) return packSource({ code: record.code, sourceMap: null })
   return loadBlob(client, record.name, record.bundle)

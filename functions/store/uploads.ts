@@ -1,4 +1,7 @@
-/** Stores the blobs of a version before its record, and deletes those that no version needs. The caller holds the function's lock. */
+/**
+ * Stores the blobs (bundle and assets) of a function's version before the record that names them, and deletes those that no version needs. The
+ * caller holds the function's deploy lock.
+ */
 import { RaftError } from '../../protocol/errors.ts'
 import { manifestIn } from '../bindings/asset-manifest.ts'
 import type { Access } from '../host/access.ts'
@@ -22,7 +25,7 @@ export async function upload(
 ): Promise<void> {
   const stored = new Set<string>()
   for await (const { key, version } of client.list(blobsPrefix(name), { keysOnly: true })) {
-    // A chunk that was overwritten may be damaged.
+    // A chunk that was overwritten may be damaged, so it is uploaded again.
     if (version === 1) stored.add(key)
   }
   let batch: { key: string; value: Uint8Array }[] = []
@@ -77,7 +80,7 @@ async function blobsOf({ client }: Access, record: FunctionRecord): Promise<Blob
     return [...own, manifest, ...Object.values(files)]
   } catch (error) {
     if (error instanceof RaftError) throw error
-    // Without its manifest the version serves no file.
+    // The manifest is missing or damaged. The version then serves no file, so its assets need not be kept.
     return own
   }
 }

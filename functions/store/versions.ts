@@ -1,4 +1,7 @@
-/** The versions of a function in the key-value store, as an administrator reads and adds them. */
+/**
+ * The versions of a function in the key-value store, as an administrator reads and adds them. Each version is a signed record, and its
+ * bundle and assets are blobs. The hosts (`raft-p2p serve`) watch the current record and run it.
+ */
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
 import type { Access } from '../host/access.ts'
@@ -15,7 +18,7 @@ import {
 } from './record.ts'
 import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
 
-/** A version before it is numbered and stored. Without `codeOf` its code counts as new. */
+/** A version before it is numbered and stored. `codeOf` is the version that introduced its code; without it the code counts as new. */
 export type Draft = Omit<FunctionRecord, 'name' | 'version' | 'deployedAt' | 'codeOf'> & {
   readonly codeOf?: number
 }
@@ -75,7 +78,7 @@ export function addVersion(
       if (record.codeOf === record.version) await deleteUnused(access, name, signal)
       return record
     } catch (error) {
-      // A write that may still be applied needs its blobs.
+      // Keep the uploaded blobs if the write of the record may still be applied.
       const isInDoubt = error instanceof RaftError && error.maybeApplied
       if (blobs.length > 0 && !isInDoubt) await deleteUnused(access, name, signal)
       throw error
@@ -102,7 +105,7 @@ async function writeVersion(
       await client.put(keyOfPending(name), sealRecord({ ...record, version: 0 }, adminToken))
       return { ...record, version: 0 }
     }
-    // A rollback must not bring back a secret that was replaced.
+    // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a secret that was replaced.
     const bare = sealRecord({ ...record, settings: {}, secrets: {} }, adminToken)
     const keep: Step[] = [
       ['put', keyOfVersion(name, version), bare],
@@ -127,7 +130,7 @@ async function writeVersion(
 async function deleteUnused(access: Access, name: string, signal: AbortSignal): Promise<void> {
   try {
     const present = await recordAt(access, name)
-    // After `token rotate` the hosts are about to sign the running version again.
+    // Delete nothing while the current record does not verify: after `token rotate` the hosts are about to sign it again.
     if (present === null && (await access.client.getItem(keyOf(name))) !== null) return
     const keys = (await keptVersions(access, name)).map((one) => keyOfVersion(name, one))
     const earlier = await Promise.all(keys.map((key) => recordAt(access, name, key)))

@@ -2,7 +2,7 @@
 import { getRequestListener } from '@hono/node-server'
 
 const natives = { Request: globalThis.Request, Response: globalThis.Response }
-// The package publishes it only by replacing the global one.
+// The package does not export the class. This call installs it as the global `Response`.
 getRequestListener(() => {})
 
 /** A `Response` that holds its body without creating a stream, and whose plain header object is written unchanged. */

@@ -10,8 +10,8 @@ export type Content = string | Uint8Array | Blob | ReadableStream<Uint8Array> | 
 export const streamLengths = new WeakMap<ReadableStream, number>()
 
 /**
- * The content behind each stream that `body` created. Middleware often wraps `response.body` anew. If nobody has read that stream, its source
- * is sent in one piece.
+ * The content behind each stream that `body` created. Middleware often wraps `response.body` in a new response. If nobody has read that stream,
+ * the original content is sent instead, in one write.
  */
 const sources = new WeakMap<ReadableStream, Content>()
 
@@ -24,7 +24,7 @@ export abstract class Body {
     this.#content = content
   }
 
-  /** Hands the content to its one reader. */
+  /** Returns the content and marks the body as used. Throws if it was used before. */
   static take(body: Body): Content {
     const content = Body.#unused(body)
     body.#isTaken = content !== null
@@ -90,7 +90,7 @@ export abstract class Body {
   }
 }
 
-/** Reads what a constructor was given, and adds its Content-Type to `headers` unless they have one. */
+/** Converts the body argument of a `Request` or `Response` constructor, and adds its Content-Type to `headers` unless they have one. */
 export function contentOf(given: unknown, headers: Headers): Content {
   const typed = (content: Content, type: string): Content => {
     if (type !== '' && !headers.has('content-type')) headers.set('content-type', type)
@@ -130,7 +130,7 @@ export function streamOf(content: NonNullable<Content>): ReadableStream<Uint8Arr
   return stream
 }
 
-/** Converts a stream's chunks to Uint8Array. In workerd a body may also consist of ArrayBuffers and other views. */
+/** Converts a stream's chunks to Uint8Array. In Cloudflare's runtime a body may also consist of ArrayBuffers and other views. */
 export function ofBytes(stream: ReadableStream): ReadableStream<Uint8Array> {
   return streamLengths.has(stream) ? stream : stream.pipeThrough(new IdentityTransformStream())
 }

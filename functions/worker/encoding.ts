@@ -1,6 +1,6 @@
 /**
- * In workerd a body is always plain: `fetch` decompresses it, and the runtime compresses a response as its Content-Encoding says. A function
- * for version 0.1.0 did that itself, so a body that is already compressed goes out unchanged.
+ * Compresses a response body as its Content-Encoding says (gzip, deflate or br), as Cloudflare's runtime does, where a function sees uncompressed
+ * bodies. A function written for version 0.1.0 compresses its responses itself, so a body whose first bytes look compressed goes out unchanged.
  */
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
@@ -47,7 +47,7 @@ const CODINGS: ReadonlyMap<string, Coding> = new Map([
   ],
 ])
 
-/** Bodies that `fetch` has decompressed. They are plain even if they look compressed, as an archive does. */
+/** Bodies that `fetch` has decompressed. They are compressed on the way out even if they look compressed, as a .gz file does. */
 export const decompressed = new WeakSet<ReadableStream>()
 
 export function isKnownEncoding(encoding: string): boolean {

@@ -52,7 +52,7 @@ export function entrypointOf(exported: unknown, env: object): Entrypoint {
 }
 
 function handlersOf(handlers: Handlers): Name[] {
-  // A router that is a Proxy returns a method for every name, which adds a route. Use `in` for such an object.
+  // A router that is a Proxy returns a route-adding method for every name, so it would seem to have all handlers. Use `in` for such an object.
   const hasAll = handlers.noSuchHandler !== undefined
   return HANDLERS.filter((name) => (hasAll ? name in handlers : handlers[name] !== undefined))
 }

@@ -5,7 +5,7 @@ import { type Bound, bind } from '../bindings/bindings.ts'
 import type { StartMessage } from '../messages.ts'
 import { secretValue } from '../store/secret-value.ts'
 
-/** Builds `env`. It does not wait for the cluster, so that a function also starts while no node answers. */
+/** Builds `env`, and copies its strings to `process.env`. It does not wait for the cluster, so that a function also starts while no node answers. */
 export async function envOf(start: StartMessage): Promise<Bound> {
   const { name, bindings, settings, secrets, urls } = start
   const db = urls.length === 0 ? null : clientOf(start)

@@ -1,4 +1,4 @@
-/** `fetch` as in workerd, over the runtime's own: a request can be passed on as it came, and so can its response. */
+/** `fetch` as in workerd (Cloudflare's runtime), built on the native one. A function can proxy an incoming request and its response unchanged. */
 import { WebSocket } from 'ws'
 import { Body, lengthOf, ofBytes, streamLengths } from './body.ts'
 import { decompressed, isKnownEncoding } from './encoding.ts'
@@ -9,7 +9,7 @@ import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
 
 const nativeFetch = globalThis.fetch
 
-/** With a plain `identity`, Deno does not decompress a response that the server compresses anyway. */
+/** The Accept-Encoding that asks for no compression. With a plain `identity`, Deno does not decompress a response that the server compresses anyway. */
 const IDENTITY = 'Deno' in globalThis ? 'identity;q=1' : 'identity'
 
 /** Keeps each native response alive as long as its body. The runtime cancels a body once its response is garbage-collected. */
@@ -34,7 +34,7 @@ export async function workerFetch(
   return received(await nativeFetch(url, options as RequestInit))
 }
 
-/** Node's `fetch` tees a stream and never reads one half, which then holds the whole upload in memory. */
+/** Disables `tee` on the stream. Node's `fetch` tees it and never reads one half, which would hold the whole upload in memory. */
 function withoutCopy(stream: ReadableStream): ReadableStream {
   return Object.assign(stream, { tee: () => [stream, stream] })
 }
@@ -62,7 +62,7 @@ function received(response: Response): WorkerResponse {
     else if (length !== null && !headers.has('content-encoding')) streamLengths.set(body, +length)
   }
   const made = new WorkerResponse([204, 205, 304].includes(status) ? null : body, { headers })
-  // A server may send what the constructor refuses, such as the status 999.
+  // Set the status afterwards, because a server may send one that the constructor refuses, such as 999.
   return Object.assign(made, { status, statusText, url, redirected })
 }
 

@@ -1,6 +1,6 @@
 /**
- * Refuses the calls that reach files although the runtime's permissions forbid that. It changes the modules themselves, so it holds on
- * every route to them. Like the permissions, it stops mistakes and not hostile code.
+ * Blocks the calls through which a function could reach files despite the runtime's permissions. It patches the built-in modules themselves, so
+ * the block holds however they are imported. Like the permissions, it stops mistakes and not hostile code.
  */
 import { createRequire, isBuiltin, syncBuiltinESMExports } from 'node:module'
 import { Server } from 'node:net'
@@ -18,7 +18,7 @@ const require = createRequire(MODULE_URL)
 
 export function guardFilesOnNode(): void {
   if (isBuiltin('node:sqlite')) guardSqlite(require('node:sqlite'))
-  // Only Node 20 lets this write its log.
+  // Tracing writes a log file, which the permissions of Node 20 do not prevent.
   guard(require('node:trace_events'), 'createTracing', () => deny('createTracing'))
   guard(v8, 'setHeapSnapshotNearHeapLimit', () => deny('setHeapSnapshotNearHeapLimit'))
   guard(v8, 'setFlagsFromString', ([flags]) => {
@@ -34,12 +34,12 @@ export function guardFilesOnNode(): void {
   syncBuiltinESMExports()
 }
 
-/** Deno keeps `localStorage` in a file, without asking for a permission. Workers have none. */
+/** Removes `localStorage`, which Deno keeps in a file without asking for a permission. Cloudflare Workers have no `localStorage` either. */
 export function guardFilesOnDeno(): void {
   Reflect.deleteProperty(globalThis, 'localStorage')
 }
 
-/** Databases in memory keep working. */
+/** Refuses SQLite database files, backups, and SQL that names a file. Databases in memory keep working. */
 function guardSqlite(sqlite: Record<string, unknown>): void {
   const Database = sqlite.DatabaseSync as new (...args: unknown[]) => object
   const Guarded = new Proxy(Database, {
@@ -56,7 +56,7 @@ function guardSqlite(sqlite: Record<string, unknown>): void {
   for (const method of ['exec', 'prepare']) guard(prototype, method, checkSql)
   const { createTagStore } = prototype
   if (createTagStore === undefined) return
-  // A tag store prepares its statements without calling `prepare`.
+  // A tag store, SQLite's cache of tagged-template statements, bypasses `prepare`, so guard its methods too.
   prototype.createTagStore = function (this: object, ...args: unknown[]): object {
     const store = createTagStore.apply(this, args)
     for (const method of ['all', 'get', 'iterate', 'run']) guard(store, method, checkSql)

@@ -1,4 +1,4 @@
-/** The globals of workerd that Node, Deno or Bun lack or define differently. */
+/** Installs the globals of workerd, Cloudflare's runtime, that Node, Deno or Bun lack or define differently. */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -61,7 +61,7 @@ const EMPTY_CACHE = {
   async put(_key: unknown, response: WorkerResponse): Promise<void> {
     if (!hasWarned) console.warn('caches: the Cache API stores nothing here, so every match misses')
     hasWarned = true
-    // The half of a cloned stream that nobody reads would be held in memory.
+    // Cancel the body: it is usually one half of a cloned stream, which would be held in memory if nobody read it.
     response.body?.cancel().catch(() => {})
   },
 }

@@ -1,4 +1,7 @@
-/** Serves a `fetch` handler over node:http. @hono/node-server reads and writes the messages; this file adds what workerd does differently. */
+/**
+ * Serves a `fetch` handler over node:http. The adapter @hono/node-server reads and writes the messages; this file adds what Cloudflare's
+ * runtime does differently.
+ */
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -115,7 +118,7 @@ function sendable(
     content = null
   } else if (content instanceof ReadableStream) content = ofBytes(content)
   if (!isPlainHead) {
-    // Together with a string, node:http would encode the head as UTF-8 once more.
+    // Send the body as bytes: with a string body, node:http would encode the non-ASCII head as UTF-8 a second time.
     if (typeof content === 'string') content = bodyBytes(content)
     if (!('Bun' in globalThis)) outgoing.flushHeaders = () => outgoing.write('', 'latin1')
   }

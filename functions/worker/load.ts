@@ -5,7 +5,7 @@ import { MODULE_NAME } from './stacks.ts'
 
 export type Exports = Readonly<Record<string, unknown>>
 
-/** For `createRequire(import.meta.url)`. No such file exists. */
+/** The module's `import.meta.url`, so that `createRequire(import.meta.url)` works. No such file exists. */
 export const MODULE_URL = `file:///${MODULE_NAME}`
 
 export async function linked(

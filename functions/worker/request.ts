@@ -1,4 +1,4 @@
-/** `Request` as in workerd: it has `cf`, takes a stream without `duplex`, and lets the code set every header. */
+/** `Request` as in Cloudflare's runtime: it has the metadata object `cf`, takes a stream without `duplex`, and lets the code set every header. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Body, type Content, contentOf } from './body.ts'
 import { fromWire, WorkerHeaders } from './headers.ts'
@@ -104,8 +104,8 @@ function arrived(arrival: Arrival): Parts {
 }
 
 /**
- * Wraps the adapter's signal so that it aborts with an AbortError. The adapter's reason is a string, but code recognizes an abort by the
- * error's name.
+ * Wraps the signal from @hono/node-server so that it aborts with an AbortError. The original reason is a string, but code recognizes an abort by
+ * the error's name.
  */
 function signalOf(left: AbortSignal | undefined): AbortSignal {
   const controller = new AbortController()

@@ -1,4 +1,4 @@
-/** `Response` as in workerd: it has `webSocket` with the status 101, `encodeBody` and `cf`. */
+/** `Response` as in Cloudflare's runtime: it has `webSocket` with the status 101, `encodeBody`, and the metadata object `cf`. */
 import { Body, contentOf } from './body.ts'
 import { WorkerHeaders } from './headers.ts'
 import type { PairedSocket } from './web-socket.ts'

@@ -39,13 +39,13 @@ class TcpSocket {
       remoteAddress: `${socket.remoteAddress}:${socket.remotePort}`,
     }))
     this.closed = once(socket, 'close').then(() => {})
-    // The streams report the same error.
+    // Ignore these rejections, because `readable` and `writable` report the same error.
     for (const promise of [this.opened, this.closed]) promise.catch(() => {})
     const chunks: AsyncIterator<Buffer> = socket[Symbol.asyncIterator]()
     const source: UnderlyingDefaultSource<Uint8Array> = {
       async pull(output) {
         const next = await chunks.next().catch((error) => {
-          // The function has closed it.
+          // The function has closed the socket itself, which is a normal end.
           if (error.code === 'ERR_STREAM_PREMATURE_CLOSE')
             return { done: true, value: null } as const
           throw error
@@ -55,7 +55,7 @@ class TcpSocket {
       },
       cancel: () => void socket.destroy(),
     }
-    // It reads only on demand, so that it takes no bytes of a TLS handshake.
+    // Read only on demand, so that the stream takes no bytes of the TLS handshake after `startTls`.
     this.readable = new ReadableStream(source, { highWaterMark: 0 })
     this.writable = new WritableStream({
       write: (chunk) =>

@@ -1,4 +1,4 @@
-/** Stack traces with the files and lines of the project, in the log and in `error.stack`. */
+/** Maps a function's stack traces from its bundle to the project's source files and lines, in its log and in `error.stack`. */
 import { Console } from 'node:console'
 import { inspect } from 'node:util'
 import { SourceLookup } from './source-lookup.ts'
@@ -6,7 +6,7 @@ import { SourceLookup } from './source-lookup.ts'
 /** The name of the module in a frame that has no mapping. */
 export const MODULE_NAME = 'function.js'
 
-/** Bun names a module by a number. */
+/** Matches a position in the function's module. Bun names the module `[source:N]`. */
 const LOCATION = /(?:function\.js|\[source:\d+\]):(\d+):(\d+)/
 const PROGRAM = import.meta.url.replace(/^.*\//, '')
 
@@ -17,7 +17,7 @@ export function mapStacks(sourceMap: string | null): void {
     if (sourceMap !== null) lookup ??= new SourceLookup(sourceMap)
     return lookup?.find(Number(line), Number(column)) ?? `${MODULE_NAME}:${line}:${column}`
   }
-  // Bun's console ignores `error.stack`, and prints lines of the bundle.
+  // Replace Bun's console, which ignores `error.stack` and prints lines of the bundle.
   if ('Bun' in globalThis) Object.assign(console, new Console(process.stdout, process.stderr))
   Error.prepareStackTrace = (error, sites) => {
     const frames = sites.map(String).filter((frame) => !frame.includes(PROGRAM))

@@ -1,4 +1,4 @@
-/** The body of a caller's request. The adapter's stream closes the connection when it is cancelled, and the response is then lost. */
+/** Streams a request's body to a function. The stream of @hono/node-server is not used: cancelling it closes the connection and loses the response. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { finished } from 'node:stream'
 import { bodyBytes, streamLengths } from './body.ts'

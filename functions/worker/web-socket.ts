@@ -1,9 +1,9 @@
-/** `WebSocketPair`: two ends in memory. The function keeps one, and the runtime couples the other to a connection. */
+/** Cloudflare's `WebSocketPair`: two ends in memory. The function keeps one, and `couple` ties the other to a real connection. */
 import type { WebSocket } from 'ws'
 import type { Bindings } from '../store/record.ts'
 import { bodyBytes } from './body.ts'
 
-/** The size limit of a message, the same as in workerd. */
+/** The size limit of a message, the same as in Cloudflare's runtime. */
 export const MESSAGE_BYTES_MAX = 32 * 2 ** 20
 const BLOBS = { flag: 'websocket_standard_binary_type', since: '2026-03-17' }
 const REASON_BYTES_MAX = 123

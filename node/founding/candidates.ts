@@ -38,7 +38,7 @@ export function firstClique(
   return walk(0) ? taken.map((candidate) => candidate.nodeKey) : null
 }
 
-/** The pairs without a link both ways, at most `max`, in the order of keys. */
+/** The pairs in which at least one reports no link to the other, at most `max`, in the order of keys. */
 export function unlinkedPairs(
   candidates: readonly Candidate[],
   max: number,

@@ -3,7 +3,8 @@
  * (docs/internals/founding.md). Pure: links, messages and time arrive as calls; saves, messages and the outcome leave by drain(). rules.ts
  * makes the decisions. This class tells them which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
  *
- * It must never send a record that is not durable, and never forget one.
+ * A node's record is its founding state on disk: its pledge, the offers that it refused, and its cluster. This class must never send a record that
+ * is not durable, and never forget its own.
  */
 
 import { Knowledge, type Mode, type ModeOptions, type PeerHello } from './knowledge.ts'
@@ -40,10 +41,10 @@ const RESEND_MS = 500
 const STABLE_MS = 2_000
 /** F9: a discovery source or a dial that hangs delays the offer by at most this long. */
 const SWEEP_MS_MAX = 10_000
-/** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX. */
+/** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX, with 50% jitter. */
 const BACK_OFF_MS = 2_000
 const BACK_OFF_MS_MAX = 30_000
-/** After this time a notice names the founders whose pledges are missing. */
+/** This long after this node's pledge, a notice to the operator names the founders whose pledges are missing. */
 const PLEDGE_PATIENCE_MS = 10_000
 /** Caps the time that one tick counts for, because a stalled process did not observe the network. */
 const TICK_MS_MAX = 500
@@ -84,7 +85,7 @@ export interface FoundingStatus {
   readonly have: number
   readonly need: number
   readonly missing: readonly string[]
-  /** The names of node pairs that cannot connect. Absent unless a missing link blocks the founding. */
+  /** The names of up to three node pairs that cannot connect. Absent unless a missing link blocks the founding. */
   readonly unlinked?: readonly (readonly string[])[]
 }
 
@@ -97,7 +98,7 @@ export class Founding {
   #record: FoundingRecord
   /** The one record that is being saved, if any. */
   #saving: FoundingRecord | null = null
-  /** `asked`: the runtime is writing the log of the pledged cluster. */
+  /** `asked`: the runtime is writing the first log entry of the pledged cluster. */
   #log: 'none' | 'asked' | 'written' = 'none'
   #fatal = false
   #outcome: FoundingOutcome | null = null
@@ -115,7 +116,7 @@ export class Founding {
   #backOffExponent = 0
   #known = ''
   #freePeers = ''
-  /** The founders that this node may propose once the timers allow it. Null when there is no such set, or another node has its lowest key. */
+  /** The founders that this node may propose once the timers allow it. Null when there is no such set, or another node in it has a lower key. */
   #candidates: readonly Founder[] | null = null
   /** The rules have new input since they were last asked. */
   #changed = true
@@ -200,7 +201,7 @@ export class Founding {
     this.#changed = true
   }
 
-  /** `from` is the key the link was authenticated with; a message that claims another sender is dropped. */
+  /** `from` is the key the link was authenticated with; a message that names another sender is dropped. */
   receive(from: string, message: FoundingMessage): void {
     const peer = this.#knowledge.peer(from)
     if (peer === undefined || this.#fatal || !sameDisk(message.self, peer)) return
@@ -213,7 +214,7 @@ export class Founding {
     for (const known of message.records) {
       if (this.#knowledge.learn(known, needed)) this.#changed = true
     }
-    // A bound node sends nothing on its own; it answers blank nodes.
+    // A bound node does not repeat its message periodically, so it answers each message of a blank node.
     if (bound !== null && message.records[0]?.record.bound === null) this.#sendTo.add(from)
   }
 
@@ -238,7 +239,7 @@ export class Founding {
     this.#changed = true
   }
 
-  /** The record of the last drain is durable. */
+  /** The record that `drain` returned as `save` is durable. */
   recordSaved(seq: number): void {
     const saved = this.#saving
     if (saved === null || saved.seq !== seq)
@@ -254,7 +255,7 @@ export class Founding {
     this.#announce(before, saved)
   }
 
-  /** Whether drain() would return nothing, as in nearly every event-loop turn of a bound node. */
+  /** Whether drain() can be skipped, as in nearly every event-loop turn of a bound node. */
   get isIdle(): boolean {
     const nothing = this.#outcome === null && this.#notices.length === 0
     return nothing && !this.#changed && this.#sendTo.size === 0
@@ -398,7 +399,7 @@ export class Founding {
     this.#notices.push({ level, kind, text })
   }
 
-  /** Reports the step that was saved, and starts what follows from it. */
+  /** Reports a saved change of the record as a notice. Also emits the `join` outcome, or starts the back-off after this node's offer was dropped. */
   #announce(before: FoundingRecord, now: FoundingRecord): void {
     const { bound, pledge } = now
     if (bound !== null && before.bound === null) {

@@ -1,6 +1,7 @@
 /**
- * What a node knows of the other nodes: links, the newest record of every disk, and claims of linked peers. Pure, and only in
- * memory: after a restart the other nodes send it again.
+ * What founding knows of the other nodes: the linked peers, the cluster that each peer said it belongs to, and the newest founding record of each
+ * disk. A disk is a pair of nodeKey and storageId, and its record holds its pledge and its cluster. Pure, and only in memory: after a restart the
+ * other nodes send it again.
  */
 import type { PeerIdentity } from '../raft/types.ts'
 import { type Candidate, firstClique } from './candidates.ts'
@@ -15,7 +16,10 @@ import {
 } from './record.ts'
 import type { Claim } from './rules.ts'
 
-/** At most this many disks are remembered. Then the oldest one without a link is forgotten; it will send its record again. */
+/**
+ * The size limit of the tables of records, cluster ids and last sightings. When full, the last two take no new entry. The first forgets its oldest
+ * disk without a link, which will send its record again.
+ */
 const DISKS_MAX = 256
 
 export interface PeerHello {
@@ -46,7 +50,7 @@ export interface ModeOptions {
 /** The options of founding that this node was started with. `founders` is sorted. */
 export interface Mode extends ModeOptions {
   readonly foundersHash: string | null
-  /** N: the number of `founders`, else `expect`. */
+  /** N, the size of the first cluster: the number of `founders`, else `expect`. */
   readonly size: number
 }
 
@@ -57,7 +61,7 @@ function byKey(a: { readonly nodeKey: string }, b: { readonly nodeKey: string })
 export class Knowledge {
   readonly #mode: Mode
   readonly #peers = new Map<string, Peer>()
-  /** The newest record of each disk. Invariant: each record was durable on its disk. A copy of this node's own record may be among them (F8). */
+  /** Each disk's newest record. Invariant: it was durable on that disk. A copy of this node's own may be among them, to detect a rollback (F8). */
   readonly #records = new Map<string, KnownRecord>()
   readonly #claims = new Map<string, Claim>()
   readonly #seen = new Map<string, { atMs: number; url: string | null }>()
@@ -115,7 +119,7 @@ export class Knowledge {
     this.#seen.set(nodeKey, { atMs: nowMs, url: this.#peers.get(nodeKey)?.urls[0] ?? null })
   }
 
-  /** Returns false when the claim is not new. */
+  /** Notes that the peer said it belongs to `clusterId`. Returns false when that was known, or the table is full. */
   claim(peer: PeerIdentity, clusterId: string): boolean {
     const disk = diskOf(peer)
     if (this.#claims.get(disk)?.clusterId === clusterId) return false
@@ -125,8 +129,8 @@ export class Knowledge {
   }
 
   /**
-   * Keeps the newest record of each disk. `needed` disks are never forgotten to make room. Returns false when the record is not
-   * new.
+   * Keeps the newest record of each disk. Linked and `needed` disks are never forgotten to make room. Returns false when the record is not newer
+   * than the known one, or no room can be made.
    */
   learn(known: KnownRecord, needed: readonly PeerIdentity[]): boolean {
     const disk = diskOf(known)
@@ -156,7 +160,7 @@ export class Knowledge {
       .slice(0, max)
   }
 
-  /** Every node key that this node has heard of, linked or not (F9). */
+  /** The node keys of all known records, of the linked peers, and of their peers. An offer waits until this set is stable (F9). */
   knownKeys(): readonly string[] {
     const keys = new Set(this.records.map((known) => known.nodeKey))
     for (const peer of this.#peers.values()) {

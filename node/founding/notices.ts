@@ -50,7 +50,7 @@ function seenText(knowledge: Knowledge, nodeKey: string, nowMs: number): string 
   return `last seen ${Math.round((nowMs - seen.atMs) / 1000)} s ago${where}`
 }
 
-/** This node and the linked peers that it could form a cluster with. */
+/** This node and the linked, unbound peers that have the same founding options. */
 export function presentFounders(mode: Mode, knowledge: Knowledge): readonly NamedNode[] {
   const me = { nodeKey: mode.self.nodeKey, name: mode.self.name }
   return [me, ...knowledge.agreeing()].sort((a, b) => (a.nodeKey < b.nodeKey ? -1 : 1))
@@ -87,7 +87,10 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
   return conditions
 }
 
-/** Returns the pairs of nodes without a link, if enough nodes are present and only missing links prevent the founding. */
+/**
+ * Returns up to PAIRS_SHOWN_MAX pairs of nodes without a link, if enough nodes are present but too few are all linked with each other. Returns none
+ * until `settled`, because links may still be coming up.
+ */
 export function unlinkedFounders({
   mode,
   knowledge,
@@ -177,12 +180,15 @@ export interface Notice {
   readonly text: string
 }
 
-/** `topic` is compared instead of the text, because the text may hold something that changes by itself, such as an age. */
+/**
+ * A notice that applies for as long as some state lasts. Its field `topic` is a deduplication key, not the cluster's secret. It is compared instead of
+ * the text, because the text may hold something that changes by itself, such as an age.
+ */
 export interface Condition extends Notice {
   readonly topic: string
 }
 
-/** Emits a condition when it begins or changes; when it ends, it may be emitted again. */
+/** Emits a condition when it begins or changes, and again if it returns after it has ended. */
 export class NoticeBoard {
   #shown: ReadonlyMap<string, string> = new Map()
 

@@ -1,6 +1,6 @@
 /**
  * The durable founding record and the one founding message, and how they are read from untrusted JSON. Pure. A malformed message
- * is refused as a whole, never repaired.
+ * is refused as a whole, never repaired. A founder is identified by its disk: the pair of nodeKey and storageId.
  */
 
 import { fromHex, isHex, toHex } from '../../base/pure/hex.ts'
@@ -39,9 +39,9 @@ const SETTINGS_MAX = 64
 const SETTING_CHARS_MAX = 256
 
 const isOffer = objectOf({
-  /** The lowest node key of the set. */
+  /** The lowest node key among the founders. */
   proposer: hex(64),
-  /** Above the floor of every founder when the offer was made. */
+  /** Numbers the offer, like a Paxos ballot. It was above every founder's `floor` (see below) when the offer was made. */
   round: integer(1, ROUND_MAX),
   clusterId: hex(32),
   /** Hex of the encoded ConfigurationRecord. Every founder writes exactly these bytes as the entry at index 1. */
@@ -161,7 +161,7 @@ export function makeOffer(proposal: {
   }
   let encoded = entry1(proposal.founders)
   if (encoded.bytes.length > ENTRY1_BYTES_MAX) {
-    // Leave out the addresses: links tell them as well, and only the set of disks matters.
+    // The entry is too large, so leave out the addresses: links tell them as well, and only the set of disks matters.
     encoded = entry1(proposal.founders.map((founder) => ({ ...founder, urls: [] })))
   }
   return {
@@ -176,7 +176,7 @@ export function entry1Bytes(offer: Offer): Uint8Array {
   return fromHex(offer.entry1)
 }
 
-/** The founders of each offer, decoded once: every rule asks for them. */
+/** Caches the decoded founders of each offer, because the rules ask for them often. */
 const decoded = new WeakMap<Offer, readonly Member[]>()
 
 /** The founders' disks in order of key. The offer was validated where it came in. */
@@ -278,7 +278,7 @@ export function parseFoundingRecord(json: unknown): FoundingRecord | null {
   const pledge = json.pledge && isOffer.pick(json.pledge)
   const bound = json.bound && isBound.pick(json.bound)
   if (pledge !== null && !recognised(pledge)) return null
-  // No node writes a pledge above its floor, or a founded cluster that it did not pledge.
+  // Refuse what no correct node writes: a pledge above its floor, or a founded cluster that it did not pledge.
   if (pledge !== null && pledge.round > floor) return null
   if (bound?.how === 'founded' && bound.clusterId !== pledge?.clusterId) return null
   return { seq, floor, pledge, bound }

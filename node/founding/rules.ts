@@ -2,6 +2,9 @@
  * The rules of founding, F2 to F8 (docs/internals/founding.md): given everything known, how the durable record may change. One pure
  * function on plain data, so that a test can try every interleaving. It must never end a pledge because of time or lost links:
  * only another disk's record can do that.
+ *
+ * A disk is a pair of nodeKey and storageId. Its record holds its pledge, the highest round of offers that it has answered, and its cluster. An
+ * offer is dead once its cluster can never be founded, and live until then.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -44,7 +47,7 @@ export interface View {
   readonly mayFound: boolean
   /** The only cluster that an invited node may join. */
   readonly inviteClusterId: string | null
-  /** The newest known record of each other disk. A copy of this node's own record may be among them (F8). */
+  /** The newest known record of each other disk. A copy of this node's own record may be among them, to detect a rollback (F8). */
   readonly others: readonly KnownRecord[]
   /** The disks that this node is linked to. */
   readonly reachable: readonly PeerIdentity[]
@@ -177,7 +180,7 @@ function findContradiction(own: FoundingRecord, view: View): string | null {
   return null
 }
 
-/** The ids of all clusters that records and claims name. */
+/** The ids of all clusters that other disks' records name, or that peers said they belong to. */
 export function visibleClusters(view: View): readonly string[] {
   const ids = new Set(view.claims.map((claim) => claim.clusterId))
   for (const known of view.others) {
@@ -188,7 +191,7 @@ export function visibleClusters(view: View): readonly string[] {
 
 /**
  * The cluster that a blank node joins, or the reason to wait. Between two clusters only the operator can choose. A node whose key
- * is among the founders must first learn which disk founded (F8).
+ * is among the founders must first learn which disk founded: if it was this one, its directory was rolled back (F8).
  */
 export function joinable(
   view: View,
@@ -263,7 +266,7 @@ function refuse(own: FoundingRecord, evidence: readonly KnownRecord[], view: Vie
   return { rule: 'F4', record: { ...own, seq: own.seq + 1, floor: open.round } }
 }
 
-/** F2, with guard G: no offer while a linked peer holds a live pledge. That peer would have to refuse. */
+/** F2: makes an offer. It makes none while a linked peer holds a live pledge (guard G in the docs), because that peer would have to refuse. */
 function offer(own: FoundingRecord, evidence: readonly KnownRecord[], view: View): Decision {
   const { proposal } = view
   if (proposal === null || !view.mayFound || visibleClusters(view).length > 0) return NONE

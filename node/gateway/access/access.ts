@@ -22,11 +22,14 @@ export interface Caller {
   readonly role: ClientRole
   /** The Origin to name in CORS headers, or null when the request has none. */
   readonly origin: string | null
-  /** The epoch of the caller's token, if it sent one and the node knows epochs. */
+  /** The epoch of the caller's token or ticket. Absent when it sent neither, or the accepted tokens were configured without an epoch. */
   readonly epoch?: number
   /** Set when the caller sent no token and runs as the node's user, so it could read the admin token in the data directory. */
   readonly isSameUser?: true
-  /** Set when the caller sent a ticket. Returns the renewal to append to each event id (tickets.ts). */
+  /**
+   * Set when the caller watches with a ticket. Returns a signed extension of the ticket's lifetime, to append to the id of each server-sent event.
+   * The browser sends the last id back when it reconnects (tickets.ts).
+   */
   readonly idSuffix?: () => string
 }
 
@@ -36,7 +39,7 @@ export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion'>
 /** Resolves with the caller, or with the refusal to answer with. */
 export type Access = (request: Asking) => Caller | Refusal | Promise<Caller | Refusal>
 
-/** What the request alone shows. A caller that is not `proved` may call only if it runs as the same user as the node. */
+/** What the request alone shows. `proved` means a valid token. Any other caller may call only if it runs as the same user as the node. */
 export type Claim = { readonly caller: Caller; readonly proved: boolean }
 
 export const TOKEN_EXPIRED =
@@ -141,7 +144,7 @@ function knownTokens(tokens: Tokens, epoch: number | undefined): KnownToken[] {
   return given.map((role) => ({ role, epoch, digest: sha256(tokens[role]) }))
 }
 
-/** Lowers `admin` to `write`, which is the most that a token of the earlier epoch allows. */
+/** Lowers `admin` to `write`, which is the most that a token of the previous epoch allows during its grace period. */
 export function withoutAdmin(role: ClientRole): ClientRole {
   return role === 'admin' ? 'write' : role
 }
@@ -164,11 +167,11 @@ export function subprotocolsOf(request: Asking): string[] {
   return (request.headers['sec-websocket-protocol'] ?? '').split(',').map((one) => one.trim())
 }
 
-/** Returns why a request does not count as coming directly from a program on this machine, or null if it does. */
+/** Returns why a request looks remote or proxied. Returns null if it came over loopback, with HTTP/1.1 and without forwarding headers. */
 function whyNotLocal(request: Asking): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
-  // nginx before 1.29.7 proxies with HTTP/1.0 by default, which hardly any client uses. A later nginx that runs as the node's user looks like any
-  // local program.
+  // Any version but HTTP/1.1 counts as proxied: nginx before 1.29.7 proxies with HTTP/1.0 by default, which hardly any client uses. A later nginx
+  // that runs as the node's user is not detected: it looks like any local program.
   if (request.httpVersion !== '1.1') return `it is sent with HTTP/${request.httpVersion}`
   return Object.keys(request.headers).some(isOfProxy) ? 'a proxy has passed the request on' : null
 }

@@ -1,4 +1,4 @@
-/** The tokens of clients: derived from the topic and, after the first renewal, from the secret of the cluster too. */
+/** The tokens of clients: derived from the topic and, after the first `token rotate`, from the secret of the cluster too. */
 
 import type { DerivedTopic } from '../../../options/topic.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
@@ -11,9 +11,9 @@ export type Tokens = Readonly<Record<ClientRole, string>>
 export interface TokenEpochs {
   readonly tokens: Tokens
   readonly epoch?: number
-  /** The tokens of the epoch before, during their grace period. They give no admin role, because an administrator could undo the renewal. */
+  /** The tokens of the epoch before, during their grace period. They give no admin role, because an administrator could undo the rotation. */
   readonly earlier?: { readonly epoch: number; readonly tokens: Tokens } | null
-  /** The key that is sent to clients connected by the topic, so that they can reconnect. When it is null, they are sent none. */
+  /** A key derived from the epoch's secret, or null. It is sent to clients that connected with the topic, which need both to reconnect. */
   readonly clientKey?: Uint8Array | null
 }
 
@@ -34,7 +34,10 @@ export function clientTokens(
   }
 }
 
-/** Returns the epoch of a client that has proved the topic, or null when its key is outdated and it must be refused. */
+/**
+ * Returns the epoch of a client that has proved the topic: the current one, or else the previous one, if the client has that epoch's `clientKey` or
+ * the epoch needs none. Returns null otherwise, and the client must be refused.
+ */
 export function epochOfClient(
   { present, earlier }: ClientAccess,
   proofs: readonly string[],

@@ -7,7 +7,7 @@
  *   and both mean the same process by its pid.
  * - A client that lies can only end leases, and each client that may write can do that anyway.
  * - What a client says stays true: it never takes back that a lease may end. So a node that hears of a death late does no harm.
- * - The process's requests on this connection came to the service before the lease ends.
+ * - The process's requests on this connection were passed on to the node's runtime before the lease ends.
  */
 import type { Socket } from 'node:net'
 import { isLoopbackAddress } from './access.ts'
@@ -129,18 +129,18 @@ export class LeaseHolder {
         const found = others.map((one) => this.#others.get(one))
         const known = found.filter((one) => one !== undefined)
         this.#held.delete(lease)
-        // Without the identity of a process the node could not tell when it is gone.
+        // Leave the lease to its TTL if one of its processes could not be identified: the node could not tell when that one is gone.
         if (known.length === found.length)
           this.#held.set(lease, { lease, processes: [own, ...known] })
       }
-      // Over the limit, the oldest leases are kept, because they hold the locks.
+      // Over the limit, drop leases of this report, which then end by their TTL. Those of earlier reports are kept, because they hold the locks.
       for (const { lease } of held) if (this.#held.size > HELD_MAX) this.#held.delete(lease)
       return true
     })
     return this.#telling
   }
 
-  /** Starts to monitor the processes. Call it once the connection has ended and all its requests were passed to the service. */
+  /** Starts to monitor the processes. Call it once the connection has ended and all its requests were passed on to the runtime. */
   closed(): void {
     void this.#telling.then(() => this.#monitor([...this.#held.values()]))
   }

@@ -74,6 +74,10 @@ class LocalWebSocket implements Socket {
     return this.#socket?.bufferedAmount ?? 0
   }
 
+  get receivedBytes(): number {
+    return this.#socket?._socket?.bytesRead ?? 0
+  }
+
   send(frame: Uint8Array): void {
     this.#socket?.send(frame)
   }

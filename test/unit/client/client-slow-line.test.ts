@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { connectTo } from '../../../client/connect-to.ts'
 import { topicWebSocket } from '../../../client/connection/topic-web-socket.ts'
 import { type ConnectOptions, connect } from '../../../client/node.ts'
 import type { AcceptClient } from '../../../node/transport/links/peer-link.ts'
@@ -35,22 +36,26 @@ function carry(from: Socket, to: Socket): void {
   })
 }
 
-/** Returns how many connections a put and a get took. */
-async function connectionsOf(port: number, options: ConnectOptions): Promise<number> {
-  let connections = 0
+async function openLine(port: number) {
+  const seen = { connections: 0 }
   const line = createServer((near) => {
     const far = connectSocket(port, '127.0.0.1')
-    connections++
+    seen.connections++
     carry(near, far)
     carry(far, near)
   }).listen(0, '127.0.0.1')
   await once(line, 'listening')
-  const url = `ws://127.0.0.1:${(line.address() as AddressInfo).port}`
+  return { line, seen, url: `ws://127.0.0.1:${(line.address() as AddressInfo).port}` }
+}
+
+/** Returns how many connections a put and a get took. */
+async function connectionsOf(port: number, options: ConnectOptions): Promise<number> {
+  const { line, seen, url } = await openLine(port)
   const db = await connect(url, { ...options, followLeader: false, timeoutMs: 25_000 })
   try {
     await db.put('large', VALUE)
     assert.ok((await db.get('large')) === VALUE)
-    return connections
+    return seen.connections
   } finally {
     db.close()
     line.close()
@@ -66,6 +71,22 @@ test('with a token and with the topic', async () => {
   const WebSocket = topicWebSocket({ capability: CAPABILITY, role: 'write' })
   const counts = Promise.all([{}, { WebSocket }].map((options) => connectionsOf(lab.port, options)))
   assert.equal(await counts.finally(() => peer.close()), [1, 1])
+})
+
+test('a read alone, by a client that would look for the token of a local node', async () => {
+  const lab = await openLab()
+  const writer = await connect(`ws://127.0.0.1:${lab.port}`)
+  await writer.put('large', VALUE).finally(() => writer.close())
+  const { line, seen, url } = await openLine(lab.port)
+  const local = { passAt: async () => null, onlyWithPass: [] }
+  const db = await connectTo(url, { followLeader: false, timeoutMs: 15_000 }, local)
+  try {
+    assert.ok((await db.get('large')) === VALUE)
+    assert.is(seen.connections, 1)
+  } finally {
+    db.close()
+    line.close()
+  }
 })
 
 test.run()

@@ -17,6 +17,7 @@ export class Pace {
   #closed = false
   /** A wake came while no loop waited: the next wait returns at once. */
   #woken = false
+  #isPausing = false
   #timer: ReturnType<typeof setTimeout> | undefined
   #resolve: (() => void) | null = null
 
@@ -38,7 +39,7 @@ export class Pace {
 
   /** Ends the present wait, or the next one when there is none. */
   wake(): void {
-    if (this.#resolve === null) this.#woken = true
+    if (this.#resolve === null || this.#isPausing) this.#woken = true
     else this.#finish()
   }
 
@@ -53,10 +54,10 @@ export class Pace {
 
   /** A fixed pause that only `close` cuts short. */
   async pause(ms: number): Promise<void> {
-    const endMs = performance.now() + ms
-    for (let leftMs = ms; leftMs > 0 && !this.#closed; leftMs = endMs - performance.now()) {
-      await this.#sleep(leftMs)
-    }
+    if (this.#closed) return
+    this.#isPausing = true
+    await this.#sleep(ms)
+    this.#isPausing = false
   }
 
   close(): void {

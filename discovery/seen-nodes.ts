@@ -3,7 +3,7 @@ import type { DhtRecord } from './dht-record.ts'
 import type { SeenNode } from './nat.ts'
 
 const NODES_MAX = 128
-/** A lookup returns only some of many records, so a node is dropped only after it has been missing for this long. */
+/** A lookup returns only some of many records, so a node must be missing for this long before it counts as gone. */
 const FORGET_MS = 30_000
 
 export interface SeenEvents {
@@ -41,6 +41,7 @@ export class SeenNodes {
     this.#nodes.set(nodeKey, { record, seenMs: performance.now(), answeredMs })
     const isSame = before?.record.punches && before.record.nat.address === record.nat.address
     if (record.punches && !isSame) this.#events.offer(nodeKey)
+    if (before?.record.punches && !record.punches) this.#events.withdraw(nodeKey)
     const [oldest = ''] = this.#nodes.keys()
     if (this.#nodes.size > NODES_MAX) this.#drop(oldest)
   }

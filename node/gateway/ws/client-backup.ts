@@ -8,6 +8,8 @@ export class ClientBackup {
   readonly #service: Service
   #open: Backup | null = null
   #cancel = (): void => {}
+  /** Answers the `open` that still waits for its snapshot. */
+  #waiting: ((refusal: ErrorBody) => void) | null = null
   #ended = false
   #isReading = false
 
@@ -15,10 +17,18 @@ export class ClientBackup {
     this.#service = service
   }
 
-  /** Opens a new backup, and closes the previous one. */
+  /** Opens a new backup. It closes the previous one, or refuses the request for it if that still waits. */
   open(answer: (info: Backup['info'] | ErrorBody) => void): void {
     this.#release()
+    this.#waiting?.(
+      errorBody(
+        'bad-request',
+        'a connection has one backup at a time, and a later request has replaced this one',
+      ),
+    )
+    this.#waiting = answer
     this.#cancel = this.#service.backup((made) => {
+      this.#waiting = null
       if ('code' in made) return answer(made)
       if (this.#ended) return made.close()
       this.#open = made

@@ -468,6 +468,7 @@ export class ClientConnection {
       const answer: ServiceAnswer =
         'code' in given ? { ok: false, error: given } : { ok: true, index: 0, body: given }
       this.#answer(pending, answer)
+      this.#closeIfExpired()
     }
     if (name === 'snapshot.read') {
       this.#backup.read((args as { readonly offset?: unknown } | null)?.offset, settle)

@@ -18,8 +18,8 @@ export class Alarms {
   readonly #raised = new Map<string, Alarm>()
   readonly #announce: (alarm: Alarm) => void
   readonly #now: () => Date
-  /** The memberId that the alarm `restored-copy` names: a member that has lost entries which it had acknowledged. */
-  #regressed: unknown = null
+  /** The text of `restored-copy` for each member that has lost entries which it had acknowledged, by memberId. The alarm shows the latest. */
+  readonly #regressed = new Map<unknown, string>()
 
   constructor(parts: { announce: (alarm: Alarm) => void; now: () => Date }) {
     this.#announce = parts.announce
@@ -44,15 +44,20 @@ export class Alarms {
     for (const [kind, detail] of limitAlarms(replica, parts.clientsShare?.() ?? 0, stands)) {
       this.show(kind, detail)
     }
-    if (!this.#raised.has('restored-copy')) return
+    if (this.#regressed.size === 0) return
     const members = replica?.raft.tracker.configuration.members ?? []
-    if (!members.some(({ memberId }) => memberId === this.#regressed)) this.clear('restored-copy')
+    for (const id of this.#regressed.keys()) {
+      if (!members.some(({ memberId }) => memberId === id)) this.#regressed.delete(id)
+    }
+    this.show('restored-copy', [...this.#regressed.values()].at(-1) ?? null)
   }
 
-  /** Raises `restored-copy` for the event `member.regressed`. The alarm stays raised until the member of the latest such event is removed. */
+  /** Raises `restored-copy` for the event `member.regressed`. The alarm stays raised until every such member is removed. */
   regressed(fields: Readonly<Record<string, unknown>>): void {
-    this.#regressed = fields.member
-    this.raise('restored-copy', restoredCopy(fields))
+    const detail = restoredCopy(fields)
+    this.#regressed.delete(fields.member)
+    this.#regressed.set(fields.member, detail)
+    this.raise('restored-copy', detail)
   }
 
   /** Why this node makes no links: it runs on a copied data directory, or cannot record its start on disk. Null otherwise. */

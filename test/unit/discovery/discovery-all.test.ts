@@ -164,6 +164,13 @@ pace('a wake is never lost, eagerness ends a quiet wait, close ends every wait',
   const quiet = one.wait()
   one.eager(true)
   await quiet
+  const brief = one.pause(5)
+  one.wake()
+  await brief
+  const late = new Promise((resolve) => setTimeout(resolve, 1000, 'the wake was lost').unref())
+  const outcome = await Promise.race([one.wait(), late])
+  if (outcome !== undefined) one.close()
+  assert.is(outcome, undefined)
   const pause = one.pause(3_600_000)
   one.wake()
   one.close()

@@ -75,4 +75,18 @@ refusals('however many there are, it keeps a bounded number', () => {
   assert.equal(shown(), [], 'those beyond the limit were not remembered')
 })
 
+refusals('restored-copy stands until every member that lost entries is removed', () => {
+  const { alarms, shown } = lab()
+  const tickWith = (...ids) => {
+    const configuration = { members: ids.map((memberId) => ({ memberId })) }
+    alarms.tick({ nowMs: () => 0 }, { raft: { tracker: { configuration } } })
+    return shown().join().slice(0, 28)
+  }
+  alarms.regressed({ member: 2, name: 'n2' })
+  alarms.regressed({ member: 3, name: 'n3' })
+  assert.is(tickWith(1, 2, 3), 'restored-copy: Member 3 (n3)')
+  assert.is(tickWith(1, 2), 'restored-copy: Member 2 (n2)')
+  assert.is(tickWith(1), '')
+})
+
 refusals.run()

@@ -27,7 +27,7 @@ export class CommandError extends Error {
   }
 }
 
-/** The command line, an option or a line of the shell is malformed: exit code 2. The message names the flag and what it takes. */
+/** The user's input, such as a flag, a line of the shell or a file, is invalid: exit code 2. */
 export class UsageError extends CommandError {
   override readonly name = 'UsageError'
 

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 export function ownCommand(...args: readonly string[]): [file: string, args: string[]] {
   const relativePath = import.meta.url.endsWith('.ts') ? './cli.ts' : '../node/cli.js'
   const cli = fileURLToPath(new URL(relativePath, import.meta.url))
-  // Deno needs its own flags. A run from the sources needs its loader again.
+  // Deno needs its own flags. Other runtimes get this process's flags, which include the loader of a run from the sources.
   const runtime = 'Deno' in globalThis ? ['run', '-A'] : process.execArgv
   return [process.execPath, [...runtime, cli, ...args]]
 }

@@ -6,7 +6,7 @@
  *
  *   NAMESPACE:KEY      a key that came with its namespace
  *   NAMESPACE:\0KEY    a bare key, which came without
- *   KEY                a key without a namespace, or a bare key of any namespace that 0.1.0 wrote: only those have no media type
+ *   KEY                a key without a namespace. 0.1.0 stored the keys of all namespaces in this bare form; its items have no media type
  *   \0NAMESPACE        a marker of `clear`: the namespace ignores bare keys of 0.1.0 that are older than this marker
  */
 
@@ -99,7 +99,7 @@ export class KeyvStore {
     await this.#leases.put(this.#prefix + BARE + namespace, '')
   }
 
-  /** Yields the entries of the namespace in the order of their stored keys, without the bare keys that 0.1.0 wrote. */
+  /** Yields the entries of the namespace in the order of their stored keys, without the bare keys of 0.1.0. With no namespace, it yields all. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
     const prefix = this.#prefixOf(namespace)
     for await (const { key, value } of this.#db.list(prefix)) {

@@ -43,11 +43,11 @@ export interface WatchOptions {
    * delivered.
    */
   readonly from?: number | string | undefined
-  /** Delivers the current values first, as puts, in key order. */
+  /** Delivers the current values first, as puts, in key order. It cannot be combined with `from`. */
   readonly initial?: boolean | undefined
   /** Adds the key's previous item to each event. */
   readonly previous?: boolean | undefined
-  /** Called once, when the watch has started. No later change is missed. */
+  /** Called once, when the watch has started, and before it reads the values for `initial`. No later change is missed. */
   readonly onStart?: (() => void) | undefined
   /** Ends the watch: it fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -69,7 +69,7 @@ export interface WatchEvent extends KvItem {
 }
 
 const PAGE = 1000
-/** The fields of a WatchEvent, in their order. */
+/** The template that `eventOf` clones. It has every field of a WatchEvent, so that all events share one V8 hidden class. */
 const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
   type: null,
   key: null,

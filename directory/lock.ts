@@ -140,7 +140,7 @@ function removeEntry(disk: HostDisk, path: string): void {
 async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidate | null> {
   const id = randomBytes(8).toString('hex')
   const folder = `${LOCK_FOLDER}.${id}`
-  // The name is cut to the length of the id, because a longer path would need the symlink of `withShortPath` more often.
+  // `<pid>-<id>` is cut to the id's 16 characters, because a longer socket path would need the symlink of `withShortPath` more often.
   const name = `${process.pid}-${id}`.slice(0, id.length)
   try {
     disk.makeEphemeralDirectory(`${dataPath}/${folder}`)

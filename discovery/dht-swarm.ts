@@ -13,7 +13,7 @@ import { SwarmSocket } from './swarm-socket.ts'
 
 const LINE_BYTES_MAX = 4096
 const URLS_MAX = 8
-/** The limit of concurrent streams. A cluster needs a few; each idle one costs a keep-alive every 5 s. */
+/** Hyperswarm's `maxPeers`, its limit of connections. A cluster needs a few; each idle one costs a keep-alive every 5 s. */
 const PEERS_MAX = 32
 /** The limit of streams that have not sent their first bytes yet, and how long they may take. */
 const SILENT_MAX = 64
@@ -27,7 +27,7 @@ export interface SwarmOptions {
   readonly topic: Uint8Array
   /** What this node says about itself, asked anew for each stream. */
   introduction(): Introduction
-  /** What a proven holder of `nodeKey` says about itself. */
+  /** Reports the URLs that a proven holder of `nodeKey` names, and the one at the address that its stream came from. */
   introduced(nodeKey: string, urls: readonly string[]): void
   /** Takes the streams that ask for a link. With null, this node has no hole-punched links, and dials its peers for their introductions. */
   readonly accept: ((socket: Duplex) => void) | null

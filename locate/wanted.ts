@@ -1,4 +1,4 @@
-/** The inputs that locate a cluster, and helpers that read flags from them. Flags override the environment. */
+/** The inputs that locate a cluster, and helpers that read flags from them. */
 
 import { UsageError } from '../base/command-error.ts'
 import { parseDurationMs } from '../base/duration.ts'

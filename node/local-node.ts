@@ -69,7 +69,7 @@ export interface NodeEvents {
   ready: []
   /** The leader has changed, or there is none. */
   leader: [LeaderInfo]
-  /** A member has joined, left, or changed its role. */
+  /** The committed configuration has changed: a member has joined, left or changed its role, or a setting has changed. */
   members: [readonly MemberStatus[]]
 }
 
@@ -297,7 +297,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  /** Hands leadership over, flushes, closes links; idempotent, within 5 s. */
+  /** Hands leadership over, flushes and closes links. Idempotent. `stopped` resolves within 5 s, even if a step hangs. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop()
     return this.#stopping

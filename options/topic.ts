@@ -33,9 +33,9 @@ export interface DerivedTopic {
   /** 32 bytes: the key that both ends of a link prove to know. The proof is bound to the link's handshake. */
   readonly linkCapability: Uint8Array
   readonly isPhrase: boolean
-  /** A short form for logs and `status`. It is enough to recognise a known topic, but does not help to guess one. */
+  /** A short form for logs and `status`. It is enough to recognise a known topic. Guesses of a phrase can be tested against it, at the cost of scrypt. */
   readonly masked: string
-  /** The client token of a role, base64url. From epoch 1 on it also depends on the secret of the cluster. */
+  /** The client token of a role, base64url. From epoch 1 on, the caller must pass the cluster's `secret`. */
   tokens(role: ClientRole, epoch: number, secret?: string | null): string
 }
 

@@ -38,7 +38,7 @@ export class ByteWriter {
   #bytes: Uint8Array
   #length = 0
 
-  /** Takes the initial capacity, or the buffer to write into. With the exact capacity, `finish` can avoid a copy. */
+  /** Takes the initial capacity, or a buffer, which the writer then owns. With the exact capacity, `finish` can avoid a copy. */
   constructor(capacityBytes: number | Uint8Array = 64) {
     if (typeof capacityBytes !== 'number') {
       this.#bytes = capacityBytes
@@ -127,7 +127,10 @@ export class ByteWriter {
     return bytes.slice(0, length)
   }
 
-  /** Like `finish`, for short-lived results such as a frame. It returns a view that may retain a larger buffer (see `encodeBriefly`). */
+  /**
+   * Returns the written bytes for brief use, as for a frame, and empties the writer. A small result is copied into the shared block of
+   * `encodeBriefly`, and a large one is a view of this writer's buffer. Do not keep it: either retains more memory than its size.
+   */
   finishBriefly(): Uint8Array {
     const bytes = this.#bytes
     const written = this.since(0)
@@ -232,7 +235,8 @@ export class ByteReader {
   /** Reads a byte that must be 0 or 1. Anything else is malformed, so that each value has only one encoding. */
   flag(): boolean {
     const byte = this.u8()
-    if (byte > 1) throw new MalformedError(`a flag must be 0 or 1, but is ${byte}`)
+    if (byte > 1)
+      throw new MalformedError(`the input is malformed: a flag must be 0 or 1, but is ${byte}`)
     return byte === 1
   }
 

@@ -65,7 +65,7 @@ export class LeaderLostError extends RaftError {
   }
 }
 
-/** At least one write of a `putMany` failed. Code and message are those of the first one that did. */
+/** At least one write of a `putMany` failed. The code is that of the first failure, and the message quotes it. */
 export class PutManyError extends RaftError {
   /** The result or the error of each write, in the order of the items. Retry only the failed ones. */
   readonly results: readonly ({ readonly revision: number } | RaftError)[]

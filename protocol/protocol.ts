@@ -335,7 +335,9 @@ function readAnswer(reader: ByteReader) {
       return { type, requestId, json: reader.rest() }
     case 'leader':
       if (requestId !== 0)
-        throw new MalformedError(`a leader message must have request id 0, but has ${requestId}`)
+        throw new MalformedError(
+          `a node's message that names the leader must have request id 0, but has ${requestId}`,
+        )
       return { type, requestId, json: reader.rest() }
     case undefined:
       throw new MalformedError(`unknown answer type ${code} in a node's WebSocket message`)

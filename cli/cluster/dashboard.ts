@@ -13,7 +13,7 @@ export const dashboard: Run = async (invocation) => {
   if (target.token === null && !namesAddresses(invocation)) {
     throw new CommandError(
       'usage',
-      'no node runs on this machine, and a token goes only to an address that you name',
+      'no node runs on this machine, and the token in the link goes only to an address that you name',
       'Add --connect URL. `raft-p2p members` shows the addresses',
     )
   }

@@ -163,7 +163,7 @@ async function newKey(invocation: Invocation): Promise<NodeKey> {
     throw new CommandError(
       'no-data',
       'there is no node on this machine whose key could be shown',
-      'Make one with: raft-p2p key --data DIR, or: raft-p2p key --topic T',
+      'Make a key for a future node with: raft-p2p key --data DIR, or: raft-p2p key --topic <topic>',
     )
   }
   const discoveryKey =

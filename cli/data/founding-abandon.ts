@@ -18,8 +18,12 @@ export const abandon: Run = (invocation) =>
     if (identity === null) throw noPledge(path)
     const { pledge, bound } = identity.founding
     if (bound !== null) {
-      const what = `the node of ${path} belongs to cluster ${bound.clusterId}, which is founded`
-      throw new CommandError('founded', what, 'To enter anew, without its data: raft-p2p rejoin')
+      const what = `the node of ${path} belongs to cluster ${bound.clusterId}, which is founded, so there is no founding to abandon`
+      throw new CommandError(
+        'founded',
+        what,
+        'To keep its data, start it as before. To join as a new node without its data: raft-p2p rejoin',
+      )
     }
     if (pledge === null) throw noPledge(path)
     const { clusterId } = pledge

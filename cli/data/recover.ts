@@ -52,7 +52,10 @@ export const recover: Run = (invocation) =>
     }
     const isPreview = isPreviewDirectory(nodeDisk, path)
     const isSalvage = switchFlag(invocation, 'salvage')
-    if (isSalvage && isPreview) throw new UsageError('--salvage cannot read data of the preview')
+    if (isSalvage && isPreview)
+      throw new UsageError(
+        '--salvage cannot read data of the preview, the version before 0.1.0: leave it out to import the data',
+      )
     const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
     const clusterId = identity.clusterId ?? old.record.clusterId
     const what = [summary(clusterId, old), ...loss]

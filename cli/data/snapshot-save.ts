@@ -52,7 +52,11 @@ async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
 async function whyNone(client: Client, timeoutMs: number): Promise<CommandError> {
   const status = await client.status({ timeoutMs: STATUS_MS_MAX }).catch(() => null)
   if (status === null) {
-    return new CommandError('unreachable', `the node does not answer: no answer in ${timeoutMs} ms`)
+    return new CommandError(
+      'unreachable',
+      `the node does not answer: no answer in ${timeoutMs} ms, nor to a status request`,
+      'Check that it runs and can be reached, or name another node with --connect URL',
+    )
   }
   if (status.leaderId === null) {
     return new CommandError('no-leader', `no node leads the cluster, as ${status.name} sees it`)

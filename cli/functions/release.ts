@@ -45,7 +45,7 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
   const missing = config?.requiredSecrets.filter((key) => !given.includes(key)) ?? []
   if (missing.length > 0) {
     throw new UsageError(
-      `"secrets.required" lists what is not set: ${missing.join(', ')}`,
+      `"secrets.required" lists secrets that are not set: ${missing.join(', ')}`,
       `raft-p2p functions secret ${name} ${missing[0]} < FILE; for dev, a line in .dev.vars`,
     )
   }

@@ -3,7 +3,7 @@ import { distance } from '../../base/options/nearest.ts'
 import { CommandError } from '../command.ts'
 
 /** These commands remove data or a member, or stop a node. They are never suggested, because users run suggestions without checking. */
-const NEVER_SUGGESTED = new Set(['del', 'leave', 'recover', 'rejoin', 'restore', 'stop'])
+const NEVER_SUGGESTED = new Set(['abandon', 'del', 'leave', 'recover', 'rejoin', 'restore', 'stop'])
 
 /** `group` is the preceding word, such as `snapshot`, or empty for a top-level command. */
 export function unknownCommand(

@@ -93,7 +93,8 @@ export const del: Action<WriteArguments> = async (client, { key, isPrefix }, vie
 
 const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
   // An empty variable in a script must not delete everything.
-  if (prefix.length === 0) throw new UsageError('--prefix needs a prefix')
+  if (prefix.length === 0)
+    throw new UsageError('--prefix needs a prefix that is not empty, or it would delete every key')
   const { deleted, revision } = await client.deleteRange({ prefix }, { signal: view.signal })
   if (view.json) await view.print(jsonLine({ deleted, revision }))
   else if (view.isShell) await view.print(success(view, `Deleted ${deleted} keys`))

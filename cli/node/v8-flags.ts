@@ -1,5 +1,5 @@
 /**
- * Tunes V8 for a process that runs only a node, since V8 flags affect the whole process. The executable cannot choose its own startup flags, so
+ * On Node, tunes V8 for a process that runs only a node, since V8 flags affect the whole process. The executable cannot choose its own startup flags, so
  * it uses only flags that V8 rereads at run time.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'

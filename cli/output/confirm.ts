@@ -15,7 +15,7 @@ export async function confirm(
   throw new CommandError(
     'not-confirmed',
     given === null
-      ? 'this needs a confirmation, which --json cannot ask for'
+      ? 'this needs a confirmation, which cannot be asked for in a script or with --json'
       : `${given} is not the expected value of --confirm`,
     [...what, `Confirm with: --confirm ${word}`].join('\n'),
   )

@@ -58,7 +58,7 @@ export class LineReader {
     return rest
   }
 
-  /** The words that are left. */
+  /** Returns the words that are left. Throws UsageError for more than WORDS_MAX. */
   words(): Word[] {
     const words: Word[] = []
     for (let word = this.word(); word !== null; word = this.word()) {

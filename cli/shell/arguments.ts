@@ -16,7 +16,8 @@ export function alone(run: Work): (line: LineReader) => Work {
 
 export function keyFrom(line: LineReader): Word {
   const key = line.word()
-  if (key === null || key.bytes.length === 0) throw new UsageError('a key is missing')
+  if (key === null || key.bytes.length === 0)
+    throw new UsageError('a key is missing: write it after the command')
   return key
 }
 

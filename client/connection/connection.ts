@@ -39,7 +39,7 @@ export interface Socket {
   terminate?(): void
   /** The underlying TCP socket, which only the package `ws` has. */
   readonly _socket?: { readonly bytesRead?: number } | null
-  /** The bytes received so far, including those of an incomplete message. Only the topic WebSocket has this field. */
+  /** The bytes received so far, including those of an incomplete message. Only this library's own WebSocket classes have this field. */
   readonly receivedBytes?: number
 }
 

@@ -1,5 +1,5 @@
 /**
- * The WebSocket class of a client that knows the topic. It opens a node's link, proves the topic and lets the node prove it, and speaks
+ * The WebSocket class of a client that knows the topic. It opens a node's link, runs the topic proof with the node, and speaks
  * the client protocol inside. The client tells a node nothing about the topic before the node has proved it, so the client may dial an
  * address from any source.
  */
@@ -29,7 +29,7 @@ export interface TopicAccess {
   readonly capability: Uint8Array
   readonly role: ClientRole
   readonly operator?: boolean | undefined
-  /** The addresses that the user gave. Only there is a wrong topic a refusal: a learned private address may lead to an unrelated machine. */
+  /** The addresses that the user gave; all if absent. A wrong topic is a refusal only at these: a learned one may lead to an unrelated machine. */
   readonly named?: readonly string[]
   readonly finder?: NodeFinder
 }

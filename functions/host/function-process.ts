@@ -41,7 +41,7 @@ const EVENT_MS_MAX = 15 * 60_000
 const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')
 
 export class FunctionProcess {
-  /** Rejects when the code cannot be loaded. */
+  /** Rejects if the process ends or times out before it has loaded the code. */
   readonly ready: Promise<void>
   /** Resolves with the reason why the process ended, which is empty if the host stopped it as no longer needed. */
   readonly ended: Promise<string>
@@ -229,7 +229,7 @@ export class FunctionProcess {
     const line = this.#withoutSecrets(raw.replace(COLOURS, ''))
     if (this.#forwarder === null && /^(error: .*)?\w*Error/.test(line)) this.#firstError ||= line
     // A data: URL contains the module's whole code, so replace it with a short name.
-    this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/, 'function.js'))
+    this.#parts.printed(line.replace(/data:text\/javascript;base64,[\w+/=]+/g, 'function.js'))
   }
 
   #withoutSecrets(text: string): string {

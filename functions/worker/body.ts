@@ -139,7 +139,9 @@ export function bodyBytes(data: string | ArrayBuffer | ArrayBufferView): Uint8Ar
   if (typeof data === 'string') return new TextEncoder().encode(data)
   if (data instanceof ArrayBuffer) return new Uint8Array(data)
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
-  throw new TypeError('expected a string, an ArrayBuffer or a view of one')
+  throw new TypeError(
+    `a chunk of a body stream or socket must be a string, an ArrayBuffer or a view of one, but has the type ${typeof data}`,
+  )
 }
 
 export class IdentityTransformStream extends TransformStream<BufferSource | string, Uint8Array> {
@@ -155,11 +157,17 @@ export class FixedLengthStream extends TransformStream<BufferSource | string, Ui
       transform(chunk, output) {
         const bytes = bodyBytes(chunk)
         left -= bytes.length
-        if (left < 0) throw new TypeError('too many bytes for this FixedLengthStream')
+        if (left < 0)
+          throw new TypeError(
+            'too many bytes for this FixedLengthStream: write exactly the length that it was created with',
+          )
         output.enqueue(bytes)
       },
       flush() {
-        if (left > 0) throw new TypeError('too few bytes for this FixedLengthStream')
+        if (left > 0)
+          throw new TypeError(
+            'too few bytes for this FixedLengthStream: write exactly the length that it was created with',
+          )
       },
     })
     streamLengths.set(this.readable, left)

@@ -22,7 +22,7 @@ export function waitUntil(work: unknown): void {
   stayFor(Promise.resolve(work).catch((error) => console.error('waitUntil:', error)))
 }
 
-/** Runs an event to its end, which includes its `waitUntil`. Rejects with the first failure. */
+/** Runs an event to its end, which includes `ctx.waitUntil`. Rejects with the first failure. */
 export async function runEvent(handler: (ctx: ExecutionContext) => unknown): Promise<void> {
   const errors: unknown[] = []
   const open: Promise<unknown>[] = []

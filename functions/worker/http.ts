@@ -94,7 +94,7 @@ function sendable(
   outgoing: ServerResponse,
 ): Response {
   if (!(response instanceof WorkerResponse) || response.status === 0) {
-    throw new TypeError('fetch returned no Response')
+    throw new TypeError("the function's fetch handler returned no Response")
   }
   const headers: Record<string, string | string[]> = Object.create(null)
   let isPlainHead = isAscii(response.statusText)

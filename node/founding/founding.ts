@@ -205,7 +205,7 @@ export class Founding {
   receive(from: string, message: FoundingMessage): void {
     const peer = this.#knowledge.peer(from)
     if (peer === undefined || this.#fatal || !sameDisk(message.self, peer)) return
-    // Peers repeat their message twice a second. The same message again gives the rules nothing new.
+    // Peers repeat their message twice a second. The same decoded message again gives the rules nothing new.
     if (peer.message !== message) this.#changed = true
     peer.message = message
     this.#knowledge.noteSeen(from, this.#nowMs)
@@ -377,7 +377,7 @@ export class Founding {
     for (const { nodeKey } of this.#knowledge.peers) this.#sendTo.add(nodeKey)
   }
 
-  /** Finds the nodes that could found with this one, and restarts the timers that depend on them (F9, F10). */
+  /** Finds the nodes that could found with this one. A change restarts the waiting period (F9), and the doubling of the back-off (F10). */
   #refresh(): void {
     if (!this.#changed || this.#record.bound !== null) return
     const agreeing = this.#knowledge.agreeing()

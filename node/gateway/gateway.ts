@@ -192,7 +192,7 @@ export class Gateway {
     this.#server = this.#createServer()
   }
 
-  /** The number of open client connections. Links to peers are not counted. */
+  /** The number of open client connections. Links to peers and clients in this process are not counted. */
   get clientCount(): number {
     return this.#connections.count + this.#linked.size
   }
@@ -261,7 +261,7 @@ export class Gateway {
     })
   }
 
-  /** Sets the certificate for new connections. The gateway must have been created with TLS. */
+  /** Sets the certificate for new connections. The gateway must have been created with TLS. Throws on Bun, which needs a restart. */
   renewCertificate(tls: PortTls): void {
     const server = this.#server as TlsServer
     if (typeof server.setSecureContext !== 'function') {

@@ -80,7 +80,7 @@ function forDrafts(): Replacement[] {
   ]
 }
 
-/** Makes the sources of randomness throw. The clock is left alone, because a correct command may read it for logging. */
+/** Makes the global sources of randomness throw. The clock is left alone, because a correct command may read it for logging. */
 function refused(): Replacement[] {
   const refuse = (): never => {
     throw new Error('a command must get random numbers as an argument: members would differ')

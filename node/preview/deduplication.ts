@@ -94,7 +94,7 @@ export class Deduplication {
     this.#sessions.set(id, { floor: 0, lastUsedMs: null, ran: new Set() })
   }
 
-  /** Records the write in its session, and returns whether it runs. It does not if it is a retry or its session is gone. */
+  /** Records the write in its session, and returns whether it runs. It does not if it ran before, is below the floor, or has no session. */
   #admit(
     id: number,
     { sequence, firstOutstanding }: Readonly<Record<'sequence' | 'firstOutstanding', number>>,

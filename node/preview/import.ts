@@ -72,7 +72,10 @@ async function importSource(source: Source, options: AppliedStateOptions): Promi
   const last = source.entries.at(-1) ?? source.info
   const record = newestRecord(source.entries, source.info)
   if (last === null || record === null) {
-    throw new StorageError('storage-lost', 'This node of the preview never received any data.')
+    throw new StorageError(
+      'storage-lost',
+      'This node of the preview (the version before 0.1.0) never received any data. Import the directory of another node.',
+    )
   }
   const named = options.machine instanceof KvMachine ? null : options.machine
   const machine = await machineOf(source, named)
@@ -95,7 +98,7 @@ async function machineOf(source: Source, own: StateMachine | null): Promise<Stat
   if (own === null) {
     if (!(keys instanceof OtherMachineError)) return keys
     throw new UsageError(
-      'this is data of the preview, and not of its key-value store: name its state machine with --machine',
+      'this is data of the preview (the version before 0.1.0), and not of its key-value store: name its state machine with --machine',
     )
   }
   if (keys instanceof KvMachine && (source.info !== null || keys.revision > 0)) {

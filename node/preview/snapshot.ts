@@ -110,7 +110,10 @@ function pieceReader(restorer: Restorer): {
     write(piece) {
       if (meta === null) {
         meta = metaIn(piece)
-        if (meta === null) throw new MalformedError('its first piece is of another version')
+        if (meta === null)
+          throw new MalformedError(
+            'its first piece was not written by the preview, the version before 0.1.0',
+          )
         return deduplication.restoreTime(meta)
       }
       const joiner = joiners.get(piece[0])
@@ -121,7 +124,9 @@ function pieceReader(restorer: Restorer): {
       for (const joiner of joiners.values()) joiner.finish()
       const { sessions, keys } = deduplication.counts
       if (sessions !== meta?.sessions || keys !== meta.keys) {
-        throw new MalformedError('sessions or idempotency keys are missing')
+        throw new MalformedError(
+          'the snapshot holds fewer sessions or idempotency keys than it announces',
+        )
       }
       return { machine: inMachine(() => restorer.finish()), deduplication }
     },

@@ -70,7 +70,7 @@ export class Campaign {
     this.#fast = new FastFailover(options)
   }
 
-  /** Ticks since the leader was heard or the election began. */
+  /** Ticks since the leader was heard, a vote was granted or the role changed. */
   get elapsed(): number {
     return this.#timer.elapsed
   }
@@ -120,8 +120,8 @@ export class Campaign {
   }
 
   /**
-   * The leader is silent. Its followers campaign in the order of their ids, and one with a better log goes ahead (rule 21). The order starts
-   * after the leader's id, so that two nodes that often stall cannot keep passing the leadership to each other.
+   * The leader is silent. This staggers its followers' timeouts by their ids. The order starts after the leader's id, so that two nodes that
+   * often stall cannot keep passing the leadership to each other. Logs are compared later: a node that refuses a worse log goes ahead (rule 21).
    */
   #staggerTimeout(): void {
     const { leader, self, tracker } = this.#core
@@ -151,7 +151,7 @@ export class Campaign {
     this.#leaderLost(peer, true)
   }
 
-  /** Forgets the leader even while fast failover is suspended: another node may lose the same leader later, and needs this node's vote. */
+  /** Always forgets the leader, even if this node will not campaign early: another node may lose the same leader later, and needs this node's vote. */
   #leaderLost(leader: PeerId, isDisconnected: boolean): void {
     this.#transitions.forgetLeader()
     if (!this.#mayCampaign) return

@@ -11,7 +11,7 @@ import type { LeaderInfo, MemberStatus, NodeStatus } from '../service.ts'
 import type { Link } from '../transport/transport.ts'
 import type { PeerBook } from './peer-book.ts'
 
-/** What a node shows before its consensus core has started. */
+/** The defaults for a node whose consensus core has not started. */
 const BLANK = {
   memberId: null,
   role: 'learner',

@@ -40,7 +40,9 @@ export interface ReseedParts {
 export async function reseed(parts: ReseedParts, old: OldState): Promise<NewCluster> {
   const { disk, directory, identity, clusterId, urls, reason, floor } = parts
   if (isReseedOpen(disk, directory))
-    throw new Error('bug: an earlier recovery or restore in this directory must be finished first')
+    throw new Error(
+      'bug: a new cluster was begun in a directory with an unfinished recovery or restore',
+    )
   const work = `${directory}/${WRITING}`
   disk.remove(`${directory}/${MOVING}`)
   disk.remove(work)

@@ -24,7 +24,7 @@ import type { Entry, EntryId } from '../raft/types.ts'
 
 /** A stall between two ticks counts for at most this long, because no client could keep its lease alive during it. */
 const GAP_MS_MAX = 1000
-/** Checkpoints come 1, 2, 4... seconds after an election, so that time passes in short terms too, and then once a minute. */
+/** While a deadline is pending, checkpoints come 1, 2, 4... seconds after an election, so that time passes in short terms too, and then once a minute. */
 const CHECKPOINT_MS_MIN = 1000
 const CHECKPOINT_MS_MAX = 60_000
 
@@ -64,7 +64,7 @@ export class LogClock {
   #readMs: number
   /** The last term that this node led, and the log time at which it began. */
   #elected = { term: 0, atMs: 0 }
-  /** The time entry that this node proposed and has not applied yet. While there is one, `tick` proposes no other. */
+  /** The time entry that this node proposed and has not applied yet. While there is one of this term, `tick` proposes no other. */
   #proposed: EntryId | null = null
 
   constructor(options: LogClockOptions) {

@@ -71,7 +71,9 @@ export function encodeEtcdRequest(request: EtcdRequest): Uint8Array {
 export function decodeEtcdRequest(bytes: Uint8Array): EtcdRequest {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== ETCD_CODE)
-    throw new MalformedError(`an etcd request must begin with the byte ${ETCD_CODE}`)
+    throw new MalformedError(
+      `an etcd request in the node's own encoding must begin with the byte ${ETCD_CODE}`,
+    )
   const request = readRequest(reader)
   reader.end()
   return request
@@ -216,14 +218,19 @@ function readCompare(reader: ByteReader): Compare {
 
 function readKey(reader: ByteReader): Uint8Array {
   const key = reader.bytes()
-  if (key.length === 0) throw new MalformedError('a key must have at least one byte, but is empty')
+  if (key.length === 0)
+    throw new MalformedError(
+      "an etcd request is damaged in the node's own encoding: a key must have at least one byte, but is empty",
+    )
   return key
 }
 
 function readBelow(reader: ByteReader, count: number): number {
   const code = reader.u8()
   if (code >= count)
-    throw new MalformedError(`an enum value must be below ${count}, but is ${code}`)
+    throw new MalformedError(
+      `an etcd request is damaged in the node's own encoding: an enum value must be below ${count}, but is ${code}`,
+    )
   return code
 }
 
@@ -247,7 +254,10 @@ function readInteger(reader: ByteReader): number {
   const sign = readBelow(reader, 3)
   if (sign !== 1) return sign === 0 ? 0 : -1
   const value = reader.u64()
-  if (value === 0) throw new MalformedError('an integer that is tagged as positive must not be 0')
+  if (value === 0)
+    throw new MalformedError(
+      "an etcd request is damaged in the node's own encoding: an integer that is tagged as positive must not be 0",
+    )
   return value
 }
 

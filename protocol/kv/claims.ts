@@ -92,7 +92,9 @@ function asciiOf(text: string): Uint8Array {
 /** Throws MalformedError. */
 export function checkedQueue(queue: Uint8Array): Uint8Array {
   if (queue.length > 0 && queueLengthOf(queue) === queue.length) return queue
-  throw new MalformedError('the queue of a claim must have the form lock/NAME/ or election/NAME/')
+  throw new MalformedError(
+    'the key prefix in a request for a lock or election must have the form lock/NAME/ or election/NAME/',
+  )
 }
 
 // --- encodings ------------------------------------------------------------------------------------------------------

@@ -160,7 +160,7 @@ function readAttributes(reader: ByteReader, type: string, flags: number): Attrib
   const mediaType = (flags & HAS_MEDIA_TYPE) === 0 ? null : readAscii(reader, reader.u8())
   if (lease === 0 || mediaType === '')
     throw new MalformedError(
-      'a lease attribute must not be 0, and a media type attribute must not be empty',
+      'in an encoded put, a lease must not be 0 and a media type must not be empty: leave them out instead',
     )
   const attributes = { ...(lease !== null && { lease }), ...(mediaType !== null && { mediaType }) }
   if ((flags & HAS_TTL) === 0) return attributes
@@ -195,7 +195,9 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   if (reader.remaining === 0) return succeeded ? result : { ...result, ...reason }
   const count = wholeNumberOf(reader.rest())
   if (count === null || !succeeded)
-    throw new MalformedError('the result has trailing bytes that are not the value of a counter')
+    throw new MalformedError(
+      "the node's result of a write has trailing bytes that are not the value of a counter",
+    )
   return { ...result, count }
 }
 

@@ -260,7 +260,7 @@ export function resultsFrom(
   const steps = succeeded ? parts.do : (parts.else ?? [])
   if (steps.length !== results.length)
     throw new MalformedError(
-      `${steps.length} steps need as many results, but there are ${results.length}`,
+      `the node's answer to a transaction of ${steps.length} steps must have as many results, but has ${results.length}`,
     )
   const read = steps.map((step, at) => resultFrom(step, results[at] as Uint8Array))
   return { succeeded, revision, results: read }

@@ -36,7 +36,7 @@ export class LiveCluster {
   readonly events = signal<readonly ClusterEvent[]>([])
   /** The client for keys and watches. It is created at the first answer, and again when addresses are added or the cluster changes. */
   readonly client = signal<Client | null>(null)
-  /** The last status from each address, or null when the node does not answer. */
+  /** The last status from each address, or null if it gave no status of this cluster. */
   readonly #answers = signal<ReadonlyMap<string, NodeStatus | null>>(new Map())
   /** Statuses that came late, or whose nodes are late with the next one. */
   readonly #overdue = new WeakSet<NodeStatus>()

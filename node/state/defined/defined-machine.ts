@@ -111,7 +111,7 @@ export class DefinedMachine<State> implements StateMachine {
         const state = isShallow(bytes) ? decodeAsciiJson(bytes) : undefined
         if (state === undefined)
           throw new MalformedError(
-            `the state is not JSON, or is nested deeper than ${DEPTH_MAX} levels`,
+            `the snapshot cannot be restored: its state is not JSON, or is nested deeper than ${DEPTH_MAX} levels`,
           )
         return this.#withState(this.#stateOf(state))
       },
@@ -188,7 +188,7 @@ function isShallow(json: Uint8Array): boolean {
 /** The messages of these errors differ between runtimes and their versions. */
 const ERRORS_OF_RUNTIMES = [TypeError, RangeError, ReferenceError, SyntaxError, EvalError, URIError]
 
-/** Returns an error's message, unless the runtime or immer wrote it. A result is replicated state, so it must be the same on every member. */
+/** Returns an error's message, unless immer wrote it or its class is one that runtimes throw. A result must be the same on every member. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return `${error}`
   const isOwn = !ERRORS_OF_RUNTIMES.some((kind) => error instanceof kind)

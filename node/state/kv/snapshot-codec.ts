@@ -108,7 +108,7 @@ function readItems(
       before > 0
         ? compareEncoded(record, before, start) < 0
         : last === null || compareBytes(last, keyOfEncoded(record, start)) < 0
-    if (!follows) throw new MalformedError('keys are not in ascending order')
+    if (!follows) throw new MalformedError('the keys of the snapshot are not in ascending order')
     before = start
     keyspace.revision = Math.max(keyspace.revision, revision)
     if (lease > 0) attach(keyspace, itemFrom(new ByteReader(record, start)), isKept)

@@ -27,7 +27,7 @@ export const KEY_TTL_MS = 10 * 60 * 1000
 export const KEYS_MAX = 262_144
 /** The memory that a key takes besides its reply: two hashes, two string headers and a Map entry. Measured, and rounded up. */
 export const KEY_OVERHEAD_BYTES = 192
-/** If the last part is shared and has fewer keys than this, it is copied and extended, which keeps the number of parts small. */
+/** If the last part is shared, has no timestamp yet and has fewer keys than this, it is copied and extended, which keeps the number of parts small. */
 const SMALL_PART = 1024
 /** The target size of a snapshot record. A larger reply gets a record of its own. */
 const RECORD_BYTES = 60 * 1024
@@ -49,7 +49,7 @@ export class IdempotencyKeys {
   #parts: readonly Part[]
   /** The part that takes new keys, or null if the next key starts one. Invariant: it is the last part, and no clone shares it. */
   #open: Part | null = null
-  /** The most memory that all parts may take. */
+  /** New keys are refused once all parts take this much memory. */
   #bytesMax = stateLimits(MAX_STATE_BYTES).keysBytesMax
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */

@@ -499,10 +499,10 @@ export class Sessions {
       )
     }
     if (this.count >= SESSIONS_MAX) {
-      throw new MalformedError(`too many sessions: the limit is ${SESSIONS_MAX}`)
+      throw new MalformedError(`too many sessions in the snapshot: the limit is ${SESSIONS_MAX}`)
     }
     if (before !== null && lastUseOf(session) < lastUseOf(before)) {
-      throw new MalformedError('sessions are not in the order of their use')
+      throw new MalformedError('the sessions of the snapshot are not in the order of their use')
     }
     this.#put(id, session)
     return { id, session }

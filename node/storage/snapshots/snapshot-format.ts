@@ -54,7 +54,7 @@ export function encodeSnapshotHeader(meta: SnapshotMeta): { bytes: Uint8Array; c
   return { bytes, checksum }
 }
 
-/** Reads the format version, which is the state's feature level, from the header's fixed part. Returns a sentence fragment if that is invalid. */
+/** Reads the format version, which is the state's feature level, from the header's fixed part. Returns a sentence fragment if that part is damaged. */
 export function snapshotVersion(bytes: Uint8Array): number | string {
   if (bytes.length < SNAPSHOT_HEADER_BYTES) return `the file has only ${bytes.length} bytes`
   const view = viewOf(bytes)
@@ -185,7 +185,7 @@ export class SnapshotReading {
     return this.#isWhole
   }
 
-  /** How many bytes more the unfinished piece needs; at least 1. */
+  /** How many more bytes the unfinished piece needs, or 1 while its length is not known. */
   get wantedBytes(): number {
     const rest = this.#rest
     if (this.#meta === null || rest.length < PIECE_HEADER_BYTES) return 1
@@ -198,7 +198,7 @@ export class SnapshotReading {
    */
   push(bytes: Uint8Array, piece: (bytes: Uint8Array) => void): string | null {
     const wanted = this.wantedBytes
-    // Only the end of the unfinished piece is copied.
+    // Split the bytes after the unfinished piece, so that the rest of them need not be copied.
     if (wanted > 1 && wanted < bytes.length) {
       return this.push(bytes.subarray(0, wanted), piece) ?? this.push(bytes.subarray(wanted), piece)
     }

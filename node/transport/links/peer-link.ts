@@ -334,7 +334,10 @@ export class PeerLink implements Link {
     this.#handshakeHash = handshakeHash
     // With the XX pattern Noise takes any key: a wrong one shows only here.
     if (this.expectedKey !== null && nodeKey !== this.expectedKey) {
-      return this.refuse('wrong-key', `another node answers there: ${nodeKey.slice(0, 8)}`)
+      return this.refuse(
+        'wrong-key',
+        `another node answers there: ${nodeKey.slice(0, 8)}, but the address was dialled for ${this.expectedKey.slice(0, 8)}`,
+      )
     }
     this.#stage = 'proof'
     const { capability, makeProof } = this.#options
@@ -394,7 +397,8 @@ export class PeerLink implements Link {
     if (outcome === 'wrong-topic') {
       return this.refuse('wrong-topic', 'the other side does not know this topic')
     }
-    if (outcome === 'malformed') return this.refuse(outcome, 'the topic proof is malformed')
+    if (outcome === 'malformed')
+      return this.refuse(outcome, "the other side's proof that it knows the topic is malformed")
     this.#proof = null
     this.#channel.trust()
     this.#stage = 'hello'

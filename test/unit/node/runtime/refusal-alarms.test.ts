@@ -77,9 +77,9 @@ refusals('however many there are, it keeps a bounded number', () => {
 
 refusals('restored-copy stands until every member that lost entries is removed', () => {
   const { alarms, shown } = lab()
-  const tickWith = (...ids) => {
+  const tickWith = (...ids: number[]) => {
     const configuration = { members: ids.map((memberId) => ({ memberId })) }
-    alarms.tick({ nowMs: () => 0 }, { raft: { tracker: { configuration } } })
+    alarms.tick({ nowMs: () => 0 }, { raft: { tracker: { configuration } } } as never)
     return shown().join().slice(0, 28)
   }
   alarms.regressed({ member: 2, name: 'n2' })

@@ -66,7 +66,12 @@ export function parseJsonText(text: string, source: string, firstLine = 1): unkn
   /** Refuses a string with a lone surrogate, which UTF-8 cannot encode: it would be stored as U+FFFD. */
   function whole<T>(value: T, at: Location): T {
     const isBroken = typeof value === 'string' && /\p{Surrogate}/u.test(value)
-    return isBroken ? refuse('a string has half of a surrogate pair', at) : value
+    return isBroken
+      ? refuse(
+          'a string has half of a surrogate pair: an escape from \\ud800 to \\udfff without its other half',
+          at,
+        )
+      : value
   }
 
   visit(

@@ -116,7 +116,10 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
     if (now.term > before.term && hasMoved) return printLeader(now, view)
     if (performance.now() > endMs) {
       if (now.leaderId === null) {
-        throw new CommandError('no-leader', 'the leader stepped down, and no voter took over')
+        throw new CommandError(
+          'no-leader',
+          'the leader stepped down, and no voter took over. Check that a majority of the voters is up: raft-p2p status',
+        )
       }
       throw new CommandError(
         'timeout',
@@ -142,7 +145,10 @@ export const showSettings: Action<Setting | null> = async (client, setting, view
   const { name, flag } = setting
   const value = config.settings[name]
   if (value === undefined) {
-    throw new CommandError('not-found', `${flag} was never set; each node uses its own --${flag}`)
+    throw new CommandError(
+      'not-found',
+      `${flag} was never set; each node uses its own --${flag}. To set it for the cluster: raft-p2p config set ${flag}=VALUE`,
+    )
   }
   const { configIndex } = config
   await view.print(view.json ? jsonLine({ [name]: value, configIndex }) : `${value}\n`)

@@ -44,7 +44,11 @@ export const members: Run = async (invocation) => {
   const standBy = textFlag(invocation, 'with')
   const revoke = switchFlag(invocation, 'revoke')
   if (standBy !== null && (named.operation !== 'replace' || named.standBy !== null)) {
-    throw new UsageError('--with is for members replace, which takes one stand-by')
+    throw new UsageError(
+      named.operation === 'replace'
+        ? 'the stand-by is given twice: as an argument and by --with'
+        : `--with is for members replace, not for members ${named.operation}`,
+    )
   }
   if (revoke && named.operation !== 'remove') throw new UsageError('--revoke is for members remove')
   const change = { ...named, standBy: named.standBy ?? standBy, revoke }
@@ -61,7 +65,11 @@ export const leader: Run = async (invocation) => {
   const [action = 'show', to = null, ...more] = invocation.args
   if (action === 'show' && to === null) return withClient(invocation, 'read', showLeader, HERE)
   if (action !== 'transfer') {
-    throw new UsageError(`leader ${action} is unknown; use: leader transfer [<id>]`)
+    throw new UsageError(
+      action === 'show'
+        ? 'leader show takes no arguments'
+        : `leader ${action} is unknown; use: leader transfer [<id>]`,
+    )
   }
   if (more.length > 0) throw new UsageError('leader transfer takes one member')
   const timeoutMs = timeoutOf(invocation)

@@ -58,7 +58,10 @@ export const invite: Run = async (invocation) => {
     (await stoppedClusterId(invocation)) ??
     (await withClient(invocation, 'admin', ask, OPERATOR))
   if (clusterId === null) {
-    throw new CommandError('not-founded', 'the cluster is not founded yet, so it has no id')
+    throw new CommandError(
+      'not-founded',
+      'the cluster is not founded yet, so it has no id to put in an invite: start its first nodes with raft-p2p join, then try again',
+    )
   }
   if (key === null && (options.once || options.validMs !== undefined)) {
     const why = 'they need a running node, and a secret that `raft-p2p token rotate` has renewed'

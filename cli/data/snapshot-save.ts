@@ -59,7 +59,10 @@ async function whyNone(client: Client, timeoutMs: number): Promise<CommandError>
     )
   }
   if (status.leaderId === null) {
-    return new CommandError('no-leader', `no node leads the cluster, as ${status.name} sees it`)
+    return new CommandError(
+      'no-leader',
+      `no node leads the cluster, as ${status.name} sees it: a backup needs a majority of the voters up and linked`,
+    )
   }
   const what = `${status.name} has no snapshot ready within ${timeoutMs} ms`
   return new CommandError('timeout', what, 'A large state needs more time: --timeout 5m')

@@ -154,6 +154,10 @@ async function leaderName(client: Client): Promise<string> {
   const leader = members.find(({ memberId, isLeader }) =>
     leaderId === null ? isLeader : memberId === leaderId,
   )
-  if (leader === undefined) throw new CommandError('no-leader', 'no node leads at the moment')
+  if (leader === undefined)
+    throw new CommandError(
+      'no-leader',
+      'no node leads at the moment: wait for an election, or name a node',
+    )
   return leader.name
 }

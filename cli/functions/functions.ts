@@ -81,7 +81,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
     const { settings, secrets, port, hosts } = present
     if (earlier !== null) return { ...earlier, settings, secrets, port, hosts }
-    throw new CommandError('not-found', `there is no earlier version of ${name}`)
+    throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
   })
   return served(invocation, access, record, [`${name} is as it was, now version ${record.version}`])
 }
@@ -103,7 +103,9 @@ async function setVariable(invocation: Invocation, access: Access, name: string)
         `${name} is not signed by an administrator: deploy ${name} again first`,
       )
     if (word !== 'unset' && isBinding(present.bindings, key)) {
-      throw new UsageError(`${key} is a binding of ${name}: choose another KEY`)
+      throw new UsageError(
+        `${key} is a binding of ${name}: choose another KEY, or take ${key} out of the wrangler file and deploy again`,
+      )
     }
     const { [key]: oldSetting, ...settings } = { ...present.settings }
     const { [key]: oldSecret, ...secrets } = { ...present.secrets }

@@ -52,7 +52,7 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
   const hidden = given.find((key) => isBinding(bindings, key))
   if (hidden === undefined) return
   throw new UsageError(
-    `${hidden} is both a binding and a setting or secret`,
+    `${hidden} is both a binding in the wrangler file and a setting or secret: rename the binding, or remove the other`,
     `raft-p2p functions unset ${name} ${hidden}`,
   )
 }
@@ -73,7 +73,9 @@ async function tryOut(
     },
   )
   if (!HANDLERS.some((handler) => exports.includes(handler))) {
-    throw new UsageError(`${path}: the default export has none of fetch, scheduled and changed`)
+    throw new UsageError(
+      `${path}: the default export has none of fetch, scheduled and changed; it needs one, as in: export default { fetch(request) { ... } }`,
+    )
   }
   const triggers = [
     ['scheduled', 'cron', draft.crons.length > 0, 'crons' in choices],
@@ -84,6 +86,8 @@ async function tryOut(
     if (!isSet) return `"${handler}" does not run until you deploy with --${flag}.`
     if (!isChosen)
       return `There is no "${handler}" for the earlier --${flag}: end it with --${flag} none.`
-    throw new UsageError(`${path}: the default export has no function "${handler}"`)
+    throw new UsageError(
+      `${path}: the default export has no function "${handler}", which ${flag === 'cron' ? '--cron or "triggers.crons"' : '--watch'} needs: add the function, or remove that trigger`,
+    )
   })
 }

@@ -8,7 +8,10 @@ import type { Exchange } from './keys.ts'
 
 export async function transactionText({ io: { stdin } }: Invocation): Promise<string> {
   if (stdin.isTTY)
-    throw new UsageError('txn reads a file: raft-p2p txn < FILE', 'See: raft-p2p txn --help')
+    throw new UsageError(
+      'txn reads the transaction from stdin, which is a terminal; use: raft-p2p txn < FILE',
+      'See: raft-p2p txn --help',
+    )
   return readTextStream(stdin, 'the transaction', INPUT_BYTES_MAX.transaction)
 }
 

@@ -24,7 +24,9 @@ function leaseCommand(words: readonly string[]): Work {
   const [name = '', value, ...more] = words
   const operation = name.toLowerCase()
   if (more.length > 0 || (operation === 'list' && value !== undefined)) {
-    throw new UsageError(`lease ${operation} has too many arguments`)
+    throw new UsageError(
+      `lease ${operation} has too many arguments: list takes none, grant a duration, keepalive and revoke a lease id`,
+    )
   }
   switch (operation) {
     case 'grant': {

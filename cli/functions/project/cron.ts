@@ -55,7 +55,8 @@ function translate(item: string, field: Field): string {
   const [, day, nth] = (isWeekday && /^(\w+?)(L|#\d)$/.exec(item)) || []
   if (day !== undefined) return `${shown(numberOf(day, field))}${nth === 'L' ? '#L' : nth}`
   const [, from, to, step] = /^(\*|\w+)(?:-(\w+))?(?:\/([1-9]\d*))?$/.exec(item) ?? []
-  if (from === undefined) throw new Error(`${item} is not a value, a range or a step`)
+  if (from === undefined)
+    throw new Error(`${item} is not a value, a range or a step, such as 5, 1-5 or */5`)
   const start = from === '*' ? field.first : numberOf(from, field)
   const end = to !== undefined ? numberOf(to, field) : step === undefined ? start : field.last
   const size = field.last - field.first + 1

@@ -677,7 +677,9 @@ export class Client implements OperationMethods {
   async command(operation: Uint8Array, options: CallOptions = {}): Promise<CallResult> {
     checkMethod('command', options)
     if (operation.length === 0)
-      throw new TypeError('an operation must have at least one byte, but is empty')
+      throw new TypeError(
+        'the operation given to command() must have at least one byte, but is empty',
+      )
     const copy = operation.slice()
     return this.#dispatcher.call({ type: 'write', operation: copy }, options, asItIs)
   }
@@ -953,5 +955,10 @@ function asItIs(answer: CallResult): CallResult {
 function readJson({ body }: CallResult): unknown {
   const value = decodeJson(body)
   if (value !== undefined) return value
-  throw new RaftError(errorBody('internal', "the node's answer is not valid JSON"))
+  throw new RaftError(
+    errorBody(
+      'internal',
+      "the node's answer is not valid JSON: check that the client and the nodes have the same version of raft-p2p",
+    ),
+  )
 }

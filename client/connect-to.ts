@@ -139,7 +139,11 @@ function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) =
     const decide = async (): Promise<void> => {
       if (await isWanted()) request.end()
       else
-        request.destroy(new Error('no node of this user listens there, so its token was not sent'))
+        request.destroy(
+          new Error(
+            'no node of this user listens there any more, so its token was not sent: check that the local node still runs, with raft-p2p status',
+          ),
+        )
     }
     request.once('socket', (socket) => socket.once('connect', decide))
   }

@@ -4,7 +4,9 @@
  */
 
 /** A shared reason for aborts that only free a signal. Without a reason the runtime creates an error with a stack trace each time. */
-export const NOT_NEEDED = new Error('the signal is not needed any more')
+export const NOT_NEEDED = new Error(
+  'the signal is not needed any more: the work that it belonged to has ended',
+)
 
 /** One listener for each signal, however many callers share it: runtimes warn of more than ten. */
 const LISTENERS = new WeakMap<AbortSignal, Set<() => void>>()

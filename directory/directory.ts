@@ -131,9 +131,13 @@ export async function takeDirectory(
       throw failure
     }
   }
-  throw new StorageError('locked', `All ${SLOTS_MAX} slots in ${topicFolder} are in use.`, {
-    path: topicFolder,
-  })
+  throw new StorageError(
+    'locked',
+    `All ${SLOTS_MAX} slots in ${topicFolder} are in use. A slot is the data directory of one node: name another directory with --data.`,
+    {
+      path: topicFolder,
+    },
+  )
 }
 
 function makeDataDirectory(disk: HostDisk, path: string): void {

@@ -67,7 +67,7 @@ export async function acquireLock(disk: HostDisk, directory: string): Promise<Di
     }
     throw new StorageError(
       'io',
-      `Could not lock ${dataPath}: other processes keep moving its lock.`,
+      `Could not lock ${dataPath}: other processes keep moving its lock. Start only one process with this data directory, and try again.`,
       {
         path: lock,
       },

@@ -83,7 +83,9 @@ export function publicForbidden(): boolean {
 /** Throws when no socket can be bound, and when the public network is asked for where it is forbidden. */
 export async function openDhtNodes(options: DhtNodesOptions): Promise<DhtNodes> {
   if (options.mode === 'public' && publicForbidden()) {
-    throw new Error('the public DHT is forbidden here: RAFT_P2P_DHT is private or off')
+    throw new Error(
+      `the public DHT is forbidden here, because the environment has RAFT_P2P_DHT=${process.env.RAFT_P2P_DHT}: unset it, or do not ask for the public DHT`,
+    )
   }
   const HyperDHT = await loadHyperDht()
   return options.mode === 'public' ? openPublic(HyperDHT, options) : openPrivate(HyperDHT, options)
@@ -162,7 +164,10 @@ async function openStore(
     // The storage node needs its port beforehand, and hyperdht would silently take another: probe for a free one.
     const free = await freePort(host, wanted ?? 0)
     if (free === null) {
-      if (wanted === null) throw new Error(`no UDP port can be bound on ${host}`)
+      if (wanted === null)
+        throw new Error(
+          `no UDP port can be bound on ${host} for the DHT: check that this machine has that address and may use UDP, or use --dht off`,
+        )
       options.warning('dht-port-in-use', `UDP port ${wanted} on ${host} is taken; using another`)
       wanted = null
       continue

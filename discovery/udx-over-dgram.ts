@@ -36,7 +36,9 @@ export class UdxOverDgram {
   }
 
   createStream(): never {
-    throw new Error('this runtime has no UDX streams; only datagrams work here')
+    throw new Error(
+      'this runtime has no UDX streams, which links through the DHT need: connect by TCP, or run on Node instead of Bun or Deno',
+    )
   }
 
   networkInterfaces(): { name: string; host: string; family: number; internal: boolean }[] {

@@ -148,7 +148,10 @@ function readEscape(line: string, at: number): { bytes: Iterable<number>; end: n
   if (point !== null && code <= 0x10ffff && (code < 0xd800 || code > 0xdfff)) {
     return { bytes: ENCODER.encode(String.fromCodePoint(code)), end: at + point[0].length }
   }
-  throw new UsageError('unknown escape in quotes', 'use \\" \\\\ \\n \\r \\t \\xNN or \\u{N}')
+  throw new UsageError(
+    'unknown escape in quotes: a backslash begins one, so write \\\\ for the backslash itself',
+    'use \\" \\\\ \\n \\r \\t \\xNN or \\u{N}',
+  )
 }
 
 function isSpace(char: string | undefined): boolean {

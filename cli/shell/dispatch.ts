@@ -101,7 +101,10 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
 function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
   const hint = 'Write such a key in double quotes: "a key"'
   if (/^('[^'\s]*\s[^']*'|“[^”\s]*\s[^”]*”)(\s|$)/.test(rest)) {
-    throw new UsageError('only straight double quotes join words', hint)
+    throw new UsageError(
+      'only straight double quotes join words, but this has single or curly quotes',
+      hint,
+    )
   }
   const flag = /^--([a-z-]+)/.exec(rest)?.[1]
   // A single word after a command such as GET or DEL can only be the key, even if it looks like a flag.

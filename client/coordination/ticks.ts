@@ -26,7 +26,9 @@ export async function ticksOf(
 ): Promise<Ticks> {
   if (typeof given === 'string') {
     if (parse !== undefined) return inZone(given, await parse(given), timezone ?? 'UTC')
-    throw new TypeError('this client has no cron parser: pass one with connect(urls, { cron })')
+    throw new TypeError(
+      `this client has no cron parser: give schedule, instead of the string, new Cron(expression, { timezone: 'UTC' }) of the package "croner"`,
+    )
   }
   if (timezone !== undefined)
     warn(

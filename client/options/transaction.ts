@@ -135,7 +135,9 @@ function checkStep(step: Step): void {
 function checkStepOptions(where: string, options: unknown, rules: Record<string, Kind>): void {
   if (typeof options !== 'object') checkOptions(where, options, rules)
   else if (couldBeGuardOrSteps('', options)) {
-    throw new TypeError(`${where} takes options, but got a comparison or a step`)
+    throw new TypeError(
+      `${where} takes options, but got a comparison or a step: give each its own element of "if" or "do"`,
+    )
   } else checkFields(where, options, rules, couldBeGuardOrSteps)
 }
 

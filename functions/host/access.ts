@@ -20,7 +20,9 @@ export async function accessOf(client: Client): Promise<Access> {
 /** Rejects after `token rotate`, because signatures made with the earlier token must not be accepted. */
 export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
   if ((await tokenOf(client, 'admin')) !== adminToken)
-    throw new Error('the tokens were renewed, so this host must fetch the new admin token')
+    throw new Error(
+      "the cluster's tokens were renewed; this node fetches the new ones by itself, so there is nothing to do",
+    )
 }
 
 /** Grants a lease for keys that must not outlive this process. */

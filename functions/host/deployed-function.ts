@@ -104,7 +104,7 @@ export class DeployedFunction {
       }
       if (this.#starting === null || starts === 2) {
         throw new Error(
-          `the function ${this.record.name} does not run: its process could not be started, or has ended again`,
+          `the function ${this.record.name} does not run: its process could not be started, or has ended again. See why in the node's log`,
         )
       }
       await this.#starting

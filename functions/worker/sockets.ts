@@ -17,7 +17,10 @@ interface SocketOptions {
 export function connect(given: Address | string, options: SocketOptions = {}): TcpSocket {
   const text = typeof given === 'string' ? given : `${given.hostname}:${given.port}`
   const [, host, port] = /^\[?(.+?)\]?:(\d+)$/.exec(text) ?? []
-  if (host === undefined) throw new TypeError(`"${text}" is not HOST:PORT`)
+  if (host === undefined)
+    throw new TypeError(
+      `connect() of a socket takes an address such as example.com:443, but "${text}" is not HOST:PORT`,
+    )
   const to = { host, port: Number(port), allowHalfOpen: options.allowHalfOpen ?? false }
   const isSecure = options.secureTransport === 'on'
   const socket = isSecure ? connectTls({ ...to, ...serverName(host) }) : connectTcp(to)

@@ -37,7 +37,11 @@ export function decodeHuffman(bytes: Uint8Array): string {
         text[length++] = symbols[rank] as number
         bits = rank = 0
       } else if (bits < CODE_BITS_MAX) rank -= symbols.length
-      else throw new ConnectionError('compression', 'a Huffman string contains the EOS symbol')
+      else
+        throw new ConnectionError(
+          'compression',
+          'a Huffman string in the HTTP/2 headers of the client must not contain the EOS symbol, but does',
+        )
     }
   }
   const padding = 2 ** bits - 1

@@ -264,7 +264,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   async connect(to: MemberStatus | number, protocol: string): Promise<Duplex> {
     const memberId = typeof to === 'object' ? to.memberId : to
     const member = this.#configured.find((one) => one.memberId === memberId)
-    if (member === undefined) throw new Error(`there is no member ${memberId}`)
+    if (member === undefined)
+      throw new Error(`there is no member ${memberId}: pass connect() one of node.members`)
     return this.#streams.connect(member, protocol)
   }
 

@@ -103,7 +103,7 @@ export class ProgramMachine implements StateMachine {
         const isAnswer = !snapshot.includes('\n') && decodeJsonObject(snapshot)?.value !== undefined
         if (lanes === null || !isAnswer) {
           throw new MalformedError(
-            'the state must be a hash and the snapshot of a --machine-exec program, but is not',
+            'the state in the snapshot is damaged, or was not written by a --machine-exec program',
           )
         }
         return new ProgramMachine(this.#program, snapshot, new MultisetHash(lanes), this.#guard)

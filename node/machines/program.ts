@@ -99,7 +99,7 @@ export class Program {
       this.#twin = twin
       if (twin.name !== this.name)
         throw new Error(
-          `a second process of the program calls itself "${twin.name}", not "${this.name}"`,
+          `a second process of the program calls itself "${twin.name}", not "${this.name}": the "name" in its first line must be the same at every start`,
         )
     } catch (error) {
       this.#twin?.close()

@@ -106,7 +106,7 @@ export class Reconfiguration {
     if (ifIndex !== null && ifIndex !== present.index) {
       return refuse(
         'compare-failed',
-        `the configuration is ${present.index}, not ${ifIndex} as the condition requires: look at the members again`,
+        `the members and settings are at configIndex ${present.index}, but the change requires ${ifIndex}: look at them again, then retry`,
       )
     }
     const next = nextRecord(present.record, changes, options.reason)
@@ -231,7 +231,10 @@ export class Reconfiguration {
       const matchIndex = tracker.progress.get(peer)?.matchIndex ?? 0
       if (matchIndex === 0) {
         mark('reconfiguration: a learner was not heard yet')
-        return refuse('unsafe', `member ${fresh[i]} has acknowledged nothing to this leader yet`)
+        return refuse(
+          'unsafe',
+          `member ${fresh[i]} has acknowledged nothing to this leader yet: check that it runs and is reachable, then retry`,
+        )
       }
       const behind = log.commitIndex - matchIndex
       if (behind <= CAUGHT_UP_ENTRIES) continue

@@ -141,7 +141,12 @@ export class MemberAdmin {
   /** Waits until a revoked secret is renewed: a token derived from it would be outdated in a moment. Rejects with `timeout`. */
   async untilRenewed(): Promise<void> {
     if (await this.#isRenewed(0)) return
-    throw asError(errorBody('timeout', 'the secret is revoked, and no leader has renewed it yet'))
+    throw asError(
+      errorBody(
+        'timeout',
+        "the cluster's secret is revoked, and no leader has renewed it yet: try again when a majority of the nodes is up",
+      ),
+    )
   }
 
   /** Waits until this node has applied `index`, and no revocation is under way. Returns false on timeout. */
@@ -192,7 +197,14 @@ export class MemberAdmin {
   #config(): Promise<unknown> {
     const at = this.#parts.config()
     if (at !== null) return Promise.resolve({ configIndex: at.index, settings: at.record.settings })
-    return Promise.reject(asError(errorBody('not-founded', 'this node has no settings yet')))
+    return Promise.reject(
+      asError(
+        errorBody(
+          'not-founded',
+          'this node has no settings yet: wait until it has formed or joined a cluster',
+        ),
+      ),
+    )
   }
 
   /** Validates the settings by the same rules as the flags, so that the leader gets values that are in range and in one unit. */

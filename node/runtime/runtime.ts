@@ -438,7 +438,10 @@ export class Runtime implements Service, TransportEvents {
     if ('code' in history) return history
     const status =
       history.claimStatusOf?.(request) ??
-      errorBody('bad-request', 'this state machine has no locks')
+      errorBody(
+        'bad-request',
+        'this state machine has no locks: they need a cluster that runs the built-in key-value store',
+      )
     return status === 'waiting' ? (this.#contact?.refusal ?? status) : status
   }
 
@@ -453,7 +456,11 @@ export class Runtime implements Service, TransportEvents {
       return errorBody('not-founded', this.readiness().reason)
     }
     const { keyHistory, comparison } = replica
-    if (keyHistory === null) return errorBody('bad-request', 'this state machine cannot be watched')
+    if (keyHistory === null)
+      return errorBody(
+        'bad-request',
+        'this state machine cannot be watched: watches and locks need a history of changes, as the built-in key-value store has',
+      )
     if (comparison.quarantined) {
       return errorBody('no-leader', comparison.alarm ?? 'this node is in quarantine')
     }

@@ -79,7 +79,10 @@ export function replayOnto(
   }
   const record = payload === null ? null : decodeConfigurationRecord(payload)
   if (record === null) {
-    throw new StorageError('storage-lost', 'There is no cluster in this directory to recover.')
+    throw new StorageError(
+      'storage-lost',
+      'There is no cluster in this directory to recover. Name the data directory of a member with --data.',
+    )
   }
   return { applied, last, record }
 }

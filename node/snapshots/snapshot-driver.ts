@@ -408,7 +408,12 @@ export class SnapshotDriver {
       `A new snapshot cannot be read back, so this node keeps its log and the older snapshot. Nothing is lost, but the log grows: ${reason}. ` +
         'Restart this node. If the alarm comes back, make room on its disk, keep its data directory, and install a version that fixes this.',
     )
-    this.#backups.failed(errorBody('internal', `the backup cannot be read back: ${reason}`))
+    this.#backups.failed(
+      errorBody(
+        'internal',
+        `the backup cannot be read back on the node that wrote it, so ask another node: ${reason}`,
+      ),
+    )
     note('error', 'snapshot.unreadable', { index, code, reason })
     this.#removeUnneeded()
   }

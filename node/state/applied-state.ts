@@ -377,7 +377,7 @@ export class AppliedState {
         const part = piece[0] ?? META
         if (part < at || (part === META) !== (meta === null)) {
           throw new MalformedError(
-            `the metadata must come first and once, then the parts in order, but a piece of part ${part} is out of order`,
+            `the snapshot is damaged: a piece of part ${part} is out of order`,
           )
         }
         at = part
@@ -388,7 +388,7 @@ export class AppliedState {
         else if (joiner !== undefined) joiner.write(rest)
         else
           throw new MalformedError(
-            `the part of a piece must be 0 to ${joiners.length}, but is ${part}`,
+            `the snapshot is damaged: the part of a piece must be 0 to ${joiners.length}, but is ${part}`,
           )
       },
       finish: () => {
@@ -553,6 +553,6 @@ function hashOf({ machine, sessions, keys, logTimeMs, moves, movedMs }: Parts): 
 
 function decodeMeta(bytes: Uint8Array): Meta {
   const meta = decodeAsciiJson(bytes)
-  if (!isMeta(meta)) throw new MalformedError('the metadata in the first piece is malformed')
+  if (!isMeta(meta)) throw new MalformedError("the snapshot's metadata is malformed")
   return meta
 }

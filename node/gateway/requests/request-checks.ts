@@ -88,8 +88,15 @@ export function checkCluster(
   if (wanted === undefined) return null
   const { clusterId } = service.status()
   if (clusterId === wanted) return null
-  if (clusterId === null) return refuse('not-founded', 'this node has no cluster yet')
-  return refuse('wrong-cluster', `this node is in cluster ${clusterId}, not in ${wanted}`)
+  if (clusterId === null)
+    return refuse(
+      'not-founded',
+      'this node has no cluster yet: wait until it has formed or joined one, or ask another node',
+    )
+  return refuse(
+    'wrong-cluster',
+    `this node is in cluster ${clusterId}, not in ${wanted} as the request's Raft-Cluster-Id says: check the node's address`,
+  )
 }
 
 /** Runs `check`, and returns its Refusal or MalformedError as an ErrorBody, or null if it passes. */

@@ -59,7 +59,11 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
   if (got === null) throw refuse('not-found', 'no such key')
   const status = readStatus(exchange.request.headers, got.revision)
   exchange.header({ etag: etagOf(got.revision) })
-  if (status === 412) throw refuse('compare-failed', 'the key is not at the revision of If-Match')
+  if (status === 412)
+    throw refuse(
+      'compare-failed',
+      `the key is at revision ${got.revision}, which If-Match does not name`,
+    )
   if (status === 304) return exchange.reply({ status })
   const headers = {
     'content-security-policy': SANDBOX,

@@ -57,7 +57,10 @@ function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown
   return store.listLeases(call, page, ({ value }) => {
     const [found] = value.leases
     if (found?.lease !== id || found.ttlMs === ttlMs) return []
-    throw refuse('bad-request', `the ttlMs of this lease is ${found.ttlMs}, and cannot change`)
+    throw refuse(
+      'bad-request',
+      `the ttlMs of this lease is ${found.ttlMs}, and cannot change: leave ttlMs out, or grant a new lease`,
+    )
   })
 }
 

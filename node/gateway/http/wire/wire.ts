@@ -98,7 +98,12 @@ export class Wire {
       }
       const onBroken = (): void => {
         stop()
-        reject(refuse('bad-request', 'the body ended early'))
+        reject(
+          refuse(
+            'bad-request',
+            'the body ended early: the connection closed before the client had sent all of it',
+          ),
+        )
       }
       const stop = (): void => {
         clearImmediate(resuming)

@@ -516,7 +516,7 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
   }
   if (options.maxVoters < expect) {
     throw new UsageError(
-      `${called('max-voters')} ${options.maxVoters} is less than the ${expect} founders, who all vote`,
+      `${called('max-voters')} ${options.maxVoters} is less than the ${expect} founders, who all vote: raise it, or lower ${called('expect')}`,
     )
   }
   if (electionMs < 3 * heartbeatMs) {
@@ -533,7 +533,7 @@ function checkTogether(options: NodeOptions, called: (flag: string) => string): 
   }
   if (options.bootstrap.length > 0 && options.dht !== 'private') {
     throw new UsageError(
-      `${called('bootstrap')} names the nodes of a private DHT, but ${called('dht')} is ${options.dht}`,
+      `${called('bootstrap')} names the nodes of a private DHT, but ${called('dht')} is ${options.dht}: set it to private, or leave out ${called('bootstrap')}`,
     )
   }
 }

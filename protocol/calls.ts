@@ -13,7 +13,10 @@ const CALL_LIMITS = { depthMax: JSON_DEPTH_MAX + 1, valuesMax: Number.POSITIVE_I
 
 export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
   // A string would be spread into its characters.
-  if (!Array.isArray(args)) throw new TypeError(`the arguments of "${name}" belong in an array`)
+  if (!Array.isArray(args))
+    throw new TypeError(
+      `the arguments of "${name}" belong in an array, even if there is only one: pass [value]`,
+    )
   const text = JSON.stringify([name, ...args])
   const ascii = text.replace(
     /[\u0080-\uffff]/g,

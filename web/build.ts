@@ -50,7 +50,10 @@ function licences({ inputs }: Metafile): string {
   )
   const texts = [...new Set(folders)].sort().map((folder) => {
     const file = readdirSync(join(WEB, folder)).find((name) => /^licen[cs]e/i.test(name))
-    if (file === undefined) throw new Error(`${folder} has no licence file`)
+    if (file === undefined)
+      throw new Error(
+        `the bundled package ${folder} has no licence file, whose text the page must include: reinstall the package, or do not import it`,
+      )
     const text = readFileSync(join(WEB, folder, file), 'utf8').replaceAll('-->', '->')
     return `${folder.split('node_modules/').at(-1)}\n\n${text}`
   })

@@ -174,7 +174,9 @@ export class SimulatedCluster {
     const endUs = this.#timeline.nowUs + timeoutMs * 1000
     while (!done()) {
       if (this.#timeline.nowUs >= endUs)
-        throw new Error(`the condition was not met within ${timeoutMs} ms of virtual time`)
+        throw new Error(
+          `the condition of until() was not met within ${timeoutMs} ms of virtual time; its second argument sets the limit`,
+        )
       this.run(STEP_US / 1000)
     }
   }
@@ -290,7 +292,11 @@ export class SimulatedCluster {
   #request(node: number, request: ServiceRequest): ServiceAnswer & { readonly ok: true } {
     const process = this.#machine(node).process
     if (process === null) {
-      throw new SimulatedRequestError('no-answer', `node ${node} is not running`, false)
+      throw new SimulatedRequestError(
+        'no-answer',
+        `node ${node} is not running: call start(${node}), or ask another node`,
+        false,
+      )
     }
     let answer: ServiceAnswer | null = null
     process.request(request, (given) => {
@@ -302,7 +308,11 @@ export class SimulatedCluster {
     }
     const given = answer as ServiceAnswer | null
     if (given === null) {
-      throw new SimulatedRequestError('no-answer', `node ${node} did not answer`, true)
+      throw new SimulatedRequestError(
+        'no-answer',
+        `node ${node} did not answer: it stopped or is paused, and the request may have been applied`,
+        true,
+      )
     }
     if (!given.ok) {
       const { code, message, maybeApplied } = given.error

@@ -238,7 +238,7 @@ export const lookupElsewhere: LookupFunction = (hostname, options, done) => {
     const addresses = typeof found === 'string' ? [found] : (found ?? []).map((one) => one.address)
     if (error === null && addresses.some(isAddressHere)) {
       const refusal = new Error(
-        `${hostname} is not dialled: it leads to this machine, and came from another node or from discovery, not from --peer`,
+        `${hostname} is not dialled: it leads to this machine, and came from another node or from discovery, not from --peer. If a node does run there, name it with --peer`,
       )
       return done(Object.assign(refusal, { code: 'EACCES' }), '', 0)
     }

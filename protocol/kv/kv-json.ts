@@ -84,7 +84,9 @@ function comparisonFrom(fields: Fields): Compare {
   if (target === 'value') return [key, target, relation, fields.bytes('value')]
   if (target !== 'exists') return [key, target, relation, fields.number('value')]
   if (relation !== '=')
-    throw new MalformedError(`"op" must be = for the target exists, but is ${relation}`)
+    throw new MalformedError(
+      `in a comparison whose "target" is "exists", "op" must be "=", but is "${relation}". To test that a key is absent, set "value" to false`,
+    )
   return [key, fields.flag('value', true) ? 'exists' : 'absent']
 }
 

@@ -275,7 +275,9 @@ function readStep(reader: ByteReader): TransactionStep {
   if (kind === MULTI_KEY_STEP) return decodeMultiKeyOperation(bytes) as TransactionStep
   const operation = decodeKvOperation(bytes)
   if (operation.condition.type !== 'none') {
-    throw new MalformedError('a step of a transaction must not have a condition of its own')
+    throw new MalformedError(
+      "a step of a transaction must not have a condition of its own: put it among the transaction's comparisons",
+    )
   }
   return operation
 }

@@ -15,7 +15,11 @@ export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
   const createConnection = (_: unknown, made: (error: Error | null, socket?: Duplex) => void) => {
     stopWaiting = punch(nodeKey, (stream) => {
       if (stream === null)
-        return made(new Error('no hole could be punched through the NAT routers to this node'))
+        return made(
+          new Error(
+            'no hole could be punched through the NAT routers to this node: it may be down, or need a forwarded TCP port',
+          ),
+        )
       if (socket.readyState !== WebSocket.CONNECTING) return void stream.destroy()
       const timer = setTimeout(() => socket.terminate(), UPGRADE_MS)
       stopWaiting = () => clearTimeout(timer)

@@ -175,7 +175,10 @@ function phraseIn(rest: string): string {
 
 function refuseDamaged(text: string): void {
   const words = text.match(/[a-z0-9]+/gi) ?? []
-  if (words.some(isGenerated)) throw new TopicError('the topic is commented out')
+  if (words.some(isGenerated))
+    throw new TopicError(
+      'the topic is commented out: remove the comment mark, such as #, before it',
+    )
   // Up to three adjacent words are joined, because a line break or a stray character may have split a generated topic.
   const runs = words.flatMap((_, at) =>
     [1, 2, 3].map((count) => words.slice(at, at + count).join('')),

@@ -48,7 +48,7 @@ export function parseScenario(link: string): Scenario {
   })
   if (actions.length > ACTIONS_MAX)
     throw new UsageError(
-      `a link may have at most ${ACTIONS_MAX} actions, but this one has ${actions.length}`,
+      `a simulator URL may have at most ${ACTIONS_MAX} actions, but this one has ${actions.length}`,
     )
   actions.sort((one, other) => one.atMs - other.atMs)
   return scenario

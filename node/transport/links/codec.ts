@@ -128,7 +128,7 @@ export function decodeBatch(bytes: Uint8Array): Batch {
     )
   if (bytes[0] !== WIRE_VERSION) {
     throw new MalformedFrame(
-      `a peer uses the unknown wire version ${bytes[0]}; this node has ${WIRE_VERSION}`,
+      `a peer uses the unknown wire version ${bytes[0]}; this node has ${WIRE_VERSION}. Run the same version of raft-p2p on both`,
       'version',
     )
   }

@@ -204,7 +204,10 @@ export class LinkTable implements LinkEvents {
     const { featureLevel, name } = link.hello
     if (featureLevel >= this.#levelInUse) return true
     const supports = `${name} supports feature level ${featureLevel}`
-    link.refuse('version', `${supports}, the cluster uses ${this.#levelInUse}: it is too old`)
+    link.refuse(
+      'version',
+      `${supports}, the cluster uses ${this.#levelInUse}: it is too old. Upgrade raft-p2p on that node`,
+    )
     return false
   }
 

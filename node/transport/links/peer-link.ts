@@ -395,7 +395,10 @@ export class PeerLink implements Link {
     if (say !== null) this.#channel.write(say)
     if (outcome === 'wait') return
     if (outcome === 'wrong-topic') {
-      return this.refuse('wrong-topic', 'the other side does not know this topic')
+      return this.refuse(
+        'wrong-topic',
+        'the other side does not know this topic: if it belongs to this cluster, give both the same topic',
+      )
     }
     if (outcome === 'malformed')
       return this.refuse(outcome, "the other side's proof that it knows the topic is malformed")

@@ -955,10 +955,5 @@ function asItIs(answer: CallResult): CallResult {
 function readJson({ body }: CallResult): unknown {
   const value = decodeJson(body)
   if (value !== undefined) return value
-  throw new RaftError(
-    errorBody(
-      'internal',
-      "the node's answer is not valid JSON: check that the client and the nodes have the same version of raft-p2p",
-    ),
-  )
+  throw new RaftError(errorBody('internal', "the node's answer is not valid JSON"))
 }

@@ -1,4 +1,4 @@
-/** The failure of a command: its error code, exit code, message and hint. The command line, the shell and the parser of node options share it. */
+/** Describes a failed command by an error code, exit code, message and hint. The command line, the shell and the node's option parser use this file. */
 import { shareClass } from './shared-class.ts'
 
 export const EXIT = {

@@ -23,8 +23,8 @@ class NativeCodeError extends Error {
 let loading: Promise<unknown> | undefined
 
 /**
- * Call it before importing a module that reaches sodium-native. To catch that import is not enough: when a CommonJS dependency of an ES
- * module throws, Node 20 also ends the process with an unhandled rejection.
+ * Loads the addon, or throws. Call this before importing a module that depends on sodium-native. Catching the error of that import is not enough:
+ * when a CommonJS dependency of an ES module throws, Node 20 also ends the process with an unhandled rejection.
  */
 export async function loadNativeCode(): Promise<void> {
   loading ??= import('@hyperswarm/secret-stream').catch(explain)

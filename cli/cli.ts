@@ -18,12 +18,12 @@ import { unwritable } from './output/unwritable.ts'
 import { closeOutput, isHarmless, standardInput, standardOutput } from './stdio.ts'
 import { COMMANDS, type CommandSpec, GROUPS, HELP_SECTIONS, helpBelow } from './table.ts'
 
-// A larger thread pool keeps hung fsyncs from holding up name lookups. The first asynchronous file operation fixes its size. The
+// A larger thread pool keeps hung fsyncs from holding up name lookups. The pool's size is set at the first asynchronous file operation. The
 // executable is CommonJS, because the loader of ES modules would do such an operation before this line runs.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
 const io: Io = {
-  // Node makes this stream at its first use, and most commands never read it.
+  // This is a getter because Node creates the stdin stream at its first use, and most commands never read it.
   get stdin() {
     return standardInput()
   },

@@ -68,7 +68,7 @@ function flagValue(
 ): string {
   for (const text of values) {
     checkEncoding(text, long.slice(2), long)
-    // An unset shell variable leaves the flag without its value, and the next flag would be taken for it.
+    // Refuse a value that is itself a flag. With `$T` unset, `--token $T --json` would otherwise take `--json` as the token.
     const isFlag = command.options.some((other) => other.long === text)
     if (isFlag && !process.argv.includes(`${long}=${text}`)) {
       throw new UsageError(`${long} needs a value, and ${text} is a flag`)

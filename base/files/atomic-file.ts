@@ -13,7 +13,7 @@ import { writeAll } from './write-all.ts'
 export interface AtomicFileOptions {
   /**
    * True if the user named this file as an output: an existing file keeps its mode and owner, and a new one belongs to this process's user.
-   * Otherwise the file always gets mode 0600, and when root writes it, it goes to the owner of its directory.
+   * If false, the file always gets mode 0600, and a file that root writes belongs to the owner of its directory.
    */
   readonly isOutput?: boolean
   /** Never replaces an existing file: `commit` throws EEXIST instead. */

@@ -22,7 +22,7 @@ export function heirOf(path: string): Owner | null {
   return directory.uid === 0 || isShared(directory) ? null : directory
 }
 
-/** Gives a newly created entry to the owner that `heirOf` returns, if any. Pass `fd` if the entry is open. */
+/** Changes the owner of a new file or directory to the user that `heirOf` returns, unless that is null. Pass `fd` if the file is open. */
 export function inheritOwner(path: string, fd?: number): void {
   const owner = heirOf(path)
   if (owner !== null) setOwner(fd ?? path, owner)

@@ -13,7 +13,7 @@ export interface Kind {
   tolerates?(value: unknown): boolean
 }
 
-/** Maps each option to its Kind, the check of its value. All are required, so that the type checker reports a forgotten one. */
+/** Maps each option to its Kind, the check of its value. Optional options need an entry too, so that the type checker reports a forgotten one. */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: Kind }
 
 type AnyRules = Readonly<Record<string, Kind>>
@@ -42,8 +42,8 @@ export const SIGNAL: Kind = {
 }
 
 /**
- * For a number that is only used in arithmetic. A numeric string such as `'5000'` from an environment variable, or a negative number, gets only a
- * warning.
+ * Returns a lenient check for a number that is only used in arithmetic. A numeric string such as `'5000'` from an environment variable, or a
+ * negative number, gets only a warning.
  */
 export function lenient({ wanted }: Kind): Kind {
   return {
@@ -92,7 +92,7 @@ export function checkOptions(where: string, options: unknown, rules: AnyRules): 
   }
 }
 
-/** Prints a warning, such as one about a surplus argument, once for each `where`. */
+/** Warns about a mistake in a call, such as a surplus argument. `where` names the called function, and each function gets only one such warning. */
 export function warnOnce(where: string, mistake: string): void {
   if (isNew(where, '')) warn(`${where} ${mistake}`)
 }

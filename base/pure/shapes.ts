@@ -34,7 +34,7 @@ export function isInteger(
 type FieldShapes<T> = { readonly [Name in keyof T]-?: Shape<T[Name]> }
 
 type ObjectShape<T> = Shape<T> & {
-  /** Returns a copy with only the checked fields. */
+  /** Copies an object, keeping only the fields that this guard checks. */
   readonly pick: (value: T) => T
 }
 

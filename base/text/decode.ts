@@ -23,7 +23,7 @@ const WINDOWS_1252 = '€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•�
 const NOT_WESTERN = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\x80-\xff]{4}/
 const SAVE_AS_UTF8 = 'Save it as UTF-8'
 
-/** The encoding that a BOM at the start declares. */
+/** Returns the encoding that the BOM at the start of `bytes` declares, or null if there is no BOM. */
 export function declaredEncoding(bytes: Uint8Array): Encoding | null {
   return BOMS.find(([, bom]) => bom.every((byte, at) => bytes[at] === byte))?.[0] ?? null
 }

@@ -28,7 +28,7 @@ export const status: Run = async (invocation) => {
   }
   return withClient(invocation, 'read', showStatus, HERE).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error
-    // The default hint for a timeout is to run `status`, which is the command that has just failed.
+    // Replace the default hint for a timeout: it suggests `status`, which is the command that has just failed.
     const hint = "Ask another node, or run this on the node's machine: raft-p2p doctor"
     throw new CommandError('timeout', 'the node did not answer in time', hint)
   })

@@ -34,8 +34,8 @@ export const dashboard: Run = async (invocation) => {
 }
 
 /**
- * Builds the link. The first of `urls` serves the page, and the page sends the token to all of them. The token is in the URL fragment, which
- * browsers do not send. `client` must have the admin role.
+ * Builds the link. The first node in `urls` serves the page, which then sends the token to every node in `urls`. The token is in the URL
+ * fragment, which browsers leave out of requests. `client` must have the admin role.
  */
 export async function dashboardLink(
   client: Client,

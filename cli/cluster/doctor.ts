@@ -129,7 +129,7 @@ async function askOwnNode(node: NodeDirectory, timeoutMs: number): Promise<Asked
     return answered(await client.status().finally(() => client.close()))
   } catch (error) {
     const { message } = error as Error
-    // The node is still starting, or runs in another container, so advice to kill its process id would be wrong.
+    // Skip the check if the node is still starting or runs in another container. The advice below, to kill its process id, would be wrong then.
     if (error instanceof CommandError || endpoint === null) {
       return { check: check('node', 'skipped', message), status: null }
     }
@@ -151,7 +151,7 @@ function answered(status: NodeStatus): Asked {
   return { check: check('node', 'ok', detail), status }
 }
 
-/** Returns the checks of a cluster. A check with findings is replaced by one warning or failure for each; the others pass or are skipped. */
+/** Returns the results of the cluster's checks. A check yields one warning or failure for each of its findings, or else passes or is skipped. */
 export function clusterChecks(status: NodeStatus): Check[] {
   const { findings, nextFailure } = diagnose(status)
   const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])

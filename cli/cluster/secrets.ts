@@ -72,7 +72,7 @@ export const invite: Run = async (invocation) => {
   return report(invocation, { invite: made, clusterId }, [made])
 }
 
-/** Returns the topic of the target cluster. With `--connect`, a local node's topic is used only if the named nodes do not refuse it. */
+/** Returns the target cluster's topic. With `--connect` and no topic, it takes a local node's topic, and throws if the remote nodes refuse that. */
 async function topicOfCluster(invocation: Invocation): Promise<string> {
   if (!namesAddresses(invocation) || namesDirectory(invocation)) return topicOf(invocation)
   const { urls } = await findCluster(invocation)

@@ -78,8 +78,8 @@ async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
 }
 
 /**
- * Returns the topic in canonical form. An input that version 0.1.0 read as a different topic may be kept as typed instead, because only the cluster
- * knows which reading applies.
+ * Returns the topic in canonical form. If version 0.1.0 read the input as a different topic, and this machine is not known to use that older
+ * reading, it returns the input as typed: only the cluster knows which reading applies.
  */
 async function topicToSave(invocation: Invocation): Promise<string | null> {
   const source = wantedTopic(invocation)

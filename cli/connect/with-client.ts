@@ -16,7 +16,7 @@ export { durationOf, timeoutOf } from '../../locate/wanted.ts'
 
 export interface ClientTarget
   extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {
-  /** Supplies what the client needs to authenticate with the topic instead of a token. Omitted if the command does not know the topic. */
+  /** Returns the credentials derived from the topic, which the client uses if it has no token. Omitted if the command does not know the topic. */
   readonly proof?: Target['proof'] | undefined
   /** The role to request when authenticating with the topic. A token carries its own role. */
   readonly role: ClientRole

@@ -107,7 +107,7 @@ export function joinCommand(path: string, topic = '<topic>'): string {
   return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
 }
 
-/** Returns null if the identity file is missing or damaged, because read-only commands can continue without it. */
+/** Reads the identity file of a data directory. Returns null if it is missing or damaged, because read-only commands can continue without it. */
 export function identityOf(path: string): IdentityRecord | null {
   try {
     return readIdentity(nodeDisk, path)

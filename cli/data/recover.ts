@@ -142,7 +142,7 @@ function reportNew(
   return report(invocation, { data: path, clusterId, index: made?.start.index ?? null }, [
     `The data of ${path} is now cluster ${clusterId}.`,
     `Start it with: ${joinCommand(path)}`,
-    // An invitation (`<topic>.<clusterId>`) names the old cluster. A node started with it would be refused, and advised to discard this data.
+    // Print the new invitation: the old one has the old cluster's id, so a node started with it would be refused, and advised to discard this data.
     `If it was started with an invitation, that is <topic>.${clusterId} now.`,
     `On the other machines: raft-p2p rejoin, then raft-p2p join <topic>.${clusterId}`,
   ])

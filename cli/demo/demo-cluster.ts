@@ -261,7 +261,7 @@ async function isAnswering(port: number): Promise<boolean> {
   }
 }
 
-/** Holds all ports until the last one is known, so that they differ. */
+/** Finds `count` free UDP ports. It binds them all at the same time, so that they differ, and then releases them. */
 async function freeUdpPorts(count: number): Promise<number[]> {
   const sockets = Array.from({ length: count }, () => createSocket('udp4').bind(0, '127.0.0.1'))
   await Promise.all(sockets.map((socket) => once(socket, 'listening')))

@@ -35,7 +35,7 @@ export const demo: Run = async ({ io, json }) => {
   }
 }
 
-/** Resolves at the first signal, once the cluster has started. A second signal exits immediately. */
+/** Resolves at the first SIGINT, SIGTERM or SIGHUP, but not before the cluster has finished starting. A second signal exits immediately. */
 function endOnSignal(starting: Promise<DemoCluster>): Promise<number> {
   return new Promise((resolve) => {
     let count = 0

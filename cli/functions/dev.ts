@@ -97,7 +97,7 @@ async function startHost(
   const client = await connect()
   closers.push(() => client.close())
   const log = (_: string, line: string): void => {
-    // Hide the readiness line, and the exit that Ctrl-C causes in the function's process.
+    // Hide two log lines: that a version is ready, and that Ctrl-C has ended the function's process.
     if (!/^version \d+ is ready$|^the process ended: .*SIGINT$/.test(line))
       io.stdout.write(`${escapeControls(line, 'layout')}\n`)
   }
@@ -146,7 +146,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const choices = { crons, ...session.triggers, settings, port: session.port, hosts: [] }
   const { record, notes } = await release(access, project, choices)
   let nodes = await rollout(access, record)
-  // The function host, which runs in this process, registers itself in the store a moment after its start. Until then the list is empty.
+  // The function host, which runs in this process, registers in the store a moment after its start. Until then `rollout` finds no host.
   while (nodes.length === 0) nodes = await rollout(access, record)
   if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
   session.fingerprint = fingerprint

@@ -17,8 +17,8 @@ export async function givenSecret(invocation: Invocation): Promise<string | Uint
 }
 
 /**
- * Returns text without its final newline, or the unchanged bytes if they are not text. A single line that ends in a newline is also trimmed. Text
- * without a newline, or with control characters, is kept as it is, so `printf ' a '` gives a secret with spaces.
+ * Returns the secret as text, or the unchanged bytes if they are not text. A single line that ends in a newline is trimmed at both ends; several
+ * lines lose only the final newline. Text without a newline, or with control characters, is kept as it is: `printf ' a '` keeps its spaces.
  */
 export function secretIn(bytes: Uint8Array): string | Uint8Array {
   const text = textIn(bytes)

@@ -16,7 +16,7 @@ export interface HostOutcome {
 
 /** How long to wait for a host's report. A function's process alone may take 15 s to start. */
 const WAIT_MS_MAX = 25_000
-/** How long to wait for a host whose link is down. It may lack a link only to this client's node, and still reach the leader. */
+/** The shorter wait for a host whose node has no link to the node that this client uses. Such a host may still reach the leader and report. */
 const DOWN_MS_MAX = 2000
 const POLL_MS = 50
 
@@ -78,8 +78,8 @@ export function outcomeOf(
  * it over when that one stops.
  */
 function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionRecord): boolean {
-  // Hosts on different machines can both report 127.0.0.1. They then usually listen on the same port too, so a host with an equal URL does not
-  // count.
+  // The same IP address does not prove the same machine, because any host can report 127.0.0.1. Two hosts on one machine have different ports,
+  // so a host with the very same URL is on another machine.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
   return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
 }

@@ -259,7 +259,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
 
 interface WriteCommand extends Pick<ClientCommand<WriteArguments>, 'help' | 'operations' | 'run'> {
   readonly name: string
-  /** What follows the key. */
+  /** The argument after the key, as the usage line shows it. */
   readonly argument?: '<value...>' | '[by]'
   /** Extra flags. In the shell they are written before the key. */
   readonly flags?: readonly FlagSpec[]

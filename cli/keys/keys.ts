@@ -21,7 +21,7 @@ type Written = Pick<KvItem, 'key' | 'value' | 'revision'>
 
 export interface WriteArguments {
   readonly key: BytesLike
-  /** Empty when the operation has none. */
+  /** The value to write, or the amount of an increment. Empty if the command was given none, as with `del`. */
   readonly value: BytesLike
   readonly lease?: number | undefined
   readonly ttlMs?: number | undefined

@@ -17,7 +17,7 @@ import { processTable } from './process-table.ts'
 const END_SHARE = 0.05
 /** If this process was sent a signal, processes that outlive the command have this long between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000
-/** The intervals between scans of the job's processes: while the command runs, and at most after it has exited. */
+/** The interval between scans of the job's processes while the command runs. After its exit, the interval grows from 5 ms to LEFT_LOOK_MS_MAX. */
 const RUNNING_LOOK_MS = 1_000
 const LEFT_LOOK_MS_MAX = 200
 const SIGNALED = 128

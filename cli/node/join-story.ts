@@ -67,7 +67,7 @@ export class JoinStory {
         return this.#news('cluster', waitingText(fields))
       case 'founding.waiting':
       case 'founding.cluster-seen':
-        // Skip the text that counts the founders, which `cluster.waiting` prints already. The other texts tell which cluster is awaited.
+        // Print the event's text, which names the awaited cluster. Skip a text that counts the founders, because `cluster.waiting` prints that count.
         return /founders are here/.test(`${fields.text}`) || this.#news(event, `${fields.text}`)
       case 'cluster.founded':
         return this.#news('cluster', 'Founded a new cluster.')

@@ -75,7 +75,7 @@ function startProgram(parts: ProgramParts): StateMachine {
   }
 }
 
-/** Also returns true for an unreadable file, so that the import reports the real error. */
+/** Whether the file is valid UTF-8. An unreadable file counts as valid, so that the later `import()` reports the real error. */
 function isSavedAsUtf8(path: string): boolean {
   try {
     return isUtf8(readFileBytes(path, INPUT_BYTES_MAX.module))

@@ -7,7 +7,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 
 /** The cap on each of the young generation's two semi-spaces. */
 const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
-/** The headroom that the heap gets before the next full collection. More would not help: V8 also collects after this many bytes of new buffers. */
+/** How far the heap may grow before the next full collection. A higher value would not help: V8 collects after 64 MiB of new buffers anyway. */
 const HEAP_ROOM_BYTES = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
 const GAP_MS_MIN = 2000

@@ -39,7 +39,7 @@ export function tableText(
   return `${table.toString()}\n`
 }
 
-/** Returns the terminal width that is left when each column takes at most `room` characters. Wide columns may use it. */
+/** Returns how much of the terminal's width stays unused if each column is cut to `room` characters. The caller adds that to the cells' limit. */
 function spareRoom(
   view: View,
   head: readonly string[],

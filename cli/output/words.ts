@@ -10,7 +10,7 @@ import { parseWholeNumber } from '../../base/text/numbers.ts'
 
 export interface Word {
   readonly bytes: Uint8Array
-  /** As text, with U+FFFD for bytes that are not UTF-8. */
+  /** The word decoded as text, with U+FFFD for bytes that are not UTF-8. */
   readonly text: string
   readonly quoted: boolean
 }
@@ -113,7 +113,7 @@ export function unquote(
   line: string,
   start: number,
 ): { readonly bytes: Uint8Array; readonly end: number; readonly closed: boolean } {
-  // No character and no escape has more than three bytes for each of its UTF-16 units.
+  // The buffer is large enough: no character or escape yields more than three bytes per UTF-16 code unit.
   const bytes = Buffer.allocUnsafe(3 * (endOfQuote(line, start) - start))
   let [at, size] = [start + 1, 0]
   while (at < line.length && line[at] !== '"') {
@@ -160,7 +160,7 @@ function isSpace(char: string | undefined): boolean {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Null when the bytes are not valid UTF-8. */
+/** Decodes the bytes, or returns null if they are not valid UTF-8. */
 export function decodeIfUtf8(bytes: Uint8Array): string | null {
   try {
     return UTF8.decode(bytes)

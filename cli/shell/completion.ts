@@ -4,14 +4,14 @@ import type { DotCommand, ShellClient } from '../output/types.ts'
 import { decodeIfUtf8, unquote, wordFor } from '../output/words.ts'
 import { commandOf, nameOf, SHELL_COMMANDS } from './dispatch.ts'
 
-/** After a longer wait the terminal would seem to hang. */
+/** The timeout for fetching keys. With a longer one the terminal would seem to hang. */
 const TIMEOUT_MS = 500
 const KEYS_MAX = 20
 
 export interface Completion {
   /** The candidates. Each begins with `partial`. */
   readonly hits: readonly string[]
-  /** The part of the line that a hit replaces. */
+  /** The text before the cursor that the chosen candidate replaces. */
   readonly partial: string
 }
 

@@ -19,7 +19,8 @@ const FILES_MAX = 20_000
 const TOTAL_BYTES_MAX = 128 * MIB
 const IGNORE_FILE = '.assetsignore'
 /**
- * Files that are left out, unless a `!` line in .assetsignore brings them back. With `"directory": "."` wrangler would publish secrets among them.
+ * Files that are not served, unless a `!` line in .assetsignore brings them back. Some of them hold secrets, which wrangler would publish with
+ * `"directory": "."`.
  */
 const NEVER_SERVED = [
   `/${IGNORE_FILE}`,

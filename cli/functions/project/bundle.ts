@@ -100,7 +100,7 @@ export async function bundle(
     only?.format === 'esm' &&
     !only.imports.some(({ path }) => path.startsWith('cloudflare:')) &&
     LOADERS[extname(main)] === undefined &&
-    // A `.js` file may contain JSX, which needs the bundler. Then this transform fails.
+    // Test that the text parses as plain JavaScript: a `.js` file may contain JSX, which needs the bundler.
     (await esbuild.transform(text).catch(() => null)) !== null
   return {
     code,

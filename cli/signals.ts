@@ -5,8 +5,8 @@
 import { isatty } from 'node:tty'
 
 /**
- * A process without a terminal ignores SIGHUP, so that `nohup` works although Node undoes its SIG_IGN: `nohup` leaves no terminal on stdout and
- * stderr, nor on Linux on stdin. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child process.
+ * Node resets the SIG_IGN that `nohup` sets for SIGHUP. So that `nohup` still works, SIGHUP is ignored when the process looks as it does under
+ * `nohup`: no terminal on stdout and stderr, nor on Linux on stdin. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child.
  */
 const ignoresHangUp =
   !(isatty(1) || isatty(2) || (process.platform === 'linux' && isatty(0))) &&

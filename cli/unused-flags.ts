@@ -4,7 +4,7 @@ import { type Invocation, UsageError, warn } from './command.ts'
 interface Use {
   readonly command: string
   readonly flags: readonly string[]
-  /** The forms that use them, for the message. */
+  /** The form of the command that `flags` apply to, as the warning or error names it. */
   readonly form: string
   readonly isUsed: (args: readonly string[], flags: Invocation['flags']) => boolean
   /** True if ignoring the flag would do something other than what the user asked for. The command then fails instead of warning. */

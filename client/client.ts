@@ -175,7 +175,7 @@ export interface ConnectOptions extends CallOptions {
   readonly followLeader?: boolean | undefined
   /**
    * Marks a short-lived admin tool, which a node still admits when it is at `--max-clients`. Needs the admin token, the topic, or the user that
-   * runs the node. Programs that stay connected must not set it: they would lock out `status` and `stop`.
+   * runs the node. Programs that stay connected must not set it: they would use up the spare connections that `status` and `stop` need.
    */
   readonly operator?: boolean | undefined
   /** Parses the cron expressions of `schedule`, in UTC. In Node, Bun and Deno the default uses the package `croner`. */
@@ -415,7 +415,7 @@ export class Client implements OperationMethods {
       try {
         const result = await this.#multiKey(operation, decodeRangeDeleteResult, options)
         deleted += result.deleted
-        // Another client may have deleted the rest. Then the last result has no revision.
+        // The last batch has revision 0 if another client has deleted the remaining keys first.
         revision = Math.max(revision, result.revision)
         if (!result.more) return { revision, deleted }
       } catch (error) {

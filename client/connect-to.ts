@@ -125,8 +125,8 @@ function openerWith(trust: TlsTrust): OpenSocket {
   return (url, protocols, shown) => {
     const fingerprint = shown?.fingerprint
     const known = fingerprint === undefined ? trust : { fingerprints: [fingerprint] }
-    // Before a local node's token is sent, `isStillThere` checks that this node still owns the port. With TLS the certificate proves that.
-    // Bun and Deno skip the check, because they do not report when the socket is connected.
+    // Before a local node's token is sent, `isStillThere` checks that this node still owns the port. The check is skipped with TLS,
+    // where the certificate proves it, and on Bun and Deno, which do not report when the socket is connected.
     const mayAsk = url.startsWith('ws:') && !('Bun' in globalThis || 'Deno' in globalThis)
     const more = shown && mayAsk ? { finishRequest: sendingIf(shown.isStillThere) } : {}
     return new NodeWebSocket(openTls(known), more, url, protocols) as unknown as Socket

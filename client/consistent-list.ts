@@ -26,7 +26,7 @@ export interface ConsistentList {
   readonly pages: AsyncIterable<readonly KvItem[]>
 }
 
-/** A watch from this position answers at once with the current revision + 1, found by a linearizable read. */
+/** The position for asking the current revision. A node answers a watch from here at once, with `from` = that revision + 1, read linearizably. */
 const PRESENT: WatchPosition = { from: 0, skip: 0 }
 
 export async function consistentList(
@@ -56,8 +56,8 @@ export async function consistentList(
     for (let after: Uint8Array | undefined; ; ) {
       const { items, more } = await pageAfter(after)
       const unchanged = items.filter((item) => item.revision <= revision)
-      // An old item from the history is yielded only if no page has it. Earlier rounds covered the keys up to `after`. A key that changed after
-      // this page was read is in `unchanged` already.
+      // Whether an item that a change replaced must be yielded: it existed at `revision`, and is no duplicate. Keys up to `after` were yielded
+      // with earlier pages, and a key that changed only after this page was read is in `unchanged`.
       const isMissing = ({ key, revision: written }: KvItem): boolean =>
         written <= revision &&
         (after === undefined || compareBytes(key, after) > 0) &&

@@ -1,5 +1,5 @@
 /**
- * A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv writes into each value when it expires, and checks that.
+ * A store for the package keyv: `new Keyv({ store: keyvStore(db) })`. Keyv stores the expiry time inside each value, and checks it on reads.
  *
  * Keyv prefixes each key with `NAMESPACE:` unless it has `useKeyPrefix: false`, and does not tell the store which applies. So the store
  * infers it from the key. The layout below the store's prefix is:

@@ -161,7 +161,7 @@ export class Subscriber {
     const { from, skip, held } = this.#position
     for (const feed of this.#feeds.get(this.#name) ?? []) {
       const last = feed.position
-      // A watch that resumed inside a revision holds fewer of its events than one that read it from the start.
+      // `held` must match too: a watch that resumed in the middle of a revision lacks that revision's first events.
       if (last.from === from && last.skip === skip && last.held.length === held.length) return feed
     }
     return null

@@ -1,6 +1,6 @@
 /**
  * Watches as a caller uses them: a loop over the changes of some keys, in order, each exactly once and without a gap, over lost
- * connections, changes of leader and restarts. A new request leaves only when the loop has taken all changes of the last one, so a slow
+ * connections, changes of leader and restarts. A new request is sent only when the loop has taken all changes of the last one, so a slow
  * loop holds up nothing, and its memory is bounded.
  */
 import { compareBytes } from '../protocol/bytes.ts'
@@ -159,8 +159,8 @@ function eventOf(
 ): WatchEvent {
   const { key, value, revision, createRevision, version, lease, mediaType } = item
   return {
-    // A loop retains its event until the next one, so V8 would pretenure a plain literal into the old generation, where its bytes would wait
-    // for a full collection. V8 does not pretenure a clone.
+    // The spread makes this a clone, which V8 never pretenures. The caller's loop keeps each event until the next one, so V8 would allocate a
+    // plain literal in the old generation, where it would retain its key and value until a full collection.
     ...BLANK_EVENT,
     type,
     key,

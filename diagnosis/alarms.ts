@@ -141,7 +141,7 @@ const NAME_COPY = step(
 )
 
 function copied(status: NodeStatus, { name, detail }: Raised): Partial<Finding> {
-  // A node and its copy each take the other for the duplicate. The members refuse the copy, so a node without direct links may be the copy.
+  // The original and the copy both raise this alarm. The members refuse the copy, so if this node has no direct link, it may be the copy.
   if (!status.members.some(({ link }) => link === 'direct')) {
     return {
       severity: 'critical',

@@ -45,7 +45,7 @@ export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string)
   return alarms.some((alarm) => alarm.kind === kind)
 }
 
-/** Whether the member has made no progress for STALLED_MS_MAX. A busy link excuses it: 0.2.0 reports none while one large entry arrives. */
+/** Whether the member has made no progress for STALLED_MS_MAX while its link is not busy. 0.2.0 reports no progress while a large entry arrives. */
 function isStuck(status: NodeStatus, report: MemberReport): boolean {
   return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true
 }

@@ -35,7 +35,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     if (unreached?.isRunning) continue
     const applicant = waiting.get(member)
     if (applicant !== undefined) {
-      // A blank node with this member's key, address or name waits for admission. Without a leader the finding `no-quorum` says so.
+      // A blank node with this member's key, address or name waits for admission. If there is no leader, `no-quorum` reports that instead.
       if (status.leaderId !== null) findings.push(diskLostUnadmitted(member, applicant.nodeId))
       continue
     }
@@ -75,7 +75,7 @@ function isGone(status: NodeStatus, to: MemberStatus): boolean {
   return !status.members.some((from) => from !== to && missingLink(status, { from, to }) === null)
 }
 
-/** Returns whether the link between two members is cut: each of them that this node hears has missed it for SETTLED_MS. */
+/** Returns whether two members report the link between them as down for SETTLED_MS. If this node reaches only one of them, that one decides. */
 function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boolean {
   const heard = [
     { from: one, to: other },
@@ -203,7 +203,7 @@ function linkBroken(
         listed(ends.map(({ name, url }) => url ?? name)),
     ),
   ]
-  // With a DHT on other machines, the members may be in different networks.
+  // This node has learned its outside address from a remote DHT node, so the members may be in different networks.
   if (status.network?.outsideAddress != null) {
     const text =
       "If NAT routers are between them, forward a node's TCP port on one of the two, or add one reachable node that relays"

@@ -22,7 +22,7 @@ export function successorsOf<Old extends Node, New extends Node>(
   return successors
 }
 
-/** Sentences about the voters that are not there, and the nodes that wait. */
+/** Returns sentences that name the voters that have lost their data, those that are missing, and the nodes that wait for admission. */
 export function absenceText({ lostDisks, missing, waiting }: LostQuorum): string {
   const lost =
     lostDisks.length > 1

@@ -44,7 +44,7 @@ export interface DataDirectory {
   readonly slot: number | null
   /** True when the slot held the data of a node that had left, and that data was archived. */
   readonly archived: boolean
-  /** True when the node of this `--data` directory has left its cluster. The caller archives it before the next start. */
+  /** True when the node of this `--data` directory has left its cluster. Unlike a slot's, its data is not archived: that is up to the caller. */
   readonly left: boolean
 }
 
@@ -300,8 +300,8 @@ function programFolders(disk: Disk, directory: string): string[] {
 }
 
 /**
- * Creates the program's folders and records their names for `archive`; the caller holds the lock. If the directory has no node but such a folder
- * has files, they belong to an earlier node, whose `rejoin` did not know the folder. They are moved to that node's archive.
+ * Creates the program's folders and records their names for `archive`; the caller holds the lock. If the data directory is blank but such a folder
+ * has files, they are left over from an earlier node, which `rejoin` archived without that folder. They are moved to that node's archive.
  */
 export function openProgramFolders(
   disk: HostDisk,

@@ -68,7 +68,7 @@ function recordsFolder(root: string): string {
   return join(resolve(root), APPLICATION_FOLDER, RECORDS_FOLDER)
 }
 
-/** Also returns false for a directory that this user may not read. */
+/** Whether `path` is a directory that this user may read. */
 function isDirectory(disk: HostDisk, path: string): boolean {
   try {
     // The listing only tests the permission that every later step needs. It throws without that permission.

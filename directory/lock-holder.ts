@@ -1,7 +1,7 @@
 /**
- * Decides whether the holder of a lock is alive although its socket refuses connections. macOS also refuses while the listen backlog is full, which
- * soon happens to a suspended process. Linux lists every open socket; elsewhere the holder's process id decides. In doubt the holder counts as
- * alive, unless its process id is needed and unknown.
+ * Decides whether the holder of a lock is alive although its socket refuses connections. On macOS a live socket refuses them while its listen
+ * backlog is full, which soon happens to a suspended process. On Linux the kernel's list of open sockets decides. Elsewhere the holder's process
+ * id decides, and a holder whose id is unknown counts as dead. In any other doubt it counts as alive.
  */
 import { uptime } from 'node:os'
 import { basename, dirname } from 'node:path'
@@ -22,7 +22,7 @@ export function socketTable(disk: HostDisk): string | null {
   }
 }
 
-/** Whether the process that made this entry of a lock folder is alive. It is named `<pid>-<random>.<kind>`, or `<random>.sock` by 0.1.0. */
+/** Whether the process that made this entry of a lock folder is alive. The entry is named `<pid>-<random>.<kind>`, or `<random>.sock` by 0.1.0. */
 export async function holderLives(disk: HostDisk, path: string): Promise<boolean> {
   const entry = disk.inode(path)
   if (entry === null) return disk.stat(path) !== null

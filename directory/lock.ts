@@ -140,7 +140,7 @@ function removeEntry(disk: HostDisk, path: string): void {
 async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidate | null> {
   const id = randomBytes(8).toString('hex')
   const folder = `${LOCK_FOLDER}.${id}`
-  // `<pid>-<id>` is cut to the id's 16 characters, because a longer socket path would need the symlink of `withShortPath` more often.
+  // The socket's file name is truncated to 16 characters, because a longer path would more often need the symlink of `withShortPath`.
   const name = `${process.pid}-${id}`.slice(0, id.length)
   try {
     disk.makeEphemeralDirectory(`${dataPath}/${folder}`)
@@ -223,7 +223,7 @@ async function withShortPath<T>(
   }
 }
 
-/** Removes the `lock.<id>` folders of killed starters. If that hits a live starter which does not listen yet, it tries again. */
+/** Removes the `lock.<id>` folders of killed starters. A live starter that does not listen yet may lose its folder too, and then retries. */
 async function removeStrays(disk: HostDisk, dataPath: string): Promise<void> {
   for (const name of disk.list(dataPath)) {
     if (!name.startsWith(`${LOCK_FOLDER}.`)) continue

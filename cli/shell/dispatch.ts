@@ -1,6 +1,6 @@
 /**
- * Finds the command that a line of the shell names: one shared with the command line, such as GET, a built-in, such as HELP, or a dot
- * command, which the program that opens the shell adds, such as the demo's `.kill`.
+ * Finds the command that a line of the shell names. There are three kinds: commands shared with the command line (GET), built-ins (HELP),
+ * and dot commands, which are added by the program that opens the shell (the demo's `.kill`).
  */
 import pc from 'picocolors'
 import { EXIT, UsageError } from '../../base/command-error.ts'

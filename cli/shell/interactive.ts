@@ -175,7 +175,7 @@ class InteractiveShell {
     try {
       const status = await this.#session.client.status({ timeoutMs: STATUS_TIMEOUT_MS })
       const names = new Map(status.members.map(({ memberId, name }) => [memberId, name]))
-      // The list of members may lack the leader. Without this entry its name would be requested again and again.
+      // The leader is added separately, because `members` may lack it. The prompt would then request the status again and again.
       const name = leaderName(status)
       if (status.leaderId !== null && name !== null) names.set(status.leaderId, name)
       this.#names = names

@@ -1,6 +1,6 @@
 /**
- * The shell: a client's calls as typed commands. On a terminal it is interactive. Otherwise it runs the commands that it reads, and
- * ends. It knows the cluster only through the client it is given, and never ends the process.
+ * The shell, in which the user types commands such as GET and PUT. On a terminal it is interactive. Otherwise it runs its input as a
+ * script. It knows the cluster only through the client it is given, and never ends the process.
  */
 import { EXIT } from '../../base/command-error.ts'
 import type { ShellOptions, View } from '../output/types.ts'
@@ -52,7 +52,7 @@ export async function runShell(options: ShellOptions): Promise<number> {
   }
 }
 
-/** One command a line, one after the other. The exit code is the first failed command's. */
+/** Runs a script line by line, and goes on after a failure. Returns the exit code of the first command that failed. */
 async function runLines(
   session: Session,
   input: AsyncIterable<string | Uint8Array>,

@@ -27,7 +27,7 @@ export const importKeys: Run = async (invocation) => {
   return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
 }
 
-/** Validates the whole input. Returns the number of keys, and the first line that has a time to live. */
+/** Validates the whole input. Returns the number of keys, and the line number of the first key with a time to live, or null. */
 function check(invocation: Invocation, input: TwiceRead) {
   const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
   return withProgress(invocation, task, async (advance) => {

@@ -39,7 +39,7 @@ function withoutSlashesAtEnd(path: string): string {
   return path.slice(0, end)
 }
 
-/** Knows addresses that change, such as those from discovery. */
+/** Supplies a list of node addresses that changes over time, as discovery does. */
 export interface AddressSource {
   /** Returns the addresses, the best first. */
   urls(): readonly string[]

@@ -26,7 +26,7 @@ export type CallRequest =
   | {
       readonly type: 'write'
       readonly operation: Uint8Array
-      /** The caller must learn the result. Once the write may have been applied, neither the signal nor a lost quorum ends the call. */
+      /** Set when the caller needs the result in any case. Once the write may have been applied, neither an abort nor a lost quorum ends the call. */
       readonly isPatient?: true
     }
   | { readonly type: 'query'; readonly query: Uint8Array; readonly consistency: Consistency }
@@ -51,7 +51,7 @@ export interface CallResult {
   readonly body: Uint8Array
 }
 
-/** Marks, in its options, a call that still runs while the client closes (closing.ts). */
+/** The key of an internal call option. A call with this option may still run while the client closes (closing.ts). */
 export const CLEAN_UP = Symbol('clean-up')
 
 export interface CallOptions {
@@ -74,7 +74,7 @@ interface CallParts {
   read(result: CallResult): unknown
   resolve(value: unknown): void
   reject(error: unknown): void
-  /** The owner is notified when the call ends, before `resolve` or `reject`. */
+  /** The dispatcher. Its `released` is called when the call ends, before `resolve` or `reject`. */
   readonly owner: { released(call: Call): void }
 }
 

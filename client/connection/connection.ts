@@ -1,6 +1,6 @@
 /**
  * One WebSocket to one node: from dialling to the end, with the requests that wait for answers on it. It knows nothing of retries and
- * sessions: when it ends, it returns the calls without an answer.
+ * sessions: when it ends, it hands the unanswered calls back to its owner.
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
@@ -55,7 +55,7 @@ const BYTES_PER_ROUND_TRIP = 16 * 1024
 const GONE_MS = 2_750
 /**
  * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's number of clients, so that a node gets at most
- * about 500 probes a second. At the maximum it gets none, because it answers each watch within 6 s even if nothing has changed.
+ * about 500 probes a second. At WATCHING_MS_MAX no probe is sent to a healthy node, because it answers even an idle watch within 6 s.
  */
 const WATCHING_MS_MIN = 1_000
 const WATCHING_MS_PER_CLIENT = 2
@@ -114,13 +114,13 @@ export class Connection {
   memberId: number | null = null
   /** What the node last said of its leader. */
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
-  /** How many clients the node had when it last said so. */
+  /** The number of clients connected to the node, as it last reported. */
   clients = 0
   /** Whether the node supports `stream` requests, watches whose changes it pushes. A node of 0.1.0 would close the connection at one. */
   hasStreams = false
   /** When the last message came, by performance.now(). */
   heardMs = 0
-  /** The number of consecutive refusals that another node might not give. */
+  /** How many calls in a row this node has refused for a reason that may not apply to other nodes, such as `no-leader`. */
   refusals = 0
   readonly #owner: ConnectionOwner
   readonly #socket: Socket
@@ -202,7 +202,7 @@ export class Connection {
     return this.memberId !== null && this.leader.leaderId === this.memberId
   }
 
-  /** Every call without an answer may be sent again on another connection. */
+  /** Whether all unanswered calls may be sent again on another connection. */
   get isRepeatable(): boolean {
     return this.#pending.every((call) => call === null || call.repeatable)
   }
@@ -272,7 +272,7 @@ export class Connection {
     const frame = this.#frame
     if (frame === null || this.#phase !== 'open') return false
     this.#frame = null
-    // A frame that has outgrown its first buffer is not worth a copy.
+    // A frame above FRAME_BYTES is sent as a view of the writer's buffer, which saves copying it.
     this.#socket.send(frame.length > FRAME_BYTES ? frame.since(0) : frame.finish())
     return true
   }
@@ -314,7 +314,7 @@ export class Connection {
 
   #take(answer: Answer): void {
     if (answer.type === 'leader') {
-      // The leader is ignored until the node's first status has arrived, because the node may be of another cluster. That status names it too.
+      // News of a leader is ignored until the node's first status, because the node may be of another cluster. The status names the leader too.
       const news = decodeJsonObject(answer.json)
       if (typeof news?.clients === 'number') this.clients = news.clients
       this.hasStreams = news?.streams === true

@@ -35,7 +35,7 @@ const RETURN_MS_MAX = 30_000
 const REFUSALS_MAX = 2
 
 export interface ConnectorEvents {
-  /** No call waits for an answer. */
+  /** Whether the client has no open calls, not even watches. */
   readonly isIdle: boolean
   /** Calls go to another connection from now on. */
   connected(): void
@@ -327,8 +327,8 @@ export class Connector implements ConnectionOwner {
   }
 
   /**
-   * If this failed connection is to the leader, remembers the term, so that the client does not go back. The URL is compared too: a leader that
-   * lost its disk may be back there without a memberId.
+   * If this failed connection is to the leader, remembers the term, so that the client does not return to that leader. The leader is recognised
+   * by its memberId or its URL, because after losing its disk it may be back at the same URL without a memberId.
    */
   #noteFailure({ memberId, url }: Connection): void {
     const leader = this.#leader

@@ -38,8 +38,8 @@ import { requireSendable, sizeOfRequest } from './request-size.ts'
  */
 const ATTEMPT_MS = 4_000
 /**
- * Each time this many bytes are unanswered, an attempt gets another ATTEMPT_MS, because on a slow link each retry would be replicated again. The
- * timeout grows in whole steps, because a node batches only adjacent requests with the same timeout.
+ * An attempt's timeout grows by ATTEMPT_MS for every this many bytes in flight. Otherwise large writes would time out on a slow link, and each retry
+ * would be replicated again. The timeout grows in whole steps, because a node batches only adjacent requests with the same timeout.
  */
 const BYTES_PER_ATTEMPT = 64 * 1024
 /** The back-off after a transient refusal. It doubles from the minimum to the maximum, with jitter. */
@@ -61,7 +61,7 @@ export class Dispatcher implements ConnectorEvents {
   readonly #connector: Connector
   readonly #timeoutMs: number
   readonly #connected: () => void
-  /** Writes wait for a session; everything else does not. */
+  /** Writes have their own queue, because they must wait for a session and the other calls need not. */
   readonly #writes = new CallQueue()
   readonly #others = new CallQueue()
   /** Every call without an answer, wherever it is. */
@@ -408,7 +408,7 @@ export class Dispatcher implements ConnectorEvents {
   #take(nowMs: number): Call | null {
     const write = this.#writes.peek()
     const mayWrite = write !== null && this.#maySend(write, nowMs)
-    // `#others` is read after this, because `#maySend` may add the call that opens the session to it, and this line may cancel that call.
+    // `#others.peek()` must come last: `#maySend` may queue an `openSession` call in `#others`, and `#cancelOpening` may cancel one.
     if (write === null) this.#cancelOpening()
     const other = this.#others.peek()
     if (write !== null && mayWrite && (other === null || write.order < other.order)) {

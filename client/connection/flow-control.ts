@@ -14,7 +14,7 @@ const GROWTH = 1 / 16
 
 export class RequestWindow {
   #size = WINDOW_MAX
-  /** The requests in flight at the last send. A refusal halves this if it is below the window, because the unused part of the window is untested. */
+  /** The number of requests in flight at the last send. A refusal sets the window to at most half of this, because any room above it is untested. */
   #used = 0
   /** How many requests from before the last halving are unanswered. Their refusals do not halve the window again. */
   #earlier = 0

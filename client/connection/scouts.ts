@@ -59,8 +59,8 @@ export class Scouts {
     this.#lingerTimer = setTimeout(() => this.close(), LINGER_MS)
     const nowMs = performance.now()
     const free = this.#others(own).filter((url) => !this.#connections.has(url))
-    // The leader is dialled first, because the fault may be in the client's own node alone. That does not hold after a refusal: the leader that
-    // the node names may have refused too.
+    // The leader is dialled first, because the fault may be in the client's own node alone. But if that node has refused calls, the leader gets
+    // no priority: the refusals may have come from the leader.
     const leaderUrl = own.refusals === 0 ? namedUrl(own.leader.leaderUrl) : null
     const fresh = free.filter((one) => !this.#failedMs.has(one))
     const url =

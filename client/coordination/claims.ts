@@ -35,7 +35,7 @@ export interface Claim {
   readonly token: number
   /** Whether the answer to the claim already said that it holds the lock. */
   readonly isHeld: boolean
-  /** Waits until the claim is among the `places` oldest, or is gone; with 0, until it is gone. Abort the signal afterwards, to free resources. */
+  /** Waits until the claim is among the `places` oldest or is gone, so `places` 0 waits for its loss. Abort `signal` afterwards, to free resources. */
   settled(places: number, signal: AbortSignal): Promise<Exclude<ClaimStatus, 'waiting'>>
 }
 

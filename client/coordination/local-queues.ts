@@ -6,8 +6,8 @@ import { onAbort } from '../signals.ts'
 import type { LeaseClient } from './lease-client.ts'
 
 /**
- * The most callers that poll at once. Below this limit it is the number of permits + 1, so that the next caller is already polling when a permit
- * is freed.
+ * The cap on how many waiters of one queue poll at once. Up to this cap, one more waiter polls than there are permits, so that the next one is
+ * already polling when a permit is freed.
  */
 const ASKING_MAX = 64
 

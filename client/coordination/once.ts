@@ -144,7 +144,7 @@ class Start {
   readonly #wait: Wait
   readonly #marks: string[] = []
   #kept: KeptLease | null = null
-  /** True until this caller sees the mark of another caller, whose function may have begun. */
+  /** False once this caller has tried to replace another caller's mark. The function may then have begun elsewhere. */
   #isFirst = true
 
   constructor(db: LeaseClient, keys: Keys, wait: Wait) {
@@ -178,8 +178,8 @@ class Start {
   }
 
   /**
-   * Removes this caller's marks and releases its lease, when it gives up before the function has begun. The marks stay if it has seen another
-   * caller's mark, because the function may have begun there.
+   * Removes this caller's marks and releases its lease, when it gives up before the function has begun. The marks stay if they may have replaced
+   * another caller's mark, because the function may have begun there.
    */
   async takeBack(): Promise<void> {
     const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]

@@ -16,7 +16,7 @@ export class ProcessLeases {
   readonly #leases = new Map<number, readonly number[]>()
   /** The leases that were added or have ended since the last report. Null means that the next report must list all leases. */
   #changed: Set<number> | null = null
-  /** The node has said that it needs only the changes. */
+  /** Whether the node has answered HOLDS_CHANGES: it sees this process, and further reports need to list only added and ended leases. */
   #takesChanges = false
   #connection = 0
   #isSeen = true

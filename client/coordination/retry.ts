@@ -8,12 +8,12 @@ const PAUSE_MS_MAX = 1_000
 
 /** These codes are retried although they are not `retriable`: the call can succeed once someone frees space, or the caller reads again. */
 const PASSING: ReadonlySet<RaftErrorCode> = new Set(['quota', 'compacted'])
-/** These codes are never retried, even with `maybeApplied`, which an aborted write has too. */
+/** These codes are never retried, although other errors with `maybeApplied` are. An aborted write, for example, may have that flag. */
 const FINAL: ReadonlySet<RaftErrorCode> = new Set(['aborted', 'not-found', 'unauthorised'])
 
 export interface Retry {
   readonly clock: Clock
-  /** Link it to `closed` of the client, so that `close()` ends a pause too. */
+  /** Ends the loop. It should also abort when the client closes, so that `close()` interrupts the pause between attempts. */
   readonly signal: AbortSignal | undefined
   /** Called for each failure that will be retried. An error that it throws ends the loop. */
   readonly onFailure?: ((error: RaftError) => void) | undefined

@@ -49,7 +49,7 @@ const LATE_MS_DEFAULT = 60_000
 const LOOK_MS = 30_000
 /** The tolerated clock skew. A stored time that is further in the future comes from a wrong clock. */
 const AHEAD_MS_MAX = 60_000
-/** The note after the time in a key that was recreated after a deletion. Unlike a new key's empty note, it says that ticks were taken. */
+/** The stamp's note when the key is recreated after a deletion. An empty note would claim that no tick has been taken yet. */
 const RESTORED = 'restored'
 
 export async function schedule(
@@ -158,7 +158,7 @@ class Registrant {
     return { ...tick, token }
   }
 
-  /** Records the cron pattern if it has changed. Returns the time of its last change, because earlier ticks are not caught up. */
+  /** Stores the cron pattern in the `since` key if it has changed. Returns when it took effect, so that no tick before then is run late. */
   async #register(): Promise<number> {
     const { db, ticks, clock, signal } = this.#parts
     const note = ticks.getPattern?.()?.trim()

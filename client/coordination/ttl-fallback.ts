@@ -75,7 +75,7 @@ export class TtlFallback {
     try {
       await putWith(shared)
     } catch (error) {
-      // Later values get a new lease. This value is retried with one if its lease was revoked, or expired while this process was paused.
+      // After any failure the lease is no longer shared. If it was revoked, or expired while this process was paused, retry with a new lease.
       this.#current.delete(shared.ttlMs)
       if (!(error instanceof RaftError) || error.code !== 'not-found') throw error
       await putWith(this.#leaseFor(sharedMs))

@@ -5,10 +5,10 @@
 import { COMPARE_TARGETS } from '../../protocol/kv/comparisons.ts'
 import { STEP_TYPES } from '../../protocol/kv/operation-table.ts'
 
-/** A name with one of these words is a guard with any value but null, as in `ifRevision: 7`. */
+/** A field whose name contains one of these words, such as `ifRevision: 7`, counts as a guard unless its value is null. */
 const GUARD_WORD =
   /^(if|unless|guards?|(pre)?cond(itions?)?|compar(es?|isons?)|expect(s|ed)?|dry(run)?|nx|xx|absent|exists)$/
-/** A name with one of these words is a guard unless its value is a string, a number or a date, as in `when: new Date()`. */
+/** With one of these words a field counts as a guard too, unless its value is a string, a number or a date. So `when: new Date()` is harmless. */
 const WEAK_GUARD_WORD = /^(when|where|checks?|requires?|asserts?|match)$/
 const TARGETS: readonly unknown[] = [...COMPARE_TARGETS, 'exists', 'absent']
 

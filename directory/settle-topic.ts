@@ -26,7 +26,7 @@ export interface DataLocation {
 }
 
 export interface SettledTopic {
-  /** In the grammar of `parseTopic`. */
+  /** The topic under the chosen reading, as text that `parseTopic` accepts. */
   readonly topic: string
   /** The reading that was chosen. It is `plain` when there is only one. */
   readonly reading: 'plain' | 'meant' | 'former'
@@ -39,7 +39,7 @@ export function topicInText(text: string): WrittenTopic {
   return isMistake ? { text, meant: fileNameError(), former: text } : written
 }
 
-/** Whether `path` is an existing file whose name has a dot, a slash or "topic" in it, or which holds a generated topic rather than a phrase. */
+/** Guesses whether `path` is a topic file. It must exist, and either have a dot, a slash or "topic" in its path, or hold a generated topic. */
 function namesTopicFile(path: string): boolean {
   try {
     if (!statSync(path).isFile()) return false

@@ -29,7 +29,7 @@ export interface WorkingAddresses {
 
 export const LOOPBACK = '127.0.0.1'
 
-/** Virtual bridges have the same address on many machines: announced last, because they lead to the wrong one. */
+/** Matches the names of virtual interfaces. Many machines have the same address on them, which may mislead a peer, so they are announced last. */
 const VIRTUAL =
   /^(docker|br-|veth|virbr|vmnet|vboxnet|cni|flannel|lx[cd]br|incusbr|mpqemubr|podman|kube-|cilium_|bridge1\d\d)/
 const POLL_MS = 5000
@@ -67,7 +67,7 @@ export function ownIPv4(): string[] {
     .map(({ address }) => address)
 }
 
-/** Whether an IP address lies in one of these networks, such as `10.0.0.0/8`. IPv4 in IPv6 counts as IPv4. */
+/** Returns a test of whether an IP address lies in one of these networks, such as `10.0.0.0/8`. IPv4 in IPv6 counts as IPv4. */
 export function inNetworks(networks: readonly string[]): (address: string) => boolean {
   const list = new BlockList()
   const familyOf = (address: string) => (isIP(address) === 6 ? 'ipv6' : 'ipv4')

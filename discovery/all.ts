@@ -25,7 +25,7 @@ export interface DiscoverOptions {
   readonly seeds: readonly string[]
 }
 
-/** The same contract as one source, without a name of its own. */
+/** Several discovery sources behind the interface of a single one, except for its `name`. */
 export type CombinedDiscovery = Omit<Discovery, 'name'>
 
 export interface NetworkDiscovery extends CombinedDiscovery {

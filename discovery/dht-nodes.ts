@@ -48,8 +48,8 @@ export interface DhtNodes {
 }
 
 /**
- * This file overrides private methods of dht-rpc, hyperdht's base class, so package.json pins it. npm, pnpm and Bun usually give
- * hyperdht that copy. Yarn gives it the newest 6.x, and a package cannot override that: so the base class is set here.
+ * Loads hyperdht, and sets its base class to the dht-rpc that package.json pins, because this file overrides private methods of that class. npm,
+ * pnpm and Bun usually give hyperdht the pinned copy anyway. Yarn gives it the newest 6.x, and a package cannot override that.
  */
 export async function loadHyperDht(): Promise<HyperDhtClass> {
   if ('pnp' in process.versions) preloadUnderPlugAndPlay()
@@ -122,7 +122,8 @@ async function openPrivate(HyperDHT: HyperDhtClass, options: DhtNodesOptions): P
     return one.node
   }
   const client = await add({ firewalled: false, bootstrap })
-  // Punches get a separate DHT node that bootstraps only from `others`: storage nodes on this machine or the LAN would report a private address.
+  // Hole punching gets a separate DHT node that bootstraps only from the configured nodes. Storage nodes on this machine or the LAN would report
+  // this machine's private address as its outside one.
   const isApart = options.punches === true && others.length > 0
   const streams = isApart ? await add({ bootstrap: others }) : client
   for (const { node } of made) {

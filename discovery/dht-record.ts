@@ -39,7 +39,7 @@ export function announcedEndpoints(self: Announcement): Endpoint[] {
   return [...unique.values()].slice(0, ENDPOINTS_MAX)
 }
 
-/** Behind NAT the record pairs the router's address with the node's own port, which works once that port is forwarded. */
+/** Behind NAT, the record also lists the router's address with the node's listening port. That endpoint works once the router forwards the port. */
 export function encodeRecord(self: Announcement, nat: Nat, punches: boolean): Endpoint[] {
   const own = announcedEndpoints(self)
   const { kind, address } = nat

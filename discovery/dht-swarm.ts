@@ -27,7 +27,7 @@ export interface SwarmOptions {
   readonly topic: Uint8Array
   /** What this node says about itself, asked anew for each stream. */
   introduction(): Introduction
-  /** Reports the URLs that a proven holder of `nodeKey` names, and the one at the address that its stream came from. */
+  /** Called when a peer has proved `nodeKey` and introduced itself. `urls` has those that it named, plus one made from the stream's remote address. */
   introduced(nodeKey: string, urls: readonly string[]): void
   /** Takes the streams that ask for a link. With null, this node has no hole-punched links, and dials its peers for their introductions. */
   readonly accept: ((socket: Duplex) => void) | null

@@ -215,7 +215,7 @@ export class DhtDiscovery implements Discovery {
   }
 
   #hint(nodeKey: string, urls: readonly string[]): void {
-    // A storage node on loopback is reached by this machine alone.
+    // If the own storage node is bound to loopback, only programs on this machine can have written the records.
     const isFromHere = isLoopback(this.address?.host ?? '')
     for (const url of urls) this.#events?.hint({ nodeKey, url, source: 'dht', isFromHere })
   }
@@ -322,7 +322,7 @@ export class DhtDiscovery implements Discovery {
   }
 }
 
-/** Withdraws the records from the DHT nodes that answer in time, then frees everything. Without `self`, the endpoint record stays. */
+/** Withdraws the records from the DHT nodes that answer in time, then frees everything. With a null `self`, the WebSocket record stays. */
 async function closeSession(
   { nodes, swarm, nat, punches }: Session,
   self: Announcement | null,

@@ -65,7 +65,7 @@ export interface HyperDhtNode extends EventEmitter {
 export interface HyperDhtClass {
   new (options: Record<string, unknown>): HyperDhtNode
   bootstrapper(port: number, host: string, options: Record<string, unknown>): HyperDhtNode
-  /** `address@name:port` of the public network. */
+  /** The bootstrap nodes of the public DHT, each as `address@name:port`. */
   readonly BOOTSTRAP: readonly string[]
 }
 

@@ -39,7 +39,7 @@ export interface NatSample {
 }
 
 export interface NatFinding extends Nat {
-  /** The samples that show `address`. */
+  /** The replies of the DHT nodes that saw this machine at `address`. */
   readonly witnesses: readonly NatSample[]
   readonly isTranslated: boolean
 }

@@ -5,7 +5,7 @@
 
 export interface PaceOptions {
   readonly eagerMs: number
-  /** The first wait after backing off, doubled up to the maximum. */
+  /** The first wait once all nodes are linked. Each further wait doubles, up to `quietMsMax`. */
   readonly quietMsMin: number
   readonly quietMsMax: number
 }

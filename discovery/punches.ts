@@ -14,7 +14,7 @@ const AGREE_MS = 6000
 const PUNCH_MS = 40_000
 /** A punch goes on when its dial is aborted, because the other node goes on too. The stream is then kept this long for the next dial. */
 const SPARE_MS = 8000
-/** The pause after a failure doubles, and a dial during the pause fails at once. A client's cap is lower, because a user is waiting. */
+/** The back-off after a failed punch. It doubles up to a cap, which is lower for a client because a user waits. A dial during it fails at once. */
 const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
 /** HyperDHT punches only when this many DHT nodes have shown it the kind of its NAT. */
 const WITNESSES_MIN = 3

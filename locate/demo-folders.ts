@@ -13,7 +13,7 @@ import type { NodeDirectory } from '../directory/directory.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 
-/** Returns the path prefix of demo folders. It contains a hash of `root`, the user's data folder, so commands with another one do not see the demo. */
+/** Returns the path prefix of demo folders. It has a hash of `root`, the user's data folder, so only commands with the same `root` see the demo. */
 export function demoPathPrefix(root: string): string {
   const digits = createHash('sha256').update(root).digest('hex').slice(0, 8)
   return join(tmpdir(), `${DEMO_FOLDER_PREFIX}${digits}-`)

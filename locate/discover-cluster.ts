@@ -14,8 +14,8 @@ const DISCOVERY_FLAGS = ['dht', 'bootstrap', 'no-lan', 'no-punch', 'peer']
 const UNUSED_MS = 2000
 
 /**
- * Searches for all `topics` at once. When the first search has ended, it returns the first topic that has nodes by then, or null. `given` holds
- * the discovery options, as for `join`. `isPatient` is true if the user set no timeout, so that hole punching may take longer.
+ * Searches for all `topics` at once. Once any search has found nodes or timed out, it returns the first topic that has nodes by then, or null.
+ * `given` holds the discovery options, as for `join`. `isPatient` is true if the user set no timeout, so that hole punching may take longer.
  */
 export async function discoverCluster(
   topics: readonly DerivedTopic[],

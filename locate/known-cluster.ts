@@ -227,7 +227,7 @@ export async function flagsToReach(directory: string, { env }: Wanted['io']): Pr
     const own = nodes.find(({ path }) => path === directory)
     if (own !== undefined && nodes.every(({ discovery }) => discovery === own.discovery)) return ''
   } catch {
-    // A command without flags would fail in the same way, so it needs `--data`.
+    // The search without flags has failed. It would fail in the other terminal too, so `--data` is needed.
   }
   return ` ${dataFlag(directory)}`
 }

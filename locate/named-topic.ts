@@ -79,7 +79,7 @@ export class NamedTopic {
     return this.#settled ?? this.#ask(urls)
   }
 
-  /** Like `at`, but always asks the nodes, and returns null if they have another topic. Throws RaftError if they cannot be reached. */
+  /** Asks the nodes at `urls` which reading they use, and returns null if they have another topic. Throws RaftError if they cannot be reached. */
   async ifKnownAt(urls: readonly string[]): Promise<string | null> {
     try {
       return await this.#ask(urls)

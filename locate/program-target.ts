@@ -54,7 +54,7 @@ export async function destinationOf(
   if (topic !== undefined) return destination
   // Withhold the admin token unless the program asks for that role. A local program gets the write role by its OS user or the write token.
   if (target.local !== undefined && role !== 'admin') return destination
-  // Withhold it with a custom WebSocket class too, which would send it to any program that takes over the node's port later.
+  // Also withhold the admin token from a custom WebSocket class, which would send it to any program that takes over the node's port later.
   if (target.local !== undefined && given.WebSocket !== undefined) return destination
   const credentials =
     target.token === null ? { topic: await topicOf(target) } : { token: target.token }

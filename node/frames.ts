@@ -23,7 +23,7 @@ export interface ForwardReply {
   readonly position: number
   readonly outcome: (typeof OUTCOMES)[number]
   readonly index: number
-  /** The encoded outcome for a command, nothing for readIndex, and the ChangeAnswer for a change. The first two also set `index`. */
+  /** The encoded result of a `command`, the ChangeAnswer of a `change`, or empty for `readIndex`. `command` and `readIndex` also set `index`. */
   readonly body: Uint8Array
 }
 
@@ -103,7 +103,7 @@ export const PEER_FRAMES = {
       isOpener: flag,
       /** `open` has the name of the protocol as its body, `reset` the reason. */
       event: oneOf(['open', 'accept', 'more', 'data', 'end', 'reset']),
-      /** A stream offset: how far the receiver may write (`open`, `accept`, `more`), where the body begins (`data`), or the total length (`end`). */
+      /** A byte offset: how far the other side may send (`open`, `accept`, `more`), where the body begins (`data`), or the total length (`end`). */
       at: u64,
       body: rest,
     },

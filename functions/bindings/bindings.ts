@@ -8,7 +8,7 @@ import { KvNamespace } from './kv-namespace.ts'
 export interface Bound {
   /** The bindings by name. Settings and secrets of the same name take precedence over them. */
   readonly env: Readonly<Record<string, unknown>>
-  /** Answers with a static asset, or calls `app`. Null when there are no assets. */
+  /** Answers a request with a static asset, or by calling `app`, the function's `fetch` handler. It is null when there are no assets. */
   readonly route:
     | ((request: Request, app: () => Response | Promise<Response>) => Promise<Response>)
     | null

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import tls, { type SecureContext, type SecureContextOptions } from 'node:tls'
 
-/** Connections that agree in all SETTINGS share one TLS context. A connection that sets one of the OWN options gets its own. */
+/** Connections with equal values for the TLS options in SETTINGS share one TLS context. Setting an option in OWN gives a separate context. */
 const SETTINGS = ['ciphers', 'ecdhCurve', 'sigalgs', 'minVersion', 'maxVersion'] as const
 const OWN = ['cert', 'key', 'pfx', 'crl', 'secureProtocol', 'secureOptions', 'dhparam'] as const
 

@@ -181,7 +181,7 @@ export class DeployedFunction {
     return starting
   }
 
-  /** Returns null when the version does not start. Until `end`, the failure is logged, and for the newest version also stored in `failed`. */
+  /** Starts a process, or returns null. Unless `end` was called, a failure is logged, and that of the newest version is also stored in `failed`. */
   async #start(version: Version): Promise<FunctionProcess | null> {
     const { name, version: number } = version.record
     try {

@@ -59,7 +59,7 @@ export class FunctionHost {
     })
   }
 
-  /** Resolves with its URL when it listens. A null port means the default port, or any free one if that is in use. */
+  /** Resolves with the host's URL once it listens. A null port means the default port, or any free one if that is in use. */
   async start({
     host,
     port,

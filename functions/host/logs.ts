@@ -24,7 +24,7 @@ export interface LogBatch {
 
 interface LogRequest {
   readonly name: string
-  /** The reader's lease. It prevents a replay of the request after the reader has gone, because the lease has then ended. */
+  /** The reader's lease, under which the hosts put their lines. It ends with the reader, so a later replay of this request yields no lines. */
   readonly lease: number
 }
 
@@ -36,7 +36,7 @@ const BATCH_MS = 200
 
 /** The lines of one host. */
 export class FunctionLogs {
-  /** `count` includes the lines that were dropped. */
+  /** The last lines of each function, by its name. `count` is the number of all its lines so far, including those no longer kept. */
   readonly #logs = new Map<string, { lines: LogLine[]; count: number }>()
   readonly #readers = new Map<string, AbortController>()
 

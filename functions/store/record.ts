@@ -1,5 +1,5 @@
 /**
- * A deployed function, as it lies in the key-value store: a signature, and the record in JSON. A client with a write token can change the key,
+ * A deployed function, as it lies in the key-value store: a signature, and the record in JSON. A client with a write token can overwrite it,
  * but only an administrator can make the signature, so only an administrator can run code on the machines. A host is the program
  * `raft-p2p serve`, which reads the records and runs the functions.
  */
@@ -18,7 +18,7 @@ export interface Cron {
 }
 
 export interface Assets {
-  /** Lists the files, each of which is a blob. */
+  /** The blob that lists the asset files. Each file is a blob too. */
   readonly manifest: BlobId
   /** The name of the assets binding in `env`, or null. */
   readonly binding: string | null
@@ -107,12 +107,12 @@ export function keyOfVersion(name: string, version: number): string {
   return `${FUNCTIONS_PREFIX}${name}/versions/${version}`
 }
 
-/** The settings and secrets of a function that is not deployed yet, as a record of version 0. No host reads it. */
+/** The key that holds the settings and secrets of a function that is not deployed yet, as a record of version 0. No host reads it. */
 export function keyOfPending(name: string): string {
   return `${FUNCTIONS_PREFIX}${name}/pending`
 }
 
-/** The name for `Client.schedule`. A sole schedule has the name that a host of 0.1.0 uses. */
+/** Returns the name under which `Client.schedule` runs this cron. A function's only cron gets the same name as on a host of 0.1.0. */
 export function scheduleNameOf({ name, crons }: FunctionRecord, cron: Cron): string {
   return crons.length === 1 ? keyOf(name) : `${keyOf(name)}/${cron.expression}`
 }
@@ -154,8 +154,8 @@ export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
 
 type Later = Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
 /**
- * The stored form of a record. Its newer fields survive the command line of 0.1.0, which keeps unknown fields when it changes a setting or
- * rolls back.
+ * The stored form of a record, which version 0.1.0 can read too. The fields that 0.1.0 does not know are not lost when its command line changes a
+ * setting or rolls back, because it keeps unknown fields.
  */
 type Stored = Omit<FunctionRecord, 'bundle' | 'bindings' | 'crons' | 'port' | 'hosts'> &
   Partial<Pick<FunctionRecord, 'port' | 'hosts'>> & {

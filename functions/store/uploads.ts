@@ -25,7 +25,7 @@ export async function upload(
 ): Promise<void> {
   const stored = new Set<string>()
   for await (const { key, version } of client.list(blobsPrefix(name), { keysOnly: true })) {
-    // A chunk that was overwritten may be damaged, so it is uploaded again.
+    // Only a chunk that was written exactly once counts as stored. One that was overwritten may be damaged, so it is uploaded again.
     if (version === 1) stored.add(key)
   }
   let batch: { key: string; value: Uint8Array }[] = []

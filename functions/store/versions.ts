@@ -86,7 +86,7 @@ export function addVersion(
   })
 }
 
-/** Calls `change` again when the key has changed in the meantime: hosts and the command line of 0.1.0 take no lock. */
+/** Writes the record by compare-and-swap, and calls `change` again on a conflict: hosts, and 0.1.0's command line, write without the deploy lock. */
 async function writeVersion(
   access: Access,
   name: string,
@@ -141,7 +141,7 @@ async function deleteUnused(access: Access, name: string, signal: AbortSignal): 
   }
 }
 
-/** Returns the newest signed code before version `codeOf`, or null. Unsigned records are skipped, because a rollback would sign them. */
+/** Returns the newest kept record before version `codeOf`, or null. Unsigned records are skipped, because a rollback to one would sign it. */
 export async function earlierCode(
   access: Access,
   name: string,

@@ -13,7 +13,7 @@ export interface Entrypoint {
 
 const listeners = new Map<string, ((event: object) => unknown)[]>()
 
-/** Defines `addEventListener`. `globals`: the bindings of a service worker, which gets no `env`. */
+/** Defines the global `addEventListener`, and copies `globals` to the global scope: a service worker finds its bindings there, not in `env`. */
 export function acceptListeners(globals: object): void {
   const others = 'addEventListener' in globalThis ? globalThis : new EventTarget()
   for (const name of ['removeEventListener', 'dispatchEvent'] as const) {

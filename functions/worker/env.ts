@@ -22,7 +22,7 @@ export async function envOf(start: StartMessage): Promise<Bound> {
 function clientOf({ urls, token, tls }: StartMessage): Client {
   const db = openClient(urls, { token, tls })
   const increment = db.increment.bind(db)
-  // Let the result coerce to its value in a string or an arithmetic expression.
+  // `increment` resolves with an object. Let that object coerce to its `value` field in a string or an arithmetic expression.
   db.increment = async (...args) => {
     const result = await increment(...args)
     return Object.defineProperty(result, Symbol.toPrimitive, { value: () => result.value })

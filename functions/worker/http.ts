@@ -22,7 +22,7 @@ export type FetchHandler = (request: Request) => unknown
 /** The time limit for the response to begin, counted from the last byte of the request. */
 const ANSWER_SECONDS_MAX = 30
 
-/** The bytes after the head of each request for a WebSocket. */
+/** The WebSocket upgrade requests, each with the bytes that were already read after its headers. */
 const upgrades = new WeakMap<IncomingMessage, Buffer>()
 
 export function httpHandlers(handler: FetchHandler): Pick<Handlers, 'request' | 'upgrade'> {

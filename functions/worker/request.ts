@@ -67,7 +67,7 @@ export class WorkerRequest extends Body {
     return this.#signal
   }
 
-  /** An incoming request always has an object here, so that `request.cf.country` does not throw. */
+  /** Cloudflare's request metadata. For an incoming request it is always an object, so that `request.cf.country` does not throw. */
   get cf(): unknown {
     this.#cf ??= this.#arrival && { httpProtocol: `HTTP/${this.#arrival.incoming.httpVersion}` }
     return this.#cf

@@ -22,7 +22,7 @@ export function fileStatementIn(sql: string): 'ATTACH' | 'VACUUM INTO' | null {
     // The statement is VACUUM [schema] INTO file.
     if (is(at, 'VACUUM') && is(nextKeyword(tokens, at, /^(into|;)$/i), 'INTO')) return 'VACUUM INTO'
     if (!is(at, 'ATTACH')) continue
-    // The name may be any expression, so allow only a single literal that names no file.
+    // ATTACH accepts any expression as the database name, so allow only a single literal that names no file.
     const nameAt = at + (is(at + 1, 'DATABASE') ? 2 : 1)
     const name = /^(['"])(.*)\1$/.exec(tokens[nameAt] ?? '')?.[2]
     if (name === undefined || isFileName(name) || !is(nameAt + 1, 'AS')) return 'ATTACH'

@@ -42,7 +42,7 @@ export class PairedSocket extends EventTarget {
     return [one, other]
   }
 
-  /** As `close`, but also with the codes that only a runtime may report. */
+  /** Closes `socket` without the checks of `close`, so the code may also be one that applications must not send, such as 1006. */
   static end(socket: PairedSocket, closing: Closing): void {
     if (socket.#state !== OPEN) return
     socket.#state = CLOSING

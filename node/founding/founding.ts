@@ -1,7 +1,7 @@
 /**
  * How blank nodes agree on the first configuration of a cluster, and how a bound node tells them about its cluster
  * (docs/internals/founding.md). Pure: links, messages and time arrive as calls; saves, messages and the outcome leave by drain(). rules.ts
- * makes the decisions. This class tells them which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
+ * makes the decisions. This class tells it which nodes are linked, what they said, and whether the timers allow an offer (F9, F10).
  *
  * A node's record is its founding state on disk: its pledge, the offers that it refused, and its cluster. This class must never send a record that
  * is not durable, and never forget its own.
@@ -98,7 +98,7 @@ export class Founding {
   #record: FoundingRecord
   /** The one record that is being saved, if any. */
   #saving: FoundingRecord | null = null
-  /** `asked`: the runtime is writing the first log entry of the pledged cluster. */
+  /** The progress of writing the new cluster's first log entry. `asked` means that the runtime is still writing it. */
   #log: 'none' | 'asked' | 'written' = 'none'
   #fatal = false
   #outcome: FoundingOutcome | null = null
@@ -137,7 +137,7 @@ export class Founding {
     return this.#record
   }
 
-  /** `missing`: the names of absent founders, as far as they are known. */
+  /** How many founders are present and how many are needed. `missing` names the absent ones, as far as they are known. */
   get status(): FoundingStatus {
     const { pledge, bound } = this.#record
     const { size, mayFound, founders } = this.#mode
@@ -377,7 +377,10 @@ export class Founding {
     for (const { nodeKey } of this.#knowledge.peers) this.#sendTo.add(nodeKey)
   }
 
-  /** Finds the nodes that could found with this one. A change restarts the waiting period (F9), and the doubling of the back-off (F10). */
+  /**
+   * Finds the nodes that could found with this one. When the nodes change, the waiting period (F9) restarts and the back-off (F10) is reset to
+   * its initial length for the next dropped offer.
+   */
   #refresh(): void {
     if (!this.#changed || this.#record.bound !== null) return
     const agreeing = this.#knowledge.agreeing()

@@ -17,8 +17,8 @@ import {
 import type { Claim } from './rules.ts'
 
 /**
- * The size limit of the tables of records, cluster ids and last sightings. When full, the last two take no new entry. The first forgets its oldest
- * disk without a link, which will send its record again.
+ * The size limit of each table in `Knowledge`. When full, the tables of cluster ids and of last sightings take no new entry. The table of records
+ * forgets its oldest disk without a link, which will send its record again.
  */
 const DISKS_MAX = 256
 
@@ -74,7 +74,7 @@ export class Knowledge {
     return [...this.#peers.values()]
   }
 
-  /** The highest feature level that a linked peer supports. */
+  /** Returns the highest feature level that the peer `nodeKey` supports, or 1 if it is not linked. */
   levelOf(nodeKey: string): number {
     return this.#peers.get(nodeKey)?.featureLevel ?? 1
   }

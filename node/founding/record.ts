@@ -47,7 +47,7 @@ const isOffer = objectOf({
   /** Hex of the encoded ConfigurationRecord. Every founder writes exactly these bytes as the entry at index 1. */
   entry1: text(ENTRY1_BYTES_MAX * 2),
 })
-/** A proposal to found one cluster with exactly these disks. The proposer's own pledge is the offer. */
+/** A proposal to found one cluster with exactly the disks in `entry1`. A node makes an offer by storing it as its own pledge. */
 export type Offer = Checked<typeof isOffer>
 
 const isBound = objectOf({
@@ -161,7 +161,7 @@ export function makeOffer(proposal: {
   }
   let encoded = entry1(proposal.founders)
   if (encoded.bytes.length > ENTRY1_BYTES_MAX) {
-    // The entry is too large, so leave out the addresses: links tell them as well, and only the set of disks matters.
+    // The entry is too large, so leave out the addresses: nodes also learn those over their links, and only the set of disks matters.
     encoded = entry1(proposal.founders.map((founder) => ({ ...founder, urls: [] })))
   }
   return {

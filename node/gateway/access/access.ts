@@ -39,7 +39,7 @@ export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion'>
 /** Resolves with the caller, or with the refusal to answer with. */
 export type Access = (request: Asking) => Caller | Refusal | Promise<Caller | Refusal>
 
-/** What the request alone shows. `proved` means a valid token. Any other caller may call only if it runs as the same user as the node. */
+/** The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the kernel must confirm that it is the node's user. */
 export type Claim = { readonly caller: Caller; readonly proved: boolean }
 
 export const TOKEN_EXPIRED =

@@ -13,7 +13,7 @@ export interface TokenEpochs {
   readonly epoch?: number
   /** The tokens of the epoch before, during their grace period. They give no admin role, because an administrator could undo the rotation. */
   readonly earlier?: { readonly epoch: number; readonly tokens: Tokens } | null
-  /** A key derived from the epoch's secret, or null. It is sent to clients that connected with the topic, which need both to reconnect. */
+  /** A key derived from the epoch's secret, or null. Clients that connected with the topic get it, and need topic and key to reconnect. */
   readonly clientKey?: Uint8Array | null
 }
 

@@ -3,10 +3,10 @@
  * once further processes such as its child are gone too. This is what makes it safe:
  *
  * - A closed connection proves nothing. The kernel must say that every named process is gone. A frozen process is not.
- * - The kernel must have said before that the first process has the client's end of this very connection open. So the process is on this machine,
- *   and both mean the same process by its pid.
+ * - The kernel must have said before that the client's process has the client's end of this very connection open. So the process is on this
+ *   machine, and client and node mean the same process by that pid.
  * - A client that lies can only end leases, and each client that may write can do that anyway.
- * - What a client says stays true: it never takes back that a lease may end. So a node that hears of a death late does no harm.
+ * - A client never withdraws its permission to end a lease with its process. So it does no harm if a node notices the exit late.
  * - The process's requests on this connection were passed on to the node's runtime before the lease ends.
  */
 import type { Socket } from 'node:net'
@@ -133,7 +133,7 @@ export class LeaseHolder {
         if (known.length === found.length)
           this.#held.set(lease, { lease, processes: [own, ...known] })
       }
-      // Over the limit, drop leases of this report, which then end by their TTL. Those of earlier reports are kept, because they hold the locks.
+      // Above HELD_MAX, forget leases of this report, which then end by their TTL. Keep the older leases, which are the ones that hold the locks.
       for (const { lease } of held) if (this.#held.size > HELD_MAX) this.#held.delete(lease)
       return true
     })
@@ -152,7 +152,7 @@ export class LeaseHolder {
     const { findPeerSocket, processes } = this.#parts
     const peer = await findPeerSocket(this.#socket)
     if (peer === null || !(await processes.owns(pid, peer.inode))) return null
-    // Identify the process last: if the pid has been reused by now, the node only waits longer, for the new process.
+    // Identify the process after the socket check. If its pid was reused in between, the node monitors the new process, and only ends leases later.
     return processes.identify(pid)
   }
 

@@ -1,10 +1,10 @@
 /**
  * Tracks every TCP connection to the node's one port from the moment it is accepted, and chooses which to close when a new one needs a slot. An
- * unauthenticated connection never keeps another one out: the new connection is accepted, and has until it is evicted itself to authenticate. This
- * file knows sockets and addresses, and nothing of HTTP, tokens or links.
+ * unauthenticated connection never keeps another one out: the new connection is accepted, and must authenticate before it is evicted in turn.
+ * This file knows sockets and addresses, and nothing of HTTP, tokens or links.
  *
  * Example: an address holds 3,000 silent connections and the node is full. A client comes from another address: the oldest silent connection is
- * closed. A client that shares its address with the flood has until 3,000 newer connections have come.
+ * closed. A client that shares its address with the flood is evicted only if it has not authenticated after 3,000 newer connections.
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -18,8 +18,8 @@ export interface ConnectionLimits {
   /** The reserve: extra client slots beyond `clientsMax`, given out by Priority. */
   readonly reservedMax: number
   /**
-   * Connections that have sent a request and were not admitted, such as links of members that have not authenticated yet, are evicted last.
-   * When there are more than this many of them, they are evicted first.
+   * The limit on connections that have sent a request and were not admitted, such as links of members that have not authenticated yet.
+   * Up to this number they are evicted after silent and idle connections, and beyond it before them.
    */
   readonly askedMax: number
 }

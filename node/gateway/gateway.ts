@@ -1,6 +1,6 @@
 /**
  * The node's one port: HTTP, the clients' WebSockets, gRPC, and the path on which peers reach the transport. It checks each caller and limits what
- * a caller may cost. The Service answers the requests. It must never know Raft.
+ * a caller may cost. The Service answers the requests. The gateway must never know Raft.
  */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -131,7 +131,7 @@ export class Gateway {
   readonly #connections: Connections
   /** Clients that came over a link. The transport owns their sockets. */
   readonly #linked = new Set<WebSocketOverChannel>()
-  /** Each connection's pipeline stays until it closes: a Map that changed with each request would delay the garbage collection of requests. */
+  /** An entry stays, even empty, until its connection closes: adding and deleting one per request would delay the garbage collection of requests. */
   readonly #pipelines = new Map<Duplex, Pipeline>()
   /** Connections that became WebSockets of clients, or speak HTTP/2. */
   readonly #upgraded = new WeakSet<Duplex>()
@@ -336,7 +336,7 @@ export class Gateway {
       this.#requested(new Wire(request, response, limits.lingerMs))
     }
     http.on('request', onRequest)
-    // The client waits for `100 Continue` before it sends the body. The handler asks for the body once it has not refused the request.
+    // With this listener Node does not send `100 Continue` itself. It is sent when the handler reads the body, so a refused client sends no body.
     http.on('checkContinue', onRequest)
     http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
     return server

@@ -46,7 +46,10 @@ export const GATEWAY_LIMITS = {
   frameBytesMax: MESSAGE_BYTES_MAX,
   /** Unanswered requests of one WebSocket client or gRPC connection. It exceeds the writes and reads that the client library keeps open. */
   inFlightMax: 4096,
-  /** Open reads and writes of all WebSocket and gRPC clients, beyond which each gets an equal share. It is half of the node's hard limit. */
+  /**
+   * Open reads and writes of all WebSocket and gRPC clients together. Beyond it, only clients below an equal share get more (request-shares.ts).
+   * It is half of the node's hard limit on pending requests.
+   */
   sharedRequestsMax: LIMITS.pendingRequestsMax / 2,
   /** Open watches of one WebSocket client or gRPC connection. */
   watchesMax: 1000,

@@ -18,7 +18,7 @@ export const RENEWAL_MS = 600_000
 export const RENEWAL_MARK = '~'
 
 const SIGNATURE_CHARS = 22
-/** The `subject` that is signed in a ticket. A renewal has its ticket as the subject. */
+/** A signature covers an expiry time and a `subject`. This is the subject of every ticket; the subject of a renewal is its ticket. */
 const FIRST = ''
 
 interface Signer {

@@ -20,7 +20,7 @@ export async function callerOf(access: Access, asking: Asking): Promise<Caller> 
   throw given ? INVALID_TOKEN : NO_CREDENTIALS
 }
 
-/** Returns whether the client showed a certificate that the client CA accepts. `authorized` is also true for a resumed TLS session without one. */
+/** Returns whether the client showed a certificate that the client CA accepts. A resumed TLS session is `authorized` even with no certificate. */
 function hasCertificate(socket: Socket): boolean {
   const secure = socket as Partial<TLSSocket>
   // Deno forgets in a resumed TLS session that the certificate was refused, so there such a session never counts.

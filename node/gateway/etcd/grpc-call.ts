@@ -19,7 +19,7 @@ const INCOMPLETE = new Status('internal', 'grpc: the stream ended inside a messa
 
 /** What the calls of one connection share. */
 export interface CallParts extends FrontParts {
-  /** Counts the unread bytes of all unary responses for the read budget. A streaming call has its own, so that an unread one blocks no other. */
+  /** The read-budget account of all unary calls. Each streaming call has its own account, so that its unread responses block no other call. */
   readonly reader: Reader
   readonly intake: Intake
   readonly watches: { count: number }
@@ -36,7 +36,7 @@ export class GrpcCall implements StreamListener {
   #state: 'held' | 'receiving' | 'running' | 'finished' = 'held'
   #call: Call | null = null
   #rpc: StreamRpc | null = null
-  /** Frees what the call holds: its share of that memory budget or, for a streaming call, its own `Reader`. */
+  /** Frees what the call holds: its reservation in the `Intake` or, for a streaming call, its own `Reader`. */
   #release: (() => void) | null = null
   /** Wakes the handler of a streaming call that waits for its next request. */
   #wake: (() => void) | null = null

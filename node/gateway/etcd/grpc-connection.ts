@@ -36,11 +36,11 @@ export class GrpcConnection {
   readonly #socket: Socket
   readonly #parts: CallParts
   readonly #session: Http2Session
-  /** The open calls, each with the kind that it was admitted as, or null before its admission. */
+  /** The open calls, each with the counter of `#open` that it counts in, or null before its admission. */
   readonly #calls = new ChurnMap<GrpcCall, Kind | null>()
   /** The last headers that were authenticated, and the result. Most clients send the same with every call. */
   #known: Judged | null = null
-  /** Calls that were admitted and are open. */
+  /** The numbers of admitted calls that are open. `stranger` counts the calls that need no credentials. */
   readonly #open = { unary: 0, streaming: 0, stranger: 0 }
   #isProved = false
   /** The calls whose handler was not running at the last `#check`: their request was incomplete, or their response had not left. */
@@ -152,7 +152,7 @@ export class GrpcConnection {
     return judged
   }
 
-  /** Checks the caller's role and the limits on calls and clients, and returns the kind that the call counts as. Throws a Status. */
+  /** Checks the caller's role and the limits on calls and clients, and returns whether the call counts as unary or streaming. Throws a Status. */
   #admit({ method }: GrpcCall, caller: Caller): Kind {
     const { limits, shares } = this.#parts
     const open = this.#open

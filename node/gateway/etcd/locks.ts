@@ -144,8 +144,8 @@ async function acquire(
       }
     }
   } catch (error) {
-    // A caller that got an error may ask another node with the same lease, and a late delete must not take the lock that it gets there. So its key
-    // is deleted only while the key ahead of it still exists. The key of a caller that has disconnected needs no such guard.
+    // After an error the caller may retry on another node with the same lease and key. A late delete must not release a lock that it gets there,
+    // so the key is deleted only while the key ahead of it exists: until then it cannot hold the lock. A disconnected caller needs no such guard.
     const guards = rpc.call.isOver ? [claim] : ahead && [claim, ahead]
     if (guards !== undefined) void withdraw(rpc, key, guards)
     throw error
@@ -163,7 +163,7 @@ function anyway<T>({ backend }: Caller, work: (caller: Caller) => Promise<T>): P
   return detached(backend, (call) => work({ backend, call }))
 }
 
-/** Yields the events in the span after `revision`. Ends when some of them were compacted away. */
+/** Yields the events of a key or key range that come after `revision`. Ends when some of them were compacted away. */
 async function* eventsAfter(
   { backend, call }: Caller,
   { key, rangeEnd }: Span,

@@ -107,7 +107,7 @@ class Watchers {
     return this.#rpc.backend.store.etcd.revision
   }
 
-  /** Opens a watch. An invalid request is refused alone, and gives null. Any other error is thrown, and ends the stream. */
+  /** Opens a watch. An invalid request gets a refusal and gives null, and the stream goes on. Any other error is thrown, and ends the stream. */
   async #open(request: Requests['WatchCreateRequest']): Promise<EtcdWatch | null> {
     const rpc = this.#rpc
     try {
@@ -129,8 +129,8 @@ class Watchers {
   }
 
   /**
-   * Returns the error that ends the stream. Go's client gives up its watches at etcd's "no leader", but resumes them on any endpoint after other
-   * texts. So that text is sent only to a client that asked for it (`requiresLeader`), and every other error becomes `unavailable`.
+   * Returns the error that ends the stream. Go's client gives up its watches at the message "no leader", but resumes them on any endpoint after
+   * other messages. So "no leader" is sent only to a client that asked for it (`requiresLeader`), and every other error becomes `unavailable`.
    */
   #endOf(error: ErrorBody): Error {
     const isWanted = this.#rpc.requiresLeader && error.code === 'no-leader'

@@ -63,7 +63,7 @@ export class Call {
     this.#abandon?.(refuse('closing', GONE))
   }
 
-  /** Waits for one answer of the service; given up when the client goes or the node closes. */
+  /** Sends a request with `start`, and waits for its answer. If the client goes or the node closes, it cancels the request and rejects. */
   ask<T>(effect: Effect, start: (answer: (answer: T) => void) => () => void): Promise<T> {
     return this.wait((resolve, _reject, onAbandon) => {
       const cancel = start(resolve)

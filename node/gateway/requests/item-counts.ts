@@ -4,7 +4,7 @@ import { readComparison } from '../../../protocol/kv/comparisons.ts'
 import { OPERATIONS } from '../../../protocol/protocol.ts'
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 
-/** Shorter input is not counted, and passes: counting it would cost more than it can save. */
+/** A message or operation below this size passes uncounted: counting its items would cost more than it can save. */
 const COUNTED_BYTES_MIN = 16 * 1024
 
 /** Returns whether a WebSocket message holds more than MESSAGE_REQUESTS_MAX requests. A short one gives false. Throws MalformedError. */

@@ -192,7 +192,7 @@ export class ReadScheduler {
     this.#scheduled = true
     setImmediate(() => {
       this.#scheduled = false
-      // This is decided before the reads run, so that reads that use up all freed room cannot starve the slices.
+      // Decide before the reads run whether slices may run. Otherwise reads that keep refilling `unreadBytesMax` would starve the slices.
       const maySlice = this.#sliced.size > 0 && this.#unreadBytes < this.limits.unreadBytesMax
       this.#renewBudget()
       if (this.#queue.size > 0) this.#serve()

@@ -139,7 +139,7 @@ export class Store {
   }
 
   grantLease(call: Call, wantedMs: number): Promise<LeaseResult> {
-    // Not every number can be encoded, so clamp to just above the maximum: the later check then still refuses it.
+    // A huge TTL cannot be encoded. Clamp it to just above the maximum, so that the check of the encoded operation still refuses it.
     const ttlMs = Math.min(wantedMs, LEASE_TTL_MS_MAX + 1)
     return this.writeMultiKey(call, { type: 'grantLease', ttlMs }, decodeLeaseResult)
   }

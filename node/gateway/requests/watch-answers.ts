@@ -21,7 +21,7 @@ export interface WatchParts {
   readonly timeoutMs: number
 }
 
-/** Sends encoded Changes to the client while its request stays open. Returns false when it did not, and they must become the final answer. */
+/** Sends encoded Changes without ending the client's request. Returns false if it sent nothing: the caller then sends them as the final answer. */
 export type Push = (body: Uint8Array) => boolean
 
 /** Returns a Push that sends until `creditBytes`, which the client has granted, are used up or STREAM_MS has passed (protocol/watch-protocol.ts). */

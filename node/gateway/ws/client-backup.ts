@@ -17,7 +17,7 @@ export class ClientBackup {
     this.#service = service
   }
 
-  /** Opens a new backup. It closes the previous one, or refuses the request for it if that still waits. */
+  /** Opens a new backup. The previous backup is closed, and an earlier `open` that still waits for its snapshot gets an error. */
   open(answer: (info: Backup['info'] | ErrorBody) => void): void {
     this.#release()
     this.#waiting?.(

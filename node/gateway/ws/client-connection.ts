@@ -132,7 +132,7 @@ export class ClientConnection {
 
   renew({ epoch, earlier, clientKey = null }: TokenEpochs): void {
     if (this.#epoch === undefined || epoch === undefined || this.#epoch === epoch) return
-    // A client that connected with the topic gets the key of the new epoch, but only if it is of the epoch just before. An older one stays out.
+    // A client that connected with the topic gets the new epoch's key, but only if the client's own epoch is the one just before.
     if (clientKey !== null && this.#epoch === epoch - 1 && this.#socket.tellKey !== undefined) {
       this.#socket.tellKey(clientKey)
       this.#epoch = epoch
@@ -303,8 +303,8 @@ export class ClientConnection {
     const { service, limits } = this.#parts
     const error = refusalOf(() => requireBound(claim.queue, limits))
     if (error !== null) return this.send(errorAnswer(requestId, error))
-    // A lock's holder polls with `places` (permits) 0 to learn when it loses the lock. Such a poll may wait only while the client has fewer claim
-    // polls than half of `watchesMax`, which leaves the rest for callers that wait for a lock.
+    // A poll whose `places` (permits) is 0 comes from a lock's holder, who wants to learn when it loses the lock. It may wait only while the client
+    // has fewer claim polls than half of `watchesMax`, which leaves the rest for callers that wait for a lock.
     const mayWait = this.#claimPolls.size < limits.watchesMax / (claim.places === 0 ? 2 : 1)
     this.#poll(requestId, (answer) => {
       this.#claimPolls.add(requestId)

@@ -71,7 +71,7 @@ export class ClientWriter {
   ping(): void {
     const unread = this.#socket.bufferedAmount
     const stuck = this.#unreadAtPing > 0 && unread >= this.#unreadAtPing && !this.#tookFrame
-    // A missing pong counts only if nothing was queued ahead of the ping: a client that is still reading that cannot have answered.
+    // A missing pong counts only if nothing was queued ahead of the ping: a client that is still reading earlier answers has not seen the ping.
     if (stuck || (!this.#answeredPing && this.#unreadAtPing === 0)) {
       this.#reader.cutOff()
       return

@@ -19,7 +19,7 @@ const CLOSE_MS = 1_000
 const refusing = new WebSocketServer({
   noServer: true,
   clientTracking: false,
-  // This fits the first request, which the page sends before it sees the close.
+  // The page sends its first request before it sees the close, so the size limit must let that request through.
   maxPayload: 125,
   handleProtocols: (offered) => (offered.has(SUBPROTOCOL) ? SUBPROTOCOL : false),
 })

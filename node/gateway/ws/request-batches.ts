@@ -80,7 +80,7 @@ export class RequestBatches {
   #batches: Batch[] = []
   /** The number of unanswered requests in all batches. */
   #openInBatches = 0
-  /** How many of those wait for the service. Only they count towards the client's share, since a read may wait indefinitely for its own slow client. */
+  /** How many wait for the service. Only these count towards the client's share: a read may wait indefinitely for its client to take answers. */
   #inService = 0
   /** The batch that is being collected from the current frame. */
   #batch: Batch | null = null

@@ -104,7 +104,7 @@ export class Http2Writer {
     while (next.length > 0) next = next.filter((sender) => this.#serve(sender))
   }
 
-  /** Lets a stream send one frame. Returns true, and moves it to the end of the queue, if it did and has more. */
+  /** Lets a stream send one frame. If the stream sent one and has more data, it moves to the end of the queue and the result is true. */
   #serve(sender: Sender): boolean {
     if (this.window <= 0 || this.#unsentBytes >= UNSENT_BYTES_MAX) return false
     const hasSent = sender.sendFrame(Math.min(this.window, PAYLOAD_BYTES_MAX))

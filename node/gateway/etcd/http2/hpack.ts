@@ -6,7 +6,7 @@ export type HeaderField = readonly [name: string, value: string]
 
 /** The size limit of a request's header list. Each field counts as its name and value plus `FIELD_BYTES`. */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024
-/** The HPACK instruction that sets the dynamic table's size to 0. Once it is sent, no table size that the client announces needs another one. */
+/** The HPACK instruction that sets the dynamic table's size to 0. It is sent once: no limit that the client announces later can be lower. */
 export const NO_TABLE = Buffer.of(0x20)
 const FIELD_BYTES = 32
 const TABLE_BYTES_MAX = 4096

@@ -12,7 +12,7 @@ import type { FindDelegate } from './locks.ts'
 
 export interface StoreRoute {
   readonly method: Method
-  /** HEAD is answered too. */
+  /** Set when the route answers HEAD as well as `method`. */
   readonly hasHead?: true
   readonly path: string
   readonly role: 'read' | 'write'

@@ -37,7 +37,7 @@ import { CONSISTENCY, LEASE_TIME, limitOf, type StoreRoute, WRITE_ERRORS } from 
 import { watchKeys } from './watch-stream.ts'
 import { TICKET } from './watch-tickets.ts'
 
-/** `step` describes an operation's JSON fields inside a transaction. The query `range` has no route: those of `get` and `list` serve it. */
+/** A row's `step` is the schema of the operation's fields in a transaction. The query `range` has no row: the routes `get` and `list` serve it. */
 type StoreRoutes = typeof LOCK_ROUTES & {
   readonly [Type in OperationType | Exclude<QueryType, 'range'> | 'watch']: StoreRoute &
     (Type extends StepType ? { readonly step: Json } : unknown)

@@ -36,7 +36,7 @@ export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
 /** The status when an `Idempotency-Key` was already used for a different request. */
 export const OTHER_REQUEST = 422
 
-/** For an answer whose status is not that of its code, such as 405. */
+/** Options for an error response: a status that replaces the usual one of its error code, such as 405, and extra headers. */
 export interface ProblemOptions {
   readonly status?: number
   readonly headers?: OutgoingHttpHeaders

@@ -15,7 +15,7 @@ function ignore(): void {}
 export interface Reply {
   readonly status: number
   readonly headers?: OutgoingHttpHeaders
-  /** Sent before `body`, without the copy that would join them. */
+  /** Pieces of the response body that precede `body`. They are written one by one, which saves copying them into one buffer. */
   readonly parts?: readonly Uint8Array[]
   /** A string is sent as UTF-8. A stored value must be given as bytes. */
   readonly body?: Uint8Array | string
@@ -28,8 +28,8 @@ export interface StreamSource {
   /** Calls `give` with the next part, now or later. Null means a failure, and cuts the connection. */
   next(give: (bytes: Uint8Array | null) => void): void
   /**
-   * Called when the node closes or the caller's token expires, and just before `close`. A stream without this method continues: briefly when the
-   * node closes, and to its end when the token has expired.
+   * Tells the stream to end, because the node closes or the caller's token has expired. It is also called before every `close`. A stream without
+   * this method continues: briefly when the node closes, and to its end when the token has expired.
    */
   interrupt?(error: ErrorBody): void
   /** Called once, when the answer has left or the client is gone. */
@@ -87,7 +87,7 @@ export class Wire {
           stop()
           reject(tooLarge(what, length, bytesMax))
         } else if (length > SMALL_BODY_BYTES && !call.reader.received(chunk.length)) {
-          // The turn's read budget is spent, so pause until the next turn. Node would otherwise read up to 2 MiB of each connection in one.
+          // The turn's read budget is spent, so pause until the next turn. Node would otherwise read up to 2 MiB per connection and turn.
           request.pause()
           resuming = setImmediate(() => request.resume())
         }

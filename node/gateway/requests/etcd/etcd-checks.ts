@@ -128,8 +128,8 @@ interface Writes {
 }
 
 /**
- * Collects the writes of the steps, and refuses a put of a key that another step may put or delete. As in etcd, two deletes are not seen as
- * conflicts: one of a range without an upper bound, and one in a nested transaction after that of the put. Such steps run in their order.
+ * Collects the writes of the steps, and refuses a put of a key that another step may put or delete. As in etcd, a put does not conflict with
+ * a delete that has no upper bound, nor a put in a nested transaction with a delete in a later nested one. Such steps run in their order.
  */
 function writesOf(steps: readonly KvRequest[]): Writes {
   const all: Writes = { puts: new Map(), deletes: [] }

@@ -25,7 +25,7 @@ import { refuse } from '../refusal.ts'
 import { refuseEtcd, requireKvRequest } from './etcd-checks.ts'
 import { EtcdWatch, rangeOfWatch } from './etcd-watch.ts'
 
-/** The most attempts of one request, which alternate between the log and a query (`#run`). Only writes to its compared keys cause many. */
+/** The most attempts of a request, alternately through the log and as a query (`#run`). Many are needed only if the compared keys keep changing. */
 const ROUTES_MAX = 32
 const MISROUTED = Symbol()
 
@@ -44,7 +44,7 @@ export interface EtcdStoreParts {
 
 export class EtcdStore {
   readonly #parts: EtcdStoreParts
-  /** The highest revision in an answer of this node. A follower answers a write before it has applied it. */
+  /** The highest revision in an answer of this node. It can exceed the applied revision, since a follower answers a write before it applies it. */
   #answeredRevision = 0
 
   constructor(parts: EtcdStoreParts) {
@@ -106,7 +106,7 @@ export class EtcdStore {
   }
 
   /**
-   * Runs a request that may write through the log, and any other as a query. The state machine answers `misrouted`, with no effect, when the
+   * Runs a read-only request as a query, and sends any other through the log. The state machine answers `misrouted`, with no effect, when the
    * request must take the other way. For example, a logged transaction whose chosen branch only reads much data is asked again as a query, so that
    * members need not keep the large reply of a failed compare-and-swap in their session tables. A query that would write goes back to the log.
    */
@@ -148,7 +148,7 @@ export class EtcdStore {
     )
   }
 
-  /** As in etcd, a serializable read must see every write that this node has answered. Until the node has applied those, it is linearizable. */
+  /** As in etcd, a serializable read must see every write that this node has answered. Until those are applied here, it runs as linearizable. */
   #consistencyOf(request: EtcdRequest): Consistency {
     const isStale = isSerializable(request) && this.revision >= this.#answeredRevision
     return isStale ? 'stale' : 'linearizable'

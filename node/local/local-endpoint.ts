@@ -1,6 +1,6 @@
 /**
- * Writes the files by which commands of the same user find a node: its address and the admin token in its data directory (0600), and, for a
- * directory that `--data` named, a record of where that is. A failure here must never end the node.
+ * Writes the files by which commands of the same user find a node. Its address and the admin token go into its data directory (0600). If
+ * `--data` named that directory, its path is also recorded under `dataRoot()`. A failure here must never end the node.
  */
 
 import {

@@ -21,8 +21,8 @@ export function defineMachine<State>(definition: MachineDefinition<State>): () =
 const METHODS = ['apply', 'query', 'hash', 'clone', 'pieces', 'restorer'] as const
 
 /**
- * Returns a machine for a definition, for a factory such as `defineMachine` returns, or for a StateMachine. For anything else it returns the name
- * of a missing method.
+ * Turns `given` into a StateMachine. It may be a definition, a factory such as `defineMachine` returns, or a StateMachine already. For anything
+ * else, returns the name of the first StateMachine method that it lacks.
  */
 export function machineOf(given: unknown): StateMachine | string {
   const { commands, apply } = (given ?? {}) as Record<string, unknown>

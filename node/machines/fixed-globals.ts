@@ -50,7 +50,7 @@ function fixed(): Replacement[] {
     ...localized(String.prototype, 'toLocaleUpperCase'),
     ...localized(Number.prototype, 'toLocaleString'),
     ...localized(BigInt.prototype, 'toLocaleString'),
-    // Runtimes print built-in functions with different whitespace. That can reach the state: `counts[name] + 1` with the name "constructor".
+    // Runtimes print built-in functions with different whitespace, and that text can reach the state: `counts["constructor"] + 1` contains it.
     ...replacing(Function.prototype, {
       toString(this: unknown): string {
         return sourceOf.call(this).replace(/\{\s+\[native code\]\s+\}$/, '{ [native code] }')

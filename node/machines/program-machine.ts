@@ -19,7 +19,7 @@ const NAME_CHARS_MAX = 64
 const NO_CALL = encodeAsciiJson({ error: 'this is no call of a function' })
 /** A restart of the program replays the journal: the commands since its last snapshot. A new snapshot is taken once they have run this long. */
 const JOURNAL_MS = 100
-/** The journal may instead take this many times as long as the last snapshot, if that is longer, so that a large state is written less often. */
+/** Extends JOURNAL_MS to this many times the duration of the last snapshot, if that is longer, so that a large state is written less often. */
 const JOURNAL_PER_SNAPSHOT = 5
 
 export class ProgramMachine implements StateMachine {

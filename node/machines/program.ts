@@ -47,7 +47,7 @@ export class Program {
   #loaded: Journal | null = null
   #twin: Program | null = null
 
-  /** Tries `snapshot` and `restore` at once: a flaw in them must not wait for a crash. */
+  /** Starts the process and tests its `snapshot` and `restore` right away, so that a flaw in them shows now and not only after a crash. */
   constructor(parts: ProgramParts) {
     this.#parts = parts
     this.log = parts.log
@@ -92,7 +92,7 @@ export class Program {
     return this.snapshot({ snapshot, commands: [] })
   }
 
-  /** Starts a second process of the program (query-guard.ts), which `close` ends too. Returns null if it fails to start. */
+  /** Starts the *twin*, a second process of the program that answers queries (query-guard.ts). Returns null if it fails to start. */
   startTwin(): Program | null {
     try {
       const twin = new Program(this.#parts)
@@ -110,8 +110,8 @@ export class Program {
   }
 
   /**
-   * Repeats the journal's newest command, which another process has answered, if this process holds that journal's state. Returns false only if
-   * it answers differently.
+   * Keeps the twin up to date: runs the journal's newest command, which the first process has already run. Returns false only if the two results
+   * differ. Does nothing if the twin does not have this journal loaded.
    */
   follow(journal: Journal, what: string): boolean {
     const [process, command] = [this.#process, journal.commands.at(-1)]
@@ -127,7 +127,7 @@ export class Program {
     }
   }
 
-  /** Kills the process, and the second one if there is one. Idempotent. The next request starts a new process. */
+  /** Kills the process, and the twin if there is one. Idempotent. The next request starts a new process. */
   close(): void {
     this.#stop()
     this.#twin?.close()

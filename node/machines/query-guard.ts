@@ -17,7 +17,7 @@ const CHECK_SHARE = 1 / 50
 const PROBATION_CALLS = 16
 /** The most query names that are tracked. It needs a limit because clients choose the names. */
 const NAMES_MAX = 256
-/** How often two snapshots must differ in the same way to count as a change. Small ones in random order often do so by chance, so they need more. */
+/** How often a difference between two snapshots must be reproduced to count. With random key order, small snapshots often repeat one by chance. */
 const CONFIRMATIONS = { small: 8, large: 2 }
 
 export class QueryGuard {
@@ -33,7 +33,7 @@ export class QueryGuard {
     this.#program = program
   }
 
-  /** Returns the result of the query, or an error result if a check finds that it changed the state. `what` names it. Throws MachineError. */
+  /** Returns the result of the query, or an error result if a check finds that it changed the state. `what` names the query. Throws MachineError. */
   answer(journal: Journal, request: Uint8Array, what: string): Uint8Array {
     const program = this.#answerer(journal)
     const result = program.query(journal, request, what)
@@ -62,8 +62,8 @@ export class QueryGuard {
   }
 
   /**
-   * Returns the process that answers a query. If that is the first process, the journal is compacted, so that its snapshot can be compared
-   * afterwards.
+   * Returns the process that answers a query. If that is the first process, it takes a fresh snapshot into the journal now, to compare with the
+   * one after the query.
    */
   #answerer(journal: Journal): Program {
     if (isSmall(journal)) this.#program.compact(journal)

@@ -7,7 +7,7 @@ const UNITS = ['FullYear', 'Month', 'Date', 'Hours', 'Minutes', 'Seconds', 'Mill
 const MONTHS = 'JanFebMarAprMayJunJulAugSepOctNovDec'
 const ISO_DAY = /^(\d{4}|[+-]\d{6})(?:-(\d\d)(?:-(\d\d))?)?(?:[T ](.+))?$/
 const ISO_TIME = /^(\d\d):(\d\d)(?::(\d\d)(?:\.(\d+))?)?(?:Z|([+-])(\d\d):?(\d\d))?$/
-/** What `toUTCString` and `toString` write. */
+/** Matches the output of `toUTCString` and `toString`. */
 const PRINTED =
   /^\w{3},? (?:(?<day>\d\d) )?(?<month>\w{3})(?: (?<laterDay>\d\d))? (?<year>\d{4}) (?<time>\S{8}) GMT(?<offset>[+-]\d{4})?(?: \(.*\))?$/
 /** `2030/1/31`, `1/31/2030`, `January 31, 2030` and `31 Jan 2030`, each with an optional time. All runtimes read these alike. */

@@ -154,7 +154,7 @@ class Situation {
     return this.#sights.get(member.memberId)?.reachable === false
   }
 
-  /** Returns the learners that may replace the voter `leaving`, or join all voters when that is null. The lowest id comes first. */
+  /** Returns the learners that are fit for promotion, lowest id first. `leaving` is the voter to be replaced, or null if all voters stay. */
   standBys(leaving: Member | null): readonly Member[] {
     const staying = this.voters.filter((voter) => voter !== leaving)
     return this.learners.filter((learner) => {
@@ -261,7 +261,7 @@ function makeOdd(situation: Situation): Decision | null {
   return promote(situation, 1)
 }
 
-/** Demotes the voters in excess of `votersWanted`. A departing member only lowers the count, so it never causes a demotion. */
+/** Demotes the voters in excess of `votersWanted`. It never demotes one just to make the count odd after a member has left. */
 function shrink(situation: Situation): Decision | null {
   const { voters, votersWanted } = situation
   const surplus = voters.length - votersWanted

@@ -80,8 +80,8 @@ export function revokedAccess(access: AccessRecord, secret: string, nowMs: numbe
 
 /**
  * Returns the log time at which the next time entry is due, or null: the earliest of `applied.dueMs` and the ends of invitations and of the
- * grace period. One is also due at once after a rotation or an invitation. Otherwise the applied log time could stay far behind, and after a
- * restart of all nodes the leader would count from there, which would lengthen those periods.
+ * grace period. A time entry is also due right after a rotation or an invitation. Without it the applied log time could stay far behind. After a
+ * restart of all nodes the leader would count from that old time, and the invitation or grace period would last too long.
  */
 export function nextDueMs(
   record: ConfigurationRecord | null,

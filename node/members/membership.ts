@@ -255,8 +255,8 @@ export class MemberChanges<Requester> {
   }
 
   /**
-   * This node stopped leading. The next leader may commit the changes in the log, or not. A change that is committed is done, though it may
-   * not be applied here yet: a leader that removes itself steps down at the commit.
+   * Answers the requests whose change is in the log when this node stops leading. A committed change succeeds even if it is not applied here yet,
+   * because a leader that removes itself steps down at the commit. Any other gets `timeout`: the next leader may commit it, or not.
    */
   leadershipEnded(): void {
     const { log } = this.#parts.raft

@@ -36,7 +36,7 @@ export class Meter {
   #arrival: Arrival | null = null
   #drainBeganMs = 0
   #appliedBefore = 0
-  /** The time at which the last turn that applied entries or produced answers finished doing so. */
+  /** The time of the last `drained` call in a turn that applied entries or produced answers. */
   #drainedMs = 0
   #saveBeganMs = 0
 

@@ -58,7 +58,7 @@ function durationsBetween(before: Counted, after: Counted): Durations | null {
     return covered >= 0.99 * count
   })
   const sumMs = after.sumMs - before.sumMs
-  // The p99 is the upper bound of its bucket. The last bucket has none, so use the sum, which no duration exceeds.
+  // The p99 is the upper bound of its bucket. The last bucket is unbounded, so use the sum of all durations, which no single one exceeds.
   const p99Ms = BOUNDS_MS[bucket] ?? Math.ceil(sumMs)
   return { count, meanMs: Math.round((100 * sumMs) / count) / 100, p99Ms }
 }

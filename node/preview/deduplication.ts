@@ -136,7 +136,10 @@ export class Deduplication {
     this.#moves = moves
   }
 
-  /** A session is u8 1, u64 id, u64 floor, u64 last used, u8 whether used since then. Each of its replies follows as u8 2, u64 sequence, bytes. */
+  /**
+   * Reads a record of sessions. A session is the type byte 1, u64 id, u64 floor, u64 `lastUsedMs`, and a u8 flag that is set if it was used again
+   * after that time. Each of its replies follows as the type byte 2, u64 sequence, and the reply as bytes.
+   */
   restoreSessions(record: Uint8Array): void {
     const reader = new ByteReader(record)
     while (reader.remaining > 0) {
@@ -155,7 +158,10 @@ export class Deduplication {
     }
   }
 
-  /** Idempotency keys: u8 1 and u64 last used, or u8 0. Then for each key: the hashes of name and request, and the reply as bytes. */
+  /**
+   * Reads a record of idempotency keys that share one `lastUsedMs`. It begins with a u8 flag: 1 if that time follows as a u64, 0 if it is null.
+   * Then for each key come the hashes of its name and of its request, and the reply as bytes.
+   */
   restoreKeys(record: Uint8Array): void {
     const reader = new ByteReader(record)
     const lastUsedMs = reader.flag() ? reader.u64() : null

@@ -54,7 +54,7 @@ export function importKeys(): MachineImport {
   }
 }
 
-/** The layout is u8 type, u8 condition and its operand, key as bytes, and for a put the value. The preview let no other operation into the log. */
+/** Decodes a put or a delete, the only operations in the preview's log: u8 type, u8 condition and its operand, key as bytes, and a put's value. */
 function decodeOperation(bytes: Uint8Array): KvOperation {
   const reader = new ByteReader(bytes)
   const type = reader.u8()

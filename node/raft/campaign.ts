@@ -54,9 +54,9 @@ export class Campaign {
   readonly #timer: ElectionTimer
   readonly #fast: FastFailover
   /**
-   * This node refused a vote because the candidate's log was behind. Example: n1 is a learner with the newest log, and n2 needs
-   * its vote. Only n1 can win, so n1 may campaign. It needs the votes of the voters in its own configuration, does not count
-   * itself, and hands over once its log is committed.
+   * Whether this node refused a pre-vote because the candidate's log was behind. It may then campaign even as a learner. Example: n1 is a learner
+   * in the newest log, which only n1 has. In n2's older log n1 is still a voter, and n2 needs its vote, so only n1 can win. n1 needs the votes of
+   * the voters in its own configuration, does not count itself, and hands over once its log is committed.
    */
   #refusedStaleCandidate = false
   /** In this round another node answered that it still hears the leader. */
@@ -109,7 +109,7 @@ export class Campaign {
     return this.#fast.takeWake()
   }
 
-  /** Advances the timers. A leader only advances the clock of fast failover (campaigning before the election timeout), and never campaigns. */
+  /** Advances the timers. On a leader, only the tick count of fast-failover.ts advances: the election timer stands still. */
   tick(): void {
     const isDue = this.#fast.tick()
     if (this.#core.role === 'leader') return
@@ -120,8 +120,9 @@ export class Campaign {
   }
 
   /**
-   * The leader is silent. This staggers its followers' timeouts by their ids. The order starts after the leader's id, so that two nodes that
-   * often stall cannot keep passing the leadership to each other. Logs are compared later: a node that refuses a worse log goes ahead (rule 21).
+   * When the leader is silent, sets this node's timeout by its position among the voters, so that they campaign one after another. The order is by
+   * peer id and starts after the leader's, so that two nodes that often stall cannot keep passing the leadership to each other. It ignores the logs:
+   * a node that refuses a candidate with a worse log campaigns without waiting for its turn (rule 21).
    */
   #staggerTimeout(): void {
     const { leader, self, tracker } = this.#core
@@ -151,7 +152,7 @@ export class Campaign {
     this.#leaderLost(peer, true)
   }
 
-  /** Always forgets the leader, even if this node will not campaign early: another node may lose the same leader later, and needs this node's vote. */
+  /** Forgets the leader, and plans an early campaign if possible. It must forget even without a campaign, to be free to vote for another node. */
   #leaderLost(leader: PeerId, isDisconnected: boolean): void {
     this.#transitions.forgetLeader()
     if (!this.#mayCampaign) return
@@ -183,8 +184,8 @@ export class Campaign {
   }
 
   /**
-   * Gives up the round because other nodes still hear the leader. If they lose it too, each of them campaigns, and the last one finds all
-   * others free to vote.
+   * Stops campaigning early, because other nodes still hear the leader. No retry is needed: if they lose the leader too, each of them campaigns,
+   * and the last one to do so is no longer refused by anyone who hears it.
    */
   #abandonRound(): void {
     mark('raft: other voters still hear the leader that this node lost')

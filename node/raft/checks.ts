@@ -125,7 +125,7 @@ export class InvariantChecker {
   }
 }
 
-/** The commit term is not compared: checkTransition has done so. */
+/** Compares every recorded value except `commitTerm`, which checkTransition has already checked. */
 function isUnchanged(before: RecordedState, { role, term, vote, leader, log }: CoreView): boolean {
   return (
     before.role === role &&

@@ -31,7 +31,7 @@ const FEATURE_LEVEL_MAX = 1000
 export const NAME_CHARS_MAX = 64
 export const URLS_MAX = 16
 
-/** The format number is the feature level: 0.1.0 reads no other than 1, so no entry of a higher level can enter its log. */
+/** Writes the feature level as the `format` field. Version 0.1.0 accepts only format 1, so no entry of a higher level can enter its log. */
 export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Array {
   // A decoded record still has its old `format` field, which must be overwritten.
   const format = record.featureLevel ?? 1
@@ -101,7 +101,7 @@ function isConfiguration(value: unknown): value is Configuration {
   if ([voters, votersOutgoing, learners].some((ids) => new Set(ids).size < ids.length)) return false
   const named = new Set([...voters, ...votersOutgoing, ...learners])
   const known = new Set(members.map((member) => member.memberId))
-  // The core tells members apart by this pair alone.
+  // The core identifies a member by nodeKey and storageId alone, so each such pair must be unique.
   const pairs = new Set(members.map((member) => `${member.nodeKey}.${member.storageId}`))
   return (
     voters.length > 0 &&

@@ -17,7 +17,7 @@ export class Durability {
   readonly #gate = new SaveGate()
   #term: Term
   #vote: PeerId | null
-  /** Rises with every change of {term, vote}; compared with what is on disk. */
+  /** Counts the changes of {term, vote}. They are all on disk when it equals `#durableVersion`. */
   #version = 0
   #durableVersion = 0
   #durableCommit: Index

@@ -8,7 +8,7 @@ import { mark } from '../../base/pure/marks.ts'
 import type { Random } from './random.ts'
 import type { Index, PeerId, Term } from './types.ts'
 
-/** The random delay before campaigning ranges up to at least this. Nodes notice a dead leader a few ms apart, so less would not separate them. */
+/** The smallest upper bound of the random delay before campaigning. Nodes notice a dead leader a few ms apart, so less would not separate them. */
 const DELAY_MS_MIN = 10
 /** A round of pre-votes or votes lasts at least this long. */
 const ROUND_MS_MIN = 30
@@ -181,7 +181,7 @@ export class FastFailover {
   noLeader(): void {
     if (this.#phase === 'asking' || this.#phase === 'deferring') return
     const waitMs = this.#delayMs()
-    // Ticks are coarse: the planned wake-up may come up to two ticks before `#dueTick`.
+    // Subtract two ticks: `#dueTick` is rounded up and padded, so the timer of the planned wake-up may fire that much earlier.
     const leftMs = (this.#dueTick - this.#tick - 2) * this.#options.tickMs
     if (this.#phase === 'waiting' && leftMs < waitMs) return
     this.#setEvidence(waitMs, this.#evidence?.lost ?? null, this.disconnectedLeader)
@@ -216,7 +216,7 @@ export class FastFailover {
   voteGranted(to: CandidateRank): void {
     this.reset()
     this.#preferred = to
-    // Less than an election timeout, so that this node can replace a candidate that fails.
+    // Defer for less than an election timeout, so that this node can campaign in time if the candidate fails.
     this.#enter('deferring', Math.min(VOTED_ROUNDS * this.#roundMs, this.#electionMs / 2))
   }
 

@@ -47,7 +47,7 @@ export const NOT_LEADER = {
   message: 'this node is not the leader',
 } as const
 
-/** A follower that rejects an entry it had acknowledged this many times in a row counts as having lost entries. */
+/** After this many consecutive rejections of an entry that it had acknowledged, a follower counts as having lost entries. */
 const REGRESSED_DENIALS = 3
 /**
  * A probe is an Append that looks for the index at which the logs match. If its entries would exceed this size, it is sent without them. A probe
@@ -66,7 +66,7 @@ export class Leadership {
   readonly #snapshot: () => SnapshotAt | null
   readonly #reads = new ReadRounds()
   readonly #changes: Reconfiguration
-  /** The first index of this term. Commits and reads wait until it is committed (paper 5.4.2, thesis 6.4). */
+  /** The first index of this term. Earlier entries commit only with it, and reads wait for that (paper 5.4.2, thesis 6.4). */
   readonly #noopIndex: Index
   #readsReady: ReadReady[] = []
   #heartbeatElapsed = 0

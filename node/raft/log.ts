@@ -28,7 +28,7 @@ export class RaftLog {
   #entries: Entry[]
   /** The last entry that was compacted away, or {0, 0}. Its term is kept, so that an Append can follow it. */
   #base: EntryId
-  /** The base of a snapshot from a leader, while the disk still holds the old log. */
+  /** The new base after a leader's snapshot was installed, until it is saved: the disk still holds the old log. Otherwise null. */
   #unsavedBase: EntryId | null = null
   /** The last index that the newest snapshot on this disk covers. Never below the base, which would leave a gap (rule 8). */
   #snapshotIndex: Index

@@ -128,7 +128,7 @@ export class Raft {
     return this.#disk.full
   }
 
-  /** Whether a save has made no progress for an election timeout. Until it does, this node neither votes nor leads. */
+  /** Whether a save has made no progress for an election timeout. While that lasts, this node neither votes nor leads. */
   get saveStuck(): boolean {
     return this.#disk.stuck
   }
@@ -339,8 +339,8 @@ export class Raft {
   }
 
   /**
-   * As follower: the part of the next Ready that the leader waits for. A driver may take it first, so that disk and network work while it
-   * applies entries. Returns null when there is none.
+   * As follower: takes the messages and the save out of the next Ready, because the leader waits for them. A driver may call it before `ready`, so
+   * that disk and network work while entries are applied. Returns null when there is nothing to send or save.
    */
   urgent(): Pick<Ready, 'messages' | 'save'> | null {
     const isIdle = this.#messages.length === 0 && this.#log.stableIndex === this.#log.lastIndex

@@ -34,7 +34,7 @@ export class Random {
     return (this.#step() >>> 0) % bound
   }
 
-  /** Signed, because the engine stores an unsigned 32-bit number as a float, which is slower. */
+  /** Returns the next 32 bits as a signed integer, because the engine stores an unsigned 32-bit number as a float, which is slower. */
   #step(): number {
     const t = this.#d ^ (this.#d << 11)
     this.#d = this.#c

@@ -62,5 +62,5 @@ export type ResignReason =
   | 'save-stuck'
   | 'disk-full'
   | 'removed'
-  /** An Append is larger than a link carries. */
+  /** An Append exceeds the size limit of a frame, so it cannot be sent. */
   | 'frame-too-large'

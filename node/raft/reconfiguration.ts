@@ -167,8 +167,8 @@ export class Reconfiguration {
   }
 
   /**
-   * The configuration entry at `index` is in force. `before`: the progress of all former peers. Removed members keep theirs for a
-   * while, so that they hear of the removal (rule 32).
+   * Keeps replicating for a while to the members that the configuration entry at `index` removed, so that they hear of their removal (rule 32).
+   * `before` holds the Progress of each peer from before that entry.
    */
   configurationAppended(before: ReadonlyMap<PeerId, Progress>, index: Index): void {
     const { progress: present } = this.#parts.tracker

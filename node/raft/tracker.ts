@@ -100,7 +100,7 @@ export class Tracker {
   furthestVoter(excluded: ReadonlySet<PeerId> = NONE): PeerId | null {
     const [best] = [...this.progress]
       .filter(([peer, { silentTicks }]) => {
-        // Not `active`: that is false for all peers right after a check of the quorum.
+        // Do not use `Progress.active` here: it is false for all peers right after a check of the quorum.
         const isAlive = silentTicks < this.#silentTicksMax
         return isAlive && this.voters.includes(peer) && !excluded.has(peer)
       })

@@ -14,7 +14,7 @@ export type {
 /** A voting term; starts at 0 before the first election. Integer, at most 2^53 - 1. */
 export type Term = number
 
-/** The latest term that a message may carry. Elections can still add to it without leaving the range of exact integers. */
+/** The highest term that a message may carry. It is far below 2^53, so a node that adopts it can still increment its term exactly. */
 export const TERM_MAX = 2 ** 52
 /** A message's term may lie this far beyond this node's. Ten elections a second need thirteen years for it. */
 export const TERM_LEAP_MAX = 2 ** 32

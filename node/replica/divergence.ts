@@ -81,7 +81,7 @@ export interface ComparisonParts {
   /** Defaults to this build's HASH_VERSION. */
   readonly hashVersion?: number
   readonly options: {
-    /** How many indexes a leader compares, and hashes a node keeps. */
+    /** The leader keeps the reports of this many of the newest indexes. Each node keeps as many of its own hashes. */
     readonly kept: number
     /** How long to wait for a leadership transfer before trying again. */
     readonly transferTicks: number

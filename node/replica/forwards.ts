@@ -108,10 +108,10 @@ const LIVES_KEPT = 4
  * the log now.
  */
 export class HeardForwards {
-  /** For each peer, the highest id of each of its last processes. */
+  /** For each peer, the highest forward id received from each of its last LIVES_KEPT processes. A restart begins a new range of ids. */
   readonly #highest = new Map<PeerId, number[]>()
 
-  /** Returns false for a duplicate, and for a forward that a later one overtook. The sender treats that like a lost frame. */
+  /** Records the id. Returns false for a duplicate, or a forward that a later one overtook. To the sender, an ignored forward is a lost frame. */
   isNew(from: PeerId, id: number): boolean {
     const lives = this.#highest.get(from) ?? []
     const at = lives.findIndex((highest) => lifeOf(highest) === lifeOf(id))

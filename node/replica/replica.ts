@@ -405,7 +405,7 @@ export class Replica {
     this.#applyCommitted(ready.committed[0], hasTime)
     for (const { requestId, index } of ready.reads) this.#reads.confirmed(requestId, index)
     for (const id of ready.readsLost) this.#reads.lost(id)
-    // A leader that removed itself no longer leads, but its change is done.
+    // Answer the changes even if this node no longer leads: a leader that removed itself has stepped down, but its change is done.
     for (const outcome of ready.changes) this.#memberChanges.outcome(outcome)
     this.#memberChanges.applied()
     this.#roles.note()
@@ -592,8 +592,8 @@ export class Replica {
     this.#clock.applied(entry)
     proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
-      // Another leader's entry has this index: the request is not in the log, or has another index. Or applying gave no outcome for the
-      // command.
+      // The request must be retried if applying gave no outcome for its command, or if another leader's entry took this index. In the second case
+      // the request is not in the log, or is at another index.
       const isLost = !same || outcome === undefined || outcome.length === 0
       for (const requester of requesters) {
         if (isLost || this.#comparison.quarantined) this.#redirect(requester)

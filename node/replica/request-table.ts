@@ -19,7 +19,7 @@ export type ServiceRequest =
       readonly query: Uint8Array
       readonly consistency: Consistency
       readonly timeoutMs: number
-      /** The answer has `read` in place of a body: the caller reads when it has room for the result. */
+      /** If true, the answer carries a `read` function instead of a body. The caller runs it once it has room for the result. */
       readonly isDeferred?: boolean
       /** How many reads share this request; `query` holds the bytes of them all. */
       readonly reads?: number
@@ -43,7 +43,7 @@ export type ServiceAnswer =
 /** One request from its arrival to its answer. The send queue, the forwarded requests and the leader's proposals all share this object. */
 export interface Pending {
   readonly type: 'own'
-  /** The caller's number. Several requests that came together may share one, and differ in `position`. */
+  /** The id that the caller gave the request. Several requests that came together may share one, and differ in `position`. */
   readonly requestId: number
   readonly position: number
   readonly request: ServiceRequest
@@ -74,7 +74,7 @@ const CLOSED_MIN = 64
 export class RequestTable {
   /** All requests in order of arrival, including closed ones that were not swept yet. */
   #all: Pending[] = []
-  /** Requests to send (again), in order of arrival. */
+  /** The requests that wait to be sent, in the order in which they were queued. A retry goes to the end. */
   #queue: Pending[] = []
   #open = 0
   #count = 0

@@ -59,7 +59,7 @@ interface Waiting {
 /** The latest changes, grouped by target (the watched key or prefix), so that a woken watch finds its own without scanning the others. */
 interface AppliedChanges {
   readonly first: number
-  /** The last revision included. `byName` is valid until the state has a higher one. */
+  /** The last revision included. Once the store is at a higher revision, `byName` is incomplete and must not be used. */
   readonly revision: number
   readonly byName: ReadonlyMap<string, readonly Change[]>
 }

@@ -29,8 +29,8 @@ interface UnfitCommand {
 }
 
 /**
- * Backpressure for commands that touch keys which they do not name, such as a delete by prefix. While the unapplied ones touch this many keys,
- * further ones are refused. Including the last one admitted, each member takes about 0.1 s to apply them.
+ * Backpressure for commands that touch keys which they do not name, such as a delete by prefix. Such a command is refused while those that
+ * are not applied yet touch this many keys in total. A member takes about 0.1 s to apply that backlog, including the last command admitted.
  */
 const EXTRA_WORK_MAX = 20_000
 /** An entry is applied without yielding, so a batch ends once it touches this many such keys, which takes about 10 ms. */
@@ -115,8 +115,8 @@ export class WriteIntake {
   }
 
   /**
-   * Proposes the gathered writes, unless the entry before them is neither saved nor committed. The disks are busy with that one, so these
-   * writes lose little by waiting for either, and share an Append with the next ones. They never wait behind another kind of entry.
+   * Proposes the gathered writes, or holds them until the previous batch of writes is saved or committed. The disks are busy with that batch, so
+   * waiting costs little, and more writes share one Append. They are held only while that batch is the last entry of the log.
    */
   endTurn(): void {
     const { log } = this.#parts.raft

@@ -50,8 +50,8 @@ export interface Service {
   /** Returns the changes of the cursor's keys from its revision on, as many as fit into one answer. */
   readChanges(cursor: WatchCursor): WatchRead | ErrorBody
   /**
-   * After `readChanges` found nothing: calls `wake` once, when it is time to read again, from the revision `from` on. Returns a function
-   * that cancels; null when there are too many watches.
+   * Call it after `readChanges` found nothing. It calls `wake` once, when it is time to read again, with the revision at which that read may start.
+   * Returns a function that cancels, or null when there are too many watches.
    */
   awaitChange(cursor: WatchCursor, wake: (from: number) => void): (() => void) | null
   /** Returns the change history for etcd's watches, or null while this node has none, is stopping or is in quarantine. */
@@ -84,7 +84,7 @@ export interface Service {
 
 export interface Watched {
   readonly history: Pick<ChangeHistory, 'firstRevision' | 'etcdLeaseId'>
-  /** Up to this revision, no change concerns a watch that is still waiting. */
+  /** Watches have been woken for all changes up to this revision. So a watch that still waits has no events up to it. */
   readonly revision: number
 }
 

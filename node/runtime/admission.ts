@@ -42,7 +42,7 @@ export interface AdmissionParts {
   readonly ownRemoval: Pick<OwnRemoval, 'committed'>
 }
 
-/** Whether a node may ask to enter. `invite` is the hash of the invitation that its admission uses. */
+/** Whether a node may ask to enter. If it may because of an invitation, `invite` is the hash of that invitation. */
 type Permission =
   | { readonly may: true; readonly invite?: string }
   | { readonly may: false; readonly why: 'not-invited' | 'invitation-ended' }
@@ -124,7 +124,7 @@ export class Admission {
     return counts ? { may: true, invite: shown } : { may: false, why: 'invitation-ended' }
   }
 
-  /** Takes the newest configuration that was found on disk at startup. */
+  /** Keeps the secrets of the newest configuration found on disk at startup. `clientAccess` uses them while the log is replayed. */
   recovered(record: ConfigurationRecord | null): void {
     this.#recovered = record?.access
   }

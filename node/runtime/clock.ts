@@ -40,7 +40,7 @@ export const systemTimers: Timers = {
 
 /** Once this fraction of a tick has passed, `turn` runs the tick early. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
 const EARLY = 0.9
-/** The timer's period, in ticks. It is a little long, so the timer drifts until a heartbeat comes just before it and runs the tick instead. */
+/** The timer's period, in ticks. Being above 1, it shifts the timer until heartbeats arrive just before it fires. Then `turn` runs the ticks. */
 const DRIFT = 1.05
 /** A gap of this many ticks counts as a stall of the event loop. */
 const STALL = 3

@@ -11,7 +11,7 @@
  * Heartbeats are held too, for a follower that the last *read round* (the heartbeats that confirm linearizable reads) did not need, while rounds
  * come in quick succession. Only the newest heartbeat is sent: its answer confirms all earlier rounds.
  *
- * Any frame that is not held first releases the held ones: it may answer a read which needs the Append.
+ * Before any other frame is sent, the held ones are sent: that frame may answer a read which needs the held Append.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -20,7 +20,7 @@ import type { Append, Heartbeat } from '../raft/messages.ts'
 
 /** The length of one wait. A link is busy when the next entries followed its last notice within this time. */
 export const HOLD_MS = 4
-/** The most waits of a held Append. It waits again if the leader was still committing without it in the second half of its wait. */
+/** An Append is held for at most this many waits. Another wait follows if the commit index still rose in the second half of the last one. */
 const WAITS_MAX = 3
 /** A larger Append gains nothing from being merged, and is sent at once. */
 export const HELD_BYTES_MAX = 128 * 1024

@@ -93,7 +93,7 @@ export class KnownPeers {
     this.#members = members
   }
 
-  /** Stores the peer's proofs, unless there are too many. With no bytes, the peer asks for those of this node. */
+  /** Stores the peer's proofs, unless there are too many. An empty `proofs` is a request, and is answered with this node's proofs. */
   hear(peer: PeerId, proofs: Uint8Array): void {
     if (proofs.length === 0) return this.tell(peer)
     if (proofs.length > (EARLIER_SECRETS_MAX + 1) * PROOF_BYTES) return

@@ -113,7 +113,7 @@ export class MemberAdmin {
     }
     const report = (await this.#change('members.remove', request)) as ChangeResult
     const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
-    // If the renewal times out, the report is still true: the revocation is committed.
+    // The request succeeds even if this wait for the new secret times out, because the revocation is already committed.
     if (stays && !report.dryRun) await this.#isRenewed(report.configIndex)
     return report
   }

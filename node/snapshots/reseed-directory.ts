@@ -89,7 +89,7 @@ export function isReseedOpen(disk: Disk, directory: string): boolean {
   if (written === null) return false
   const present = readIdentity(disk, directory)
   if (present === null || present.bootCounter === written.bootCounter) return true
-  // The node was started since. If its log was already archived, that start was refused and only raised the boot counter.
+  // The node was started after the attempt. If the old log was already archived, that start failed, so the node has not run on its old files.
   return disk.stat(`${directory}/${LOG_FOLDER}`) === null
 }
 

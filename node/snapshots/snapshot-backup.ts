@@ -1,6 +1,6 @@
 /**
- * Backups on demand. A backup is an ordinary snapshot file: the request waits for a snapshot that holds everything applied when it was
- * made, and then reads that file.
+ * Backups on demand. A backup is an ordinary snapshot file: a request waits for a snapshot that holds everything applied before the
+ * request, and then reads that file.
  */
 
 import { StorageError } from '../../directory/storage-error.ts'
@@ -96,7 +96,7 @@ export function backupAfterRead(
 ): () => void {
   const read = { type: 'query', query: NO_QUERY, consistency: 'linearizable' } as const
   let giveUp = request({ ...read, timeoutMs: LIMITS.requestTimeoutMs }, (given) => {
-    // The state machine refuses the empty query. Only the read index matters, and that is applied here now.
+    // `bad-request` counts as success: the state machine refuses the empty query, but by then this node has applied the read index.
     if (given.ok || given.error.code === 'bad-request') giveUp = begin()
     else answer(given.error)
   })

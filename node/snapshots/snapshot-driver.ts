@@ -83,7 +83,7 @@ export class SnapshotDriver {
   #failuresInRow = 0
   /** Whether the newest file is damaged. Then another snapshot is due, even if little has changed. */
   #needsAnother = false
-  /** The index of an entry that could not be read from disk. While the log holds it, compaction removes all that the snapshot covers. */
+  /** The index of an entry that could not be read from disk. Until it is compacted, compaction keeps no entries that the snapshot covers. */
   #unreadableIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
@@ -167,7 +167,7 @@ export class SnapshotDriver {
     })
   }
 
-  /** Takes the replica that was made from the restored state. Partly received files stay: a leader may offer them again. */
+  /** Attaches the replica that was made from the restored state, and compacts its log. Partly received files stay: a leader may offer them again. */
   attach(replica: Replica): void {
     this.#replica = replica
     const { log } = replica.raft
@@ -246,7 +246,7 @@ export class SnapshotDriver {
         this.#stopChecking = null
         if (error === null) this.#backups.serve(info)
         else this.#broken(info, error)
-        // Another backup may have been requested after a newer snapshot was made.
+        // A newer snapshot may have been made during this verification, and a backup request may now be waiting for that one to be verified.
         const newest = this.#newest
         if (newest !== null && newest !== info && this.#backups.isRequested)
           this.#verifyForBackup(newest)
@@ -283,7 +283,10 @@ export class SnapshotDriver {
     return this.#hasEnoughEntries(count, logBytes) || this.#hasEnoughBytes(logBytes, quota)
   }
 
-  /** A snapshot writes the whole state. So while the log is small next to the last snapshot, ENTRIES_MAX_TIMES as many entries are needed. */
+  /**
+   * Whether `count` new entries make a snapshot due. A snapshot writes the whole state, so while the log has few bytes compared with the last
+   * snapshot, the threshold is ENTRIES_MAX_TIMES times as high.
+   */
   #hasEnoughEntries(count: number, logBytes: number): boolean {
     const { snapshotEntries, snapshotLogShare } = this.#parts.limits
     const hasShare = logBytes >= snapshotLogShare * (this.#newest?.sizeBytes ?? 0)
@@ -377,7 +380,7 @@ export class SnapshotDriver {
     this.#installing = info
     this.#newest = info
     this.#sending.setNewest(info)
-    // This snapshot is newer than every requested backup, and no further one may follow, so it answers them.
+    // The received snapshot is recent enough for every waiting backup request. Serve them now, since this node might not take another snapshot.
     this.#backups.serve(info)
     this.#bytesBefore = 0
     this.#parts.wake()

@@ -339,7 +339,7 @@ export function loadNewest(
       mark('snapshots: the newest snapshot cannot be read')
       damaged?.(info, result)
       try {
-        // Another file may have the same index: it was written to replace this one, and the node died before it removed this one.
+        // Exclude only the damaged file, not its index: a replacement may have the same index, if the node died before it removed the damaged file.
         load(found.filter((other) => other !== info))
       } catch (error) {
         const { code, message } = error as StorageError

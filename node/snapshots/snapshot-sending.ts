@@ -118,7 +118,7 @@ export class SnapshotSending {
       return send(from, gone)
     }
     const reading = this.#reading.get(from) ?? 0
-    // Drop what exceeds the limit: the follower pulls it again.
+    // Ignore a pull while `pullsMax` reads are under way for this follower. It will repeat the pull.
     if (reading >= pullsMax || offset >= served.info.sizeBytes) return
     served.quietTicks = 0
     served.offset = offset

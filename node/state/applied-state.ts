@@ -68,7 +68,7 @@ const isMeta = objectOf({
   logTimeMs: integer(0),
   moves: integer(0),
   movedMs: integer(0),
-  /** The limit on the state as of `index`. */
+  /** The setting `max-state` in force at `index`. */
   maxStateBytes: integer(0),
   hashVersion: integer(0),
   /** The hash of the state in this snapshot. */
@@ -270,13 +270,14 @@ export class AppliedState {
   }
 
   /**
-   * Makes revisions, lease ids and session ids jump to `floor`, or ahead by `gap` if they have reached it already: another copy of this state may
-   * have issued the numbers in between. Returns whether the revision and the session ids were below the floor.
+   * After a restore, skips the revisions, lease ids and session ids that another copy of this state may have issued. If the revision and the last
+   * session id are below `floor` (revision-floor.ts), the counters jump to it and this returns true. Otherwise they all rise by `gap`.
    */
   skip(gap: number, floor = 0): boolean {
     const { lastId } = this.#sessions
     const isBelow = Math.max(lastId, this.#machine.changes?.revision ?? 0) < floor
-    // `count` takes the session ids to the floor. A machine that only adds `count` lands near it too, since both got the same earlier jumps.
+    // `count` is the distance from the last session id to the floor. A custom machine may ignore `floor` and just add `count` to its counters.
+    // They end up near the floor too, because every earlier restore raised them by as much as the session ids.
     const count = isBelow ? floor - lastId : gap
     this.#machine.skip?.(count, isBelow ? floor : 0)
     this.#sessions.skip(count)
@@ -437,9 +438,9 @@ export class AppliedState {
       return NOTHING
     }
     if (command.kind === 'keyed') {
-      // The `sequence` of a keyed command is the number of moves that its node had seen when it accepted the request. Two moves later the key may
-      // be gone: the first move timestamps it, and a later one expires it. No correct node sends a number from the future. It is refused too,
-      // because a duplicate would then run again once the key has expired.
+      // The `sequence` of a keyed command is the number of moves that its node had seen when it accepted the request. Two moves later the command
+      // is late, because its idempotency key may be gone: the first move timestamps the key, and a later one expires it. A `sequence` above the
+      // current count, which no correct node sends, is refused too: it would let a duplicate run again once the key has expired.
       const isLate = this.#moves >= command.sequence + 2 || command.sequence > this.#moves
       return this.#keys.apply(command.operation, isLate, this.#run)
     }

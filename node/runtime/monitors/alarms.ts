@@ -163,7 +163,7 @@ export class RefusalAlarms {
     }
   }
 
-  /** Forgets the refusals of a peer that has been accepted. `clone` stays raised, because one of two processes with the same key is always linked. */
+  /** Forgets the refusals of a peer that is now linked, except `clone`: a node and its copy share a key, and one of the two is always linked. */
   linked(nodeKey: string): void {
     this.#keep((one) => one.nodeKey !== nodeKey || one.kind === 'clone')
   }

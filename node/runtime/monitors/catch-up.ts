@@ -98,8 +98,8 @@ function sampleOf({ log, progress, transfer, link, nowMs }: Seen, last?: Sample)
 }
 
 /**
- * Returns the bytes per second that the member has stored, or, while frames are queued, that the link has sent. The link is the bottleneck
- * then, and its throughput is known before a large entry is acknowledged.
+ * Returns how fast the member stores data, in bytes per second. While frames are queued on the link, it returns how fast the link sends instead:
+ * the link is then the bottleneck, and its throughput is known before a large entry is acknowledged.
  */
 function speedOf(first: Sample, last: Sample, isLineBusy: boolean): number {
   const bytes = isLineBusy

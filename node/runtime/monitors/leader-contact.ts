@@ -13,9 +13,9 @@ import type { Replica } from '../../replica/replica.ts'
 import type { Service } from '../../service.ts'
 import type { PeerBook } from '../peer-book.ts'
 
-/** The pause between two reads, in election timeouts. An entry applied within this time also excuses a late read. */
+/** The pause between two reads, in election timeouts. Also, watches are not refused if an entry was applied within this time. */
 const PAUSE = 0.25
-/** After this many election timeouts without a successful read, watches are refused. An election takes up to two; with PAUSE it is under three. */
+/** Watches are refused once reads have not succeeded for this many election timeouts. An election takes up to 2, and PATIENCE + PAUSE is below 3. */
 const PATIENCE = 2.1
 const NO_QUERY = new Uint8Array(0)
 
@@ -44,9 +44,9 @@ export class LeaderContact {
   /** The ticks since an entry was last applied, and since a read last succeeded. */
   #idleTicks = 0
   #confirmedTicks = 0
-  /** The ticks since the first read after that success began, or null if none has begun. */
+  /** For how many ticks this node has been waiting for a read to succeed, or null if it has begun none since the last success. */
   #waitedTicks: number | null = null
-  /** For how many ticks in a row of that wait this node has had links to a majority, and the peers that it has heard in those ticks. */
+  /** While it waits for a read: for how many ticks in a row this node has had links to a majority, and which peers sent frames in those ticks. */
   #linkedTicks = 0
   readonly #heard = new Set<PeerId>()
   #isReading = false
@@ -71,7 +71,10 @@ export class LeaderContact {
     return raft.leader === null && this.#isLeftOut ? LEADER_LOST : OUT_OF_TOUCH
   }
 
-  /** Whether this node has had links to a majority for PATIENCE and has heard from a majority, and the other voters are a quorum without it. */
+  /**
+   * Whether the others could have a leader without this node: it has had links to a majority for PATIENCE and has heard from a majority, and the
+   * other voters alone are a quorum.
+   */
   get #isLeftOut(): boolean {
     const { tracker, self } = this.#parts.replica.raft
     return (

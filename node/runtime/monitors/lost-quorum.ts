@@ -58,7 +58,7 @@ export function describeLostQuorum(
   }
 }
 
-/** Returns the member whose last entry has the highest term, then the highest index. Of several, all must have reported it, or this is null. */
+/** Returns the member with the most up-to-date log (by term, then index). Returns null if there are several and one has not reported its log. */
 function withLongestLog(
   members: readonly Member[],
   reports: readonly MemberReport[],
@@ -92,7 +92,7 @@ export class LostQuorumNews {
     return this.#heard?.lostQuorum ?? null
   }
 
-  /** Expires what this node was told, and tells the waiting nodes of `own`: the lost quorum that this node sees as a member, if any. */
+  /** A waiting node forgets a report that is too old. A member sends `own`, the lost quorum that it sees (if any), to the waiting nodes. */
   tick(replica: Replica | null, own: LostQuorum | null): void {
     const { nowMs, send, alarms } = this.#parts
     if (this.#heard !== null && (!waits(replica) || nowMs() - this.#heard.atMs > VALID_MS)) {

@@ -173,7 +173,7 @@ export class MemberReports {
     this.#heard.set(from.memberId, { report, atMs: nowMs(), offsetsMs })
   }
 
-  /** Notes since when each member has had no link. Forgets the reports of those members, and reports that are too old. */
+  /** Notes which members have no link to this node, and since when. Forgets their reports, and any report that is too old. */
   #noteLinks(others: readonly Member[], nowMs: number): void {
     const unlinked = others.filter((one) => this.#parts.peers.linkTo(peerIdOf(one)) === null)
     this.#unlinkedSinceMs = new Map(

@@ -44,7 +44,7 @@ export class OwnCopy {
     if (this.#refusers.size < REFUSERS_MAX) this.#refusers.add(nodeKey)
   }
 
-  /** Withdraws a peer's refusal when its health report arrives. A link alone proves nothing: it is up here before the refusal arrives. */
+  /** Forgets a peer's refusal when its health report arrives. An open link would prove nothing: this end sees it as up before a refusal arrives. */
   heardFrom(nodeKey: string): void {
     this.#refusers.delete(nodeKey)
   }

@@ -17,7 +17,7 @@ export interface Call {
 export const NAMED_ELEMENT = 'a named property of an array'
 export const SYMBOL_KEY = 'an object with a symbol as a key'
 
-/** A query that opens more objects or arrays within one value is taken for a scan. It gets the rest as frozen copies, which are faster. */
+/** Once a query has read this many child branches of one branch, it gets the others as frozen copies, which are faster to scan than drafts. */
 const SCAN_CHILDREN = 64
 
 const DRAFT = Symbol('draft')
@@ -33,7 +33,7 @@ const ARRAY_TARGET: object = Object.assign([], SHOWN)
 export function draftOf(value: unknown): Draft | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   const draft = (value as { readonly [DRAFT]?: Draft })[DRAFT]
-  // An object whose prototype is a draft also finds it, but is not a draft itself.
+  // An object whose prototype is a draft inherits the DRAFT property, but is not a draft itself.
   return draft?.proxy === value ? draft : undefined
 }
 

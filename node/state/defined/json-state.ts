@@ -33,7 +33,7 @@ export function tooDeep(): Error {
   return new Error(`a state has at most ${DEPTH_MAX} levels`)
 }
 
-/** `where` is a path such as `state.seats.0`, and `what` says what would be there. */
+/** Returns the error for a value that JSON cannot hold. `where` is its path, such as `state.seats.0`, and `what` describes the value. */
 export function notJson(where: string, what: string): Error {
   return new Error(`${where} would be ${what}, which JSON cannot hold`)
 }

@@ -41,7 +41,7 @@ export class Block {
   count = 0
   /** The copy-on-write token. While there are clones, only the map (packed-items.ts) with the same token changes the block in place. */
   owner: object
-  /** Invariant: a block with a past is empty, because it has handed its memory over. */
+  /** Set when the original map has taken over this block's memory, so that clones can rebuild the content. Invariant: the block is then empty. */
   past: Past | null = null
 
   constructor(owner: object, roomBytes = 0) {
@@ -81,7 +81,7 @@ export class Block {
     for (let at = 0; at < this.count; at++) this.itemAt(at).writeTo(writer)
   }
 
-  /** Brings the start of an item into the CPU's cache, and returns a number that depends on it. */
+  /** Prefetches the start of an item into the CPU's cache. Returns the byte that it read, so that the read is not optimized away. */
   touch(start: number): number {
     return start < this.bytes.length ? (this.bytes[start] as number) : 0
   }
@@ -218,7 +218,7 @@ export class Block {
   }
 }
 
-/** Puts an array that no block uses any more into the pool, unless the pool is full or has no arrays of its size. */
+/** Puts an array that no block uses any more into the pool, unless the pool is full or arrays of its size are not pooled. */
 export function spare(bytes: Uint8Array): void {
   const spares = sparesOf(bytes.length)
   if (spares !== undefined && spares.length < SPARES_MAX) spares.push(bytes)

@@ -24,7 +24,7 @@ export class KeyLocations {
     return location === 0 && this.#before !== NONE ? locationIn(this.#before, hash) : location
   }
 
-  /** Loads the hash's bucket into the CPU cache without a branch, and returns a number that depends on it. */
+  /** Loads the hash's bucket into the CPU cache without a branch, and returns a value from it so that the reads are not optimized away. */
   touch(hash: number): number {
     const table = this.#table
     const start = bucketOf(table, hash)

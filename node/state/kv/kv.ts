@@ -222,7 +222,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       const { firstRevision, bytesMax, hash } = history
       const numbers = new ByteWriter(40).u64(revision).u64(firstRevision).u64(bytesMax)
       numbers.u32(hash.a >>> 0).u32(hash.b >>> 0)
-      // No item has revision 0, so this record cannot be mistaken for an item.
+      // These numbers are hashed like an item with revision 0. No real item has that revision, so none can be mistaken for them.
       sum.add(hashItem(NOTHING, numbers.finish(), 0))
     }
     return sum.hex()

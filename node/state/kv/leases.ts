@@ -60,7 +60,7 @@ export class Leases {
   #nowMs: number
   /** The cached expiry time of the next granted lease, or null if it must be recomputed. */
   #nextEndMs: number | null = null
-  /** Invariant: no granted lease expires before this. With it, the time entry before each keep-alive needs no scan of all leases. */
+  /** Invariant: no granted lease expires before this. Each keep-alive follows a time entry, and this bound saves `advance` a scan of all leases. */
   #noEndBeforeMs = 0
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */

@@ -159,7 +159,7 @@ export class PackedItems {
       const hint = seen & INDEX_MASK
       if (known.hasKeyAt(hint, key))
         return { key, item: known.itemAt(hint), hash, number, at: hint }
-      // Other items may have moved it within its block.
+      // Inserts and deletes may have shifted the item to another index in the same block.
       const at = known.search(key)
       if (at >= 0) return this.#seen(key, hash, number, at)
     }
@@ -323,7 +323,7 @@ export class PackedItems {
     return own
   }
 
-  /** Like Block.resize, but hides the change from all clones, and also what the caller then writes into the item. */
+  /** Calls Block.resize after preserving the old content for any clones. Returns the block, in which the caller may then overwrite the item. */
   #resize({ number, at }: ItemLocation, before: number, after: number): Block {
     let block = this.#blockOf(number)
     if (!this.#clones.isEmpty) {

@@ -17,7 +17,10 @@ import type { Keyspace } from './keyspace.ts'
 import { deletableIn, runMultiKey } from './multi-key.ts'
 import { answer, listOf } from './queries.ts'
 
-/** Plans every step before the first one runs, so that a refused step leaves no partial transaction behind. */
+/**
+ * Checks every step before the first write runs, so that a refused step leaves no partial transaction behind. `get` and `list` steps are
+ * answered during that check, so they do not see the transaction's writes.
+ */
 export function transact(keyspace: Keyspace, transaction: Transaction): Uint8Array {
   const succeeded = transaction.if.every((one) => compares(one, keyspace.items.find(one.key).item))
   const revision = keyspace.revision + 1

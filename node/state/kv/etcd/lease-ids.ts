@@ -16,7 +16,7 @@ import type { Leases } from '../leases.ts'
  * range, and its hex form, which ends the key of an etcd lock, never matches the decimal id that ends a claim's key.
  */
 export const ETCD_LEASE_BASE = 8e15
-/** A restore raises the lease counter to as much as 6e15. `#last` is kept at or above that counter divided by this, so that it rises too. */
+/** `#last` is raised to the lease counter divided by this, so that etcd's ids also jump when a restore raises that counter (to as much as 6e15). */
 const FLOOR_DIVISOR = 8
 /** Unreferenced aliases are dropped each time this many ids have been issued. */
 const SWEEP_EVERY = 1024

@@ -52,7 +52,7 @@ function selected(answer: Answer, view: View, request: RangeRequest): KvItem[] {
   const order = ORDERS[request.sortTarget]
   const isDescending = sortOrder === SORT_ORDER.descend
   const isFiltered = hasFilter(request)
-  // With a sort target but neither a sort order nor a filter, etcd 3.5 sorts only the first keys.
+  // With a sort target but neither a sort order nor a filter, etcd 3.5 reads only the first `limit` + 1 keys and sorts those. So does this.
   const needsAll = order === undefined ? isDescending : sortOrder !== SORT_ORDER.none || isFiltered
   const items: KvItem[] = []
   for (const item of itemsIn(view, request)) {

@@ -28,7 +28,7 @@ const GAP_MS_MAX = 1000
 const CHECKPOINT_MS_MIN = 1000
 const CHECKPOINT_MS_MAX = 60_000
 
-/** Commands may share one time entry for this long, so every lease is extended by as much. Changing it needs a feature level. */
+/** A command may use a time entry up to this old. Leases get this much extra time, so that none ends early. Changing it needs a feature level. */
 export const STAMP_AGE_MS_MAX = 100
 
 export function encodeLogTime(ms: number): Uint8Array {
@@ -62,7 +62,7 @@ export class LogClock {
   #countedMs: number
   /** The monotonic clock's reading when `#countedMs` was last updated. */
   #readMs: number
-  /** The last term that this node led, and the log time at which it began. */
+  /** The last term that this node led, and the estimated log time at which that leadership began. */
   #elected = { term: 0, atMs: 0 }
   /** The time entry that this node proposed and has not applied yet. While there is one of this term, `tick` proposes no other. */
   #proposed: EntryId | null = null

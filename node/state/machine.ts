@@ -5,7 +5,7 @@
 import type { ClaimRequest, ClaimStatus } from '../../protocol/protocol.ts'
 import type { Change } from './kv/history.ts'
 
-/** What watches and waiting lock claims read. No entry may be applied during such a read. */
+/** The machine's recent changes, as watches and callers that wait for a lock read them. No log entry may be applied during such a read. */
 export interface ChangeHistory {
   /** The revision of the last change. Revisions only increase. */
   readonly revision: number
@@ -96,8 +96,8 @@ export interface StateMachine {
   /** Returns a restorer that builds a new machine of this kind from pieces. This machine is neither read nor changed. */
   restorer(): Restorer
   /**
-   * As `restorer`, but only to prove that a snapshot can be read. The machine that it makes is only asked for its hash, so it may
-   * drop its items. Without it the whole state is in memory twice during the check.
+   * Returns a restorer that only checks that a snapshot can be read. The restored machine is asked for nothing but its hash, so it may drop its
+   * items. Without this method, the whole state is in memory twice during the check.
    */
   checker?(): Restorer
 }

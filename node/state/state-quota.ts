@@ -31,7 +31,7 @@ interface StateQuotaParts {
 export class StateQuota {
   readonly #parts: StateQuotaParts
   #isFull = false
-  /** Entries up to this index may hold operations of the kind `dense`, which may grow the state by several times their own size (GROWTH_PER_BYTE). */
+  /** The last log index that may hold a `dense` operation: one that can grow the state by several times its own size (GROWTH_PER_BYTE). */
   #denseIndex = 0
 
   constructor(parts: StateQuotaParts) {

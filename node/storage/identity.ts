@@ -80,7 +80,7 @@ export interface Identity {
 export interface OpenIdentityOptions {
   /** Returns a public key of 32 bytes and a secret key of 64 bytes. */
   readonly makeKeyPair: () => { readonly publicKey: Uint8Array; readonly secretKey: Uint8Array }
-  /** Replaces the stored name. Without it, a new identity is named after its key. */
+  /** The node's name, which replaces the stored one. By default the stored name stays, and a new identity is named after its public key. */
   readonly name?: string
   /** Returns 16 random bytes, by default from node:crypto. The simulator passes a seeded source. */
   readonly makeStorageId?: () => Uint8Array
@@ -99,8 +99,8 @@ export function openIdentity(
   refuseUnfinished(disk, directory, found !== null)
   const base = found ?? blankIdentity(disk, directory, options)
   const identity = new IdentityOnDisk(disk, directory, base)
-  // On a full disk the new boot counter may be saved later, and the node opens no links until then. The start fails instead in two cases: an
-  // interrupted `recover` compares the boot counters, and a blank node without links might form a cluster without first looking for one.
+  // On a full disk the node may start and save the new boot counter later; it opens no links until then. It must not during an unfinished
+  // `recover`, which compares the boot counters, nor while blank: without links it might form a cluster without first looking for one.
   const mayWait = base.clusterId !== null && disk.stat(`${directory}/${RESEEDING_FOLDER}`) === null
   identity.boot(options.name ?? base.name, mayWait)
   return identity

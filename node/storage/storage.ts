@@ -14,7 +14,7 @@ export interface Save {
   readonly entries: readonly Entry[]
   /**
    * Present when a snapshot replaces the log: every entry is dropped, the log starts after `base`, and `entries` continue from there. The snapshot
-   * must already be durable. It is never lower than the log's current base.
+   * must already be durable. `base` is never lower than the log's current base.
    */
   readonly base?: EntryId
 }

@@ -332,7 +332,7 @@ export class SimDisk implements Disk {
         this.#background(`read ${path}`, path, length, {
           abandon: () => {},
           ended: (error) => {
-            // Reading needs no room.
+            // A read cannot fail on a full disk, so a simulated `disk-full` is ignored.
             if (error !== null && error.code !== 'disk-full') return done(error, null)
             done(null, file.bytes.slice(position, position + length))
           },
@@ -385,7 +385,7 @@ export class SimDisk implements Disk {
     const size = sizeOf(buffers)
     const reached = (): number => (this.#dice.below(3) === 0 ? size : this.#dice.below(size + 1))
     this.#background(`write ${path}`, path, size, {
-      // A process that dies has handed over all of it, or a part, or nothing.
+      // If the process dies during the write, all of the bytes, some or none have reached the page cache.
       abandon: () => file.writeAll(position, buffers, reached()),
       ended: (error) => {
         if (error === null) {

@@ -48,12 +48,12 @@ export interface MachineOptions {
   readonly index: number
   readonly name: string
   readonly expect: number
-  /** False for a node that came by invitation. */
+  /** Whether the node may found a cluster. If false it can only join one, like a node that came by invitation. */
   readonly mayFound: boolean
   readonly inviteClusterId?: string | null
   readonly heartbeatMs: number
   readonly electionMs: number
-  /** Absent: members change only on request. */
+  /** The autopilot's settings. Without them there is no autopilot, and members change only on request. */
   readonly autopilot?: RuntimeParts['autopilot']
   readonly limits?: Partial<RuntimeLimits>
   /** The settings of the cluster, if this node founds one. */
@@ -61,7 +61,7 @@ export interface MachineOptions {
   /** The size of a log segment; default 16 KiB. */
   readonly segmentBytes?: number
   readonly makeStateMachine: () => StateMachine
-  /** Measurements of the process. Only with them do the members exchange the reports that the diagnosis needs. */
+  /** Supplies measurements of the process. Without this option, members do not exchange the reports that the diagnosis needs. */
   readonly gauges?: RuntimeParts['gauges']
   /** How fast its clock runs, parts per million of the true one. */
   readonly clockPpm: number
@@ -314,7 +314,7 @@ export class SimProcess implements EndpointOwner {
     this.machine.world.network.stalled(this.index)
   }
 
-  /** Handles the inputs that have waited, in order. */
+  /** Ends a pause, and runs the events that have waited meanwhile, in order. */
   resume(): void {
     if (!this.#isPaused) return
     this.#isPaused = false

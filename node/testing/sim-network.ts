@@ -45,7 +45,7 @@ export const CALM: Weather = {
   reorderPpm: 0,
 }
 
-/** As in production: a link is dead after this long without a message, and is checked this often. */
+/** As in production: a link is dead after this long without a message, and is checked every BEAT_US. */
 const LINK_TIMEOUT_US = 2_000_000
 /** A changed hello that could not be delivered is sent again after this time. */
 const RETELL_US = 50_000
@@ -74,8 +74,8 @@ export interface NetworkHooks {
   readonly arrived?: (from: EndpointOwner, to: EndpointOwner, frames: readonly PeerFrame[]) => void
   readonly fault?: (kind: string) => void
   /**
-   * Returns whether the process runs on a copy of a disk, beside the original. It meets only nodes that can tell the two apart, and they refuse it: a
-   * node that sees the copy alone takes it for the original, and no protocol could prevent that.
+   * Returns whether the process runs on a copy of a disk, beside the original. The network lets a copy reach only nodes that will recognize and
+   * refuse it: a node that sees only the copy would take it for the original, and no protocol could prevent that.
    */
   readonly isCopy?: (owner: EndpointOwner) => boolean
   /** These two have refused each other, because one runs on a copy of a disk. */

@@ -18,7 +18,7 @@ import type { SimNetwork } from './sim-network.ts'
 export interface EndpointOwner extends PeerIdentity {
   readonly index: number
   readonly hello: Hello
-  /** As in the hello. */
+  /** The same as `hello.clusterId`: null while the node is blank. */
   readonly clusterId: string | null
   /** False while the process is paused. Then it answers nothing, and its events wait. */
   readonly isRunning: boolean

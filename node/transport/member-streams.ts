@@ -2,8 +2,8 @@
  * Byte streams between two members over their existing link, for bulk data that does not belong in the log. Each end says how far the other may
  * write, so a slow reader costs no memory. On the link the data has lower priority than heartbeats, votes and Appends (links/send-queue.ts).
  *
- * An `end` frame closes one direction, and a `reset` frame aborts the stream. A `reset` can destroy what its receiver has not read yet, in version
- * 0.1.0 even after the `end`. So a stream that both ends have ended sends none, nor does a handler that closes after its complete answer.
+ * An `end` frame closes one direction, and a `reset` frame aborts the stream. A `reset` can make its receiver drop unread data; a peer of version
+ * 0.1.0 does so even after an `end`. So no `reset` is sent once both directions have ended, or when a handler closes after its complete answer.
  */
 import { Duplex } from 'node:stream'
 import { type PeerId, type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -308,8 +308,8 @@ class MemberStream extends Duplex {
   }
 
   /**
-   * Whether this end may close without a `reset`. A handler that has answered may, as in TCP: the opener finds out if it writes again. An opener may
-   * not, because its stream counts towards STREAMS_MAX at the other end.
+   * Whether this end may close without a `reset`. The accepting end may once it has sent its `end`: as in TCP, the opener finds out if it writes
+   * again. The opener may not, because its stream would go on counting towards STREAMS_MAX at the other end.
    */
   get #mayCloseSilently(): boolean {
     const isBlocked = this.#receivedBytes === this.#mayReceiveBytes

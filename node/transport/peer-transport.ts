@@ -39,7 +39,7 @@ import type {
 
 /** A busy link is pinged this often, so that its round trip is known. */
 const RTT_SAMPLE_MS = 10_000
-/** The time that other carriers have to reach a node before it is reported that another node answers at its private address. */
+/** A wrong node at a peer's private address is reported only after the peer has had no link for this long, since another carrier may reach it. */
 const STRAY_MS = 10_000
 
 export interface TransportOptions
@@ -378,7 +378,7 @@ export class PeerTransport implements Transport {
       this.#beat()
       // A relay tells its peers which nodes it can reach. A list that a full queue has dropped is sent again here.
       this.#relaying.announce()
-      // A peer on this machine may have been told an address before any was known to work.
+      // When the local addresses that are known to work change, every peer gets a new hello: an earlier one may have named an untested address.
       if (this.#addresses.haveChanged()) for (const link of this.#table.all) link.sendHello()
       this.#scheduleBeat()
     })
@@ -406,7 +406,7 @@ export class PeerTransport implements Transport {
         nowMs - link.receivedMs >= pingMs ||
         nowMs - link.sentMs >= pingMs ||
         nowMs - link.answeredMs > RTT_SAMPLE_MS ||
-        // The first sample may be from a process that was still starting.
+        // A new link is pinged a few more times, because its first round trip may have been measured while a process was still starting.
         nowMs - link.upMs < 3 * pingMs
       )
         link.ping()

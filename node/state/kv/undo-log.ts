@@ -1,7 +1,7 @@
 /**
- * Records what the map of items (packed-items.ts) has changed since its last clone was made, so that the clone can rebuild the blocks that they
- * shared. A block is a byte array of sorted items (block.ts). Random puts reach every block while a snapshot is written, but few of the items:
- * copying the blocks would double the memory of the state. Pure.
+ * Records what the map of items (packed-items.ts) has changed since its last clone was made, so that the clone can rebuild the blocks that it
+ * shared with the map. A block is a byte array of sorted items (block.ts). While a snapshot is written, random puts change every block but few of
+ * its items, so copying each changed block would double the memory of the state. Pure.
  *
  * A record holds one item as it was before a change. Records are stored in chunks of 64 KiB. Those of one block are a linked list, the newest first:
  *   i32 chunk and u16 offset of the next record, u16 index in the block, u16 length of the item (0: absent),
@@ -34,7 +34,7 @@ export class UndoLog {
     this.#clones = clones
   }
 
-  /** Moves a shared block's memory into a new block that the map may change, and returns the new block. Its copy-on-write owner is this log. */
+  /** Returns a new block, owned by this log, that takes over the memory of `shared`. The map may change it, and clones rebuild `shared` by undoing. */
   takeOver(shared: Block): Block {
     invariant(shared.past === null, 'a block hands its memory over only once')
     const newer = shared.handOver(this)
@@ -85,7 +85,7 @@ export class UndoLog {
   }
 }
 
-/** Rebuilds the block that the clones hold from the newer block that the map changes. */
+/** Rebuilds a block as the clones knew it: copies the newer block, which the map has changed since, and undoes the recorded changes. */
 class BlockUndo implements Past {
   readonly #newer: Block
   readonly #chunks: readonly Chunk[]

@@ -3,7 +3,7 @@
  * answer, from any node and under any leader. Part of the replicated state, like sessions.ts; it knows no clock, only log time. Pure.
  *
  * Keys are grouped into parts. A part is timestamped by the first move of log time after its keys were added, and expires as a whole. A part that
- * a clone shares is immutable: the next key starts a new part.
+ * a clone shares is immutable: the next key goes into a new part, or into a copy of a small one.
  */
 
 import { invariant } from '../../../base/pure/assert.ts'
@@ -27,7 +27,7 @@ export const KEY_TTL_MS = 10 * 60 * 1000
 export const KEYS_MAX = 262_144
 /** The memory that a key takes besides its reply: two hashes, two string headers and a Map entry. Measured, and rounded up. */
 export const KEY_OVERHEAD_BYTES = 192
-/** If the last part is shared, has no timestamp yet and has fewer keys than this, it is copied and extended, which keeps the number of parts small. */
+/** If a clone shares the last part, and it has no timestamp and fewer keys than this, new keys go into a copy of it. That keeps the parts few. */
 const SMALL_PART = 1024
 /** The target size of a snapshot record. A larger reply gets a record of its own. */
 const RECORD_BYTES = 60 * 1024

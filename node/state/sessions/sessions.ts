@@ -76,7 +76,7 @@ interface Session {
    * most REPLIES_MAX after each command.
    */
   readonly replies: SessionReplies
-  /** The table's hash is updated lazily. It includes this floor, and the first `hashedReplies` replies. */
+  /** How much of this session the table's lazily updated hash covers: the floor when it was last hashed, and the number of hashed (oldest) replies. */
   hashedFloor: number
   hashedReplies: number
   /** The size of the replies, including REPLY_OVERHEAD_BYTES for each. */
@@ -107,7 +107,7 @@ export class Sessions {
    * the last move at the end. So the first session is the next one that is due.
    */
   readonly #sessions: Map<number, Session>
-  /** Invariant: after `#settle` it covers every session. Before, it lacks the latest changes of the sessions in `#changed`. */
+  /** The hash of all sessions, updated lazily. Invariant: it lacks only the latest changes of the sessions in `#changed`, which `#settle` adds. */
   readonly #hash: MultisetHash
   /** The ids of the sessions whose floor or replies have changed since they were last hashed. */
   readonly #changed = new Set<number>()
@@ -398,7 +398,7 @@ export class Sessions {
     return reply
   }
 
-  /** Returns the session, or a copy of it if a clone shares it. The replies themselves never change. */
+  /** Returns the session, or a copy of it if a clone shares it. The copy shares the bytes of the replies, which never change. */
   #own(session: Session): Session {
     if (session.owner === this.#owner) return session
     return {
@@ -543,7 +543,7 @@ function roundRobin<T>(items: readonly T[], groupOf: (item: T) => number): T[] {
   return rounds.flat()
 }
 
-/** Returns the key by which `#sessions` is sorted. */
+/** Returns the time of last use by which `#sessions` is ordered: Infinity for a session that was used since the last move. */
 function lastUseOf({ used, lastUsedMs }: Session): number {
   return used ? Number.POSITIVE_INFINITY : lastUsedMs
 }

@@ -101,7 +101,7 @@ export function decodeSnapshotHeader(bytes: Uint8Array) {
   }
   const clusterId = toHex(bytes.subarray(16, 32))
   const configuration = { index: configurationIndex, payload }
-  // The first piece begins at `end`, and its checksum continues this one.
+  // In the result, `end` is the offset of the first piece, and `checksum` the header's CRC, to which that piece's CRC is chained.
   const meta: SnapshotMeta = { clusterId, index, term, configuration }
   return { meta, end, checksum }
 }
@@ -198,7 +198,7 @@ export class SnapshotReading {
    */
   push(bytes: Uint8Array, piece: (bytes: Uint8Array) => void): string | null {
     const wanted = this.wantedBytes
-    // Split the bytes after the unfinished piece, so that the rest of them need not be copied.
+    // Split the bytes where the unfinished piece ends, so that only the first part has to be copied.
     if (wanted > 1 && wanted < bytes.length) {
       return this.push(bytes.subarray(0, wanted), piece) ?? this.push(bytes.subarray(wanted), piece)
     }

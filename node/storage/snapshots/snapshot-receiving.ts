@@ -196,7 +196,7 @@ export class Receiving {
     try {
       this.#disk.remove(this.#target.path)
     } catch {
-      // If the file stays, the next attempt refuses it again.
+      // A damaged file that cannot be removed does no harm: the next attempt to receive it checks it again.
     }
     this.#fail(error)
   }

@@ -79,7 +79,7 @@ export interface SnapshotWriter {
   /** Completes the file atomically: afterwards it is durable and complete, or absent. */
   finish(done: (error: StorageError | null, info: SnapshotInfo | null) => void): void
   /**
-   * Removes what was written, and calls no `done` any more. It is idempotent, and leaves the file once `finish` has begun to give it its final name.
+   * Removes what was written, and calls no `done` any more. It is idempotent. If `finish` has already begun to rename the file, the file is kept.
    */
   abort(): void
 }

@@ -37,7 +37,7 @@ export class Replay {
   #firstIndex: Index = 1
   /**
    * The last entry before the oldest remaining segment; null when no segment was removed, or a base has replaced the log since. Entries up to it
-   * were compacted and may be missing here. But the remaining batches may have overwritten some of them before they were committed.
+   * were compacted. A remaining batch may still begin at or before its index, if it replaced entries that were not yet committed at the time.
    */
   #compacted: EntryId | null = null
   #begun = false

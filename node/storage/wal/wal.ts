@@ -287,7 +287,7 @@ class Wal implements LogStorage {
     this.#disk.allocate(path, head, sizeBytes, done, () => this.#mayFill())
   }
 
-  /** Returns whether the new segment may be zero-filled further. Filling stops early when a save is waiting for the segment. */
+  /** Returns whether the disk should go on filling the new segment with zeros: not if a save waits for it. That save's `progress` is called. */
   #mayFill(): boolean {
     const pending = this.#writing ? null : this.#pending
     pending?.progress()

@@ -37,7 +37,7 @@ interface Client {
 interface Exchange {
   readonly request: (node: StageNode) => ServiceRequest
   readonly answered: (body: Uint8Array) => void
-  /** Called when the single attempt fails. With null, the client retries at one node after another until it has an answer. */
+  /** If set, the client tries only once, and calls this on failure. With null, it retries at one node after another until it has an answer. */
   readonly gaveUp: (() => void) | null
 }
 
@@ -54,7 +54,7 @@ export class Clients {
     this.#dice = dice
   }
 
-  /** All have a session, and none waits for an answer. */
+  /** Whether every client has opened its session, and none waits for an answer. */
   get areIdle(): boolean {
     return this.#clients.length > 0 && this.#clients.every(({ dueMs }) => dueMs !== null)
   }

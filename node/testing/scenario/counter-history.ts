@@ -25,7 +25,7 @@ export class CounterHistory {
   #highest = 0
   /** Additions without an answer, oldest first. */
   readonly #open = new Set<Call>()
-  /** The values up to the highest that no addition has answered with, ascending. */
+  /** The values from 1 to `#highest` that no addition has returned so far, in ascending order. */
   readonly #unclaimed = new Set<number>()
 
   begin(begun: Pick<Call, 'client' | 'kind' | 'startMs'>): Call {

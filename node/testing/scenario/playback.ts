@@ -65,7 +65,7 @@ export class Playback {
     const { stage } = this
     while (this.#actions[0]?.atMs === stage.nowMs) {
       const { verb, target } = this.#actions.shift() as Action
-      // An action ends the story, whose narration might not match the run afterwards.
+      // Any action of the scenario stops the story's script, because the narration might no longer match the run.
       this.#script = null
       if (verb === 'start' && target === `n${stage.nodes.length + 1}`) stage.addNode()
       const nodes = nodesCalled(target, stage)

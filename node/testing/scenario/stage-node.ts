@@ -23,7 +23,7 @@ export class StageNode {
   readonly name: string
   /** Whether the node is on the far side of the partition. The nodes on that side reach each other. */
   isApart = false
-  /** What clients ask for when they read through this node. */
+  /** The consistency that clients request when they read through this node. */
   reads: Consistency = 'linearizable'
   /** The Raft core of the last process that ended. It shows the log while no process runs. */
   endedRaft: Raft | null = null

@@ -19,7 +19,7 @@ import { StageNode } from './stage-node.ts'
 
 export const ELECTION_MS = 600
 const WEATHER = { ...CALM, delayUsMin: 32_000, delayUsMax: 44_000 }
-/** Snapshots come early, the whole log can be shown, and no session ends within a run. */
+/** The nodes' limits: they take snapshots early, keep all uncompacted entries in memory for display, and expire no session within a run. */
 const LIMITS = {
   snapshotEntries: 100,
   snapshotTailEntries: 40,
@@ -139,7 +139,7 @@ export class Stage {
       autopilot: { maxVoters: 5, replaceAfterMs: 600_000, admit: 'auto' },
       limits: { ...LIMITS, ...limits },
       clockPpm: this.#dice.between(999_000, 1_001_000),
-      // An onlooker never sees a node between an input and its effects.
+      // Inputs are handled without delay, so that the page never shows a node between an input and its effects.
       turnUs: 0,
     })
     this.nodes.push(node)

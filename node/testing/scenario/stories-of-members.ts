@@ -40,7 +40,7 @@ function isJoint({ configuration }: StageNode): boolean {
   return configuration !== null && configuration.votersOutgoing.length > 0
 }
 
-/** Ends when the leader has appended the joint configuration. Returns the new nodes. */
+/** Starts two more nodes, and waits until the leader has appended the joint configuration that makes them voters. Returns the two nodes. */
 function* growToFive(stage: Stage, leader: StageNode): Script<StageNode[]> {
   const added = [stage.addNode(), stage.addNode()]
   stage.apply('start', ...added)

@@ -58,7 +58,7 @@ export function* add(stage: Stage, node: StageNode, times = 1): Script {
   }
 }
 
-/** Asks the leader to add 1, and waits only for its disk. Returns the index of the entry. */
+/** Asks the leader to add 1, and waits only until the entry is on the leader's own disk. Returns the index of the entry. */
 export function* propose(stage: Stage, leader: StageNode): Script<number> {
   const before = leader.lastIndex
   stage.clients.callOnce('add', leader)

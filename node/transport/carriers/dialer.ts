@@ -57,7 +57,7 @@ interface Target extends DialTarget {
 }
 
 /**
- * Addresses of members and from `--peer` are dialled until this multiple of `dialsMax` dials run, so that a flood of hints cannot keep members apart.
+ * Member and `--peer` addresses have a limit of concurrent dials this many times `dialsMax`, so that a flood of hints cannot keep members apart.
  */
 const MEMBER_DIALS_FACTOR = 4
 /** A link that lived this long counts as stable: its loss resets the back-off. */
@@ -69,7 +69,7 @@ export const STEADY_MS = 5000
 const STRANGER_DIALS_MAX = 256
 const STRANGER_DIALS_PER_SECOND = 20
 const TRUSTED_SOURCES: ReadonlySet<string> = new Set(['seeds', 'dns', 'local'])
-/** An address at which this node answered may pass to another node, as among containers. It is tried again after this time. */
+/** An address at which this node reached itself may be dialled again after this time, because it can pass to another node, as among containers. */
 const OWN_URL_MS = 30_000
 
 export class Dialer {
@@ -157,7 +157,7 @@ export class Dialer {
     this.#schedule()
   }
 
-  /** A link to this node was lost: its addresses are tried again after the shortest pause, or with a growing back-off if its links keep breaking. */
+  /** Reports a lost link. The peer's addresses are tried again after the shortest pause, or with a growing back-off if its links keep breaking. */
   lost(nodeKey: string, livedMs: number): void {
     for (const target of this.#targetsOf(nodeKey)) {
       target.failures = livedMs >= STEADY_MS ? 0 : target.failures + 1
@@ -307,7 +307,7 @@ export class Dialer {
       this.#busyUrls.add(target.url)
       dial(target)
     }
-    // The end of a dial makes room and schedules again.
+    // At the limit of concurrent dials no timer is needed: `ended` schedules again when a dial finishes.
     if (!full) this.#schedule()
   }
 }

@@ -14,7 +14,7 @@ export class UnreachedNodes {
     this.#clock = clock
   }
 
-  /** Notes that discovery, the member list or a dial names this node. */
+  /** Notes that discovery, the member list or a dial has named the node with this key. */
   named(nodeKey: string): void {
     const nowMs = this.#clock.nowMs()
     const known = this.#nodes.get(nodeKey)

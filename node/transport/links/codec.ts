@@ -4,7 +4,7 @@
  *   u8 version (1), 16 bytes clusterId (zeros while blank), then frames: u8 type, u32 length, body
  *
  * Integers are big-endian. Bodies are fixed layouts, written with one DataView; entries as in raft/entry-codec.ts. Decoding checks every
- * length before it slices and returns a MalformedFrame for anything else: a peer's bytes are untrusted.
+ * length before it slices and throws MalformedFrame on invalid input: a peer's bytes are untrusted.
  */
 
 import { toHex, writeHex } from '../../../base/pure/hex.ts'

@@ -1,8 +1,8 @@
 /**
  * Tells a node from a copy of its data directory, by the boot counters that this process has seen (rules 37 and 39). Pure.
  *
- * Example: the directory of n3 is copied during its start 4, so the copy has start 5. It is refused because n3 answers. When n3 restarts,
- * it has start 5 too, and the copy dials first. The copy must stay refused: otherwise n3 would be the one whose count does not rise.
+ * Example: n3's directory is copied at boot counter 4, so the copy starts with 5. The copy is refused because n3 still answers. Then n3 restarts,
+ * also with 5, and the copy dials first. The copy must stay refused: otherwise n3 would be refused, because its counter is not above the copy's.
  */
 import { type PeerId, peerIdOf } from '../../raft/types.ts'
 import type { Hello } from './hello.ts'
@@ -12,7 +12,7 @@ export const COPY_BOOT_COUNTER = 0
 const REMEMBERED_MAX = 4096
 
 export class KnownStarts {
-  /** The newest start of each data directory that got a link. */
+  /** For each data directory, the hello of its latest process that got a link. */
   readonly #accepted = new Map<PeerId, Hello>()
   readonly #refused = new Map<string, true>()
 
@@ -36,8 +36,8 @@ export class KnownStarts {
   }
 
   /**
-   * Remembers a process that was refused as a copy, but only if its directory was accepted before. Another disk with the same key is another member,
-   * and may enter later.
+   * Remembers a process that was refused as a copy, but only if its node key and storageId had a link before. The same key with another
+   * storageId is a different member, which may be accepted later.
    */
   refused(hello: Hello): void {
     if (!this.#accepted.has(peerIdOf(hello))) return

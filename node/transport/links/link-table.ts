@@ -26,7 +26,7 @@ export interface LinkTableOptions {
   readonly bootId: string
   readonly clock: Clock
   readonly clusterId: () => string | null
-  /** A link to this node has ended, `livedMs` after its hello, and none as good remains. */
+  /** Called when a link to the peer has ended, `livedMs` after its hello, and no link over an equal or better carrier remains. */
   readonly lost: (nodeKey: string, livedMs: number) => void
   /** This node and that one refuse each other. */
   readonly refused: (nodeKey: string) => void
@@ -42,7 +42,7 @@ export interface LinkTableOptions {
 
 /** How long an older link has to answer before a newcomer with its key replaces it. */
 const CONFLICT_MS = 1000
-/** A dialler has a few addresses of one process; more links than that are no accident. */
+/** The limit of links to one peer. Dialling its few addresses at once can make several, but this many are no accident. */
 const LINKS_PER_PEER_MAX = 16
 /** The same refusal of the same peer is reported once in this time. */
 const REFUSAL_QUIET_MS = 30_000
@@ -96,7 +96,7 @@ export class LinkTable implements LinkEvents {
     return this.#peers.get(nodeKey)?.[0]
   }
 
-  /** The link that takes frames for this node. */
+  /** Returns the link on which to send to the peer: the shown link, or its successor while traffic moves to a better one. */
   sendingLinkTo(nodeKey: string): PeerLink | undefined {
     const shown = this.linkTo(nodeKey)
     return shown && (this.#moves.get(shown) ?? shown)
@@ -386,7 +386,7 @@ export class LinkTable implements LinkEvents {
       this.#options.lost(nodeKey, this.#options.clock.nowMs() - link.upMs)
     }
     if (link === target) {
-      // The shown link takes no frames any more, and its successor has lost some.
+      // The successor has ended during a move, and the frames queued on it are lost. The shown link is already being left, so it closes too.
       this.#moves.delete(shown)
       return this.close(shown, reason)
     }

@@ -110,7 +110,7 @@ export class PeerLink implements Link {
   #receivedBytes = 0
   /** When the peer's first hello arrived. */
   upMs = 0
-  /** The other end or the network cut it off, instead of closing. */
+  /** Whether the connection ended with a reset, by the peer or the network, instead of an orderly close. */
   wasReset = false
   /** The other end has refused this node. */
   isRefusedByPeer = false
@@ -147,7 +147,7 @@ export class PeerLink implements Link {
     expectedKey: string | null
     carrier: Carrier
     relayKey: string | null
-    /** Called once, however this link ends up. */
+    /** Receives the result of the dial. It is called exactly once, whether the link comes up, is refused or fails. */
     dialEnded: (result: DialResult, nodeKey: string | null) => void
     options: LinkOptions
     events: LinkEvents
@@ -225,7 +225,7 @@ export class PeerLink implements Link {
     return this.#queue.sentBytes
   }
 
-  /** When anything last left. A link that has sent nothing for a while is pinged, so that it does not look dead to the other end. */
+  /** When this end last sent anything. After a while of silence it sends a ping, so that it does not look dead to the other end. */
   get sentMs(): number {
     return this.#queue.sentMs
   }

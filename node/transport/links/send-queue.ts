@@ -1,7 +1,7 @@
 /**
  * The frames of one link that wait to be written, in one queue (*lane*) per priority. Heartbeats and votes leave before Appends and requests, and
- * those before snapshots and streams. So that little is in front of a heartbeat, those two kinds leave within a window (send-window.ts), and a large
- * frame leaves in parts if the peer can read them. It must never reorder the frames of one lane.
+ * those before snapshots and streams. To keep little data ahead of a heartbeat, a window (send-window.ts) limits these two lower priorities, and a
+ * large frame leaves in parts if the peer can read them. It must never reorder the frames of one lane.
  */
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { Clock } from '../clock.ts'
@@ -173,7 +173,7 @@ export class SendQueue {
     const taken: WireFrame[] = []
     window.resume(this.sentMs)
     let urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
-    // Half of a batch remains for this node's own Appends.
+    // Relayed frames may fill only half of a batch, so that room remains for this node's own Appends.
     urgentBytes += this.#take(this.#circuits, taken, batchBytesMax / 2 - urgentBytes)
     for (const frame of taken) {
       if (frame.type === 'ping') window.pinged(frame.nonce, this.sentMs)

@@ -32,7 +32,7 @@ export class SendWindow {
   #acknowledged = 0
   /** Unanswered pings, oldest first. */
   #marks: Mark[] = []
-  /** When a piece was last completed. */
+  /** When the link last finished writing a whole piece. After IDLE_MS without one, it counts as idle. */
   #busyMs = Number.NEGATIVE_INFINITY
   /** The round trip without a queue. */
   #baseMs = Number.POSITIVE_INFINITY

@@ -543,7 +543,7 @@ export function tickMsFor(heartbeatMs: number): number {
   return Math.min(LIMITS.tickMsMax, Math.max(LIMITS.tickMsMin, heartbeatMs))
 }
 
-/** These flags only set the values at founding. Afterwards the replicated settings count. */
+/** The options that are replicated as cluster-wide settings. Their flags only give the initial values, at founding. */
 export const REPLICATED_SETTINGS = [
   'expect',
   'maxVoters',

@@ -43,11 +43,11 @@ export const LIMITS = {
   /** The default of `--snapshot-entries`: a snapshot starts after this many applied entries. One entry holds all writes of an event-loop turn. */
   snapshotEntries: 100_000,
   /**
-   * The bytes of those entries must also reach this share of the last snapshot's size, so that the cost per write does not grow with the state.
-   * Four times as many entries trigger a snapshot whatever their size.
+   * `snapshotEntries` entries trigger a snapshot only if their bytes reach this share of the last snapshot's size, so that the cost per write does
+   * not grow with the state. Four times as many entries trigger one whatever their size.
    */
   snapshotLogShare: 0.5,
-  /** Fewer entries trigger a snapshot once they reach this multiple of the state's size (thesis 5.1.2), clamped to the two bounds below. */
+  /** A snapshot also starts when the log's bytes reach this multiple of the state's size (thesis 5.1.2), clamped to the two bounds below. */
   snapshotLogFactor: 8,
   snapshotLogBytes: 64 * 1024 * 1024,
   /** A restart reads the log into memory and applies it: a few seconds for this many bytes. */

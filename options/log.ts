@@ -5,7 +5,7 @@
 import pc from 'picocolors'
 import type { LogFormat, LogLevel } from './config.ts'
 
-/** The node that logs. */
+/** The fields that identify the logging node in each line. */
 export interface LogContext {
   /** The name of the node. */
   readonly node: string

@@ -35,7 +35,7 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]
-  // After founding, `maxVoters` may be less than `expect`. Setting `expect` to 1 disables that check.
+  // `resolveOptions` refuses a `maxVoters` below `expect`, which is allowed after founding. Passing 1 for `expect` disables that check.
   if (!wanted.has('expect')) flags.expect = 1
   const options = resolveOptions(gatherOptions({ flags, env: {} }), {
     topic: '',

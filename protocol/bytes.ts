@@ -181,8 +181,8 @@ const ROOM_BYTES_MIN = 1024
 const BRIEF_BYTES_MAX = BLOCK_BYTES / 4
 let block = new ByteWriter(BLOCK_BYTES)
 /**
- * The free space that the shared block of `encodeBriefly` must have before an encoding. It follows the size of the last encoding, because growing a
- * block copies it.
+ * `encodeBriefly` starts a new shared block when less than this is free, because growing a block would copy it. The value estimates the size of the
+ * next encoding from that of the last one.
  */
 let roomBytes = ROOM_BYTES_MIN
 

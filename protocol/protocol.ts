@@ -11,7 +11,7 @@
  *   3 status                                                           -> json | error
  *   4 admin     bytes = name (ASCII), rest = JSON arguments            -> json | error
  *   5 watch     a WatchCursor (watch-protocol.ts)                      -> result | error
- *   6 unwatch   requestId is that of a watch or stream, which fails    -> no other answer
+ *   6 unwatch   requestId is that of the watch or stream to cancel     -> error, as that request's answer
  *   7 turn      a ClaimRequest (kv/claims.ts); `unwatch` ends it too    -> result | error
  *   8 stream    u32 creditBytes, a WatchCursor (watch-protocol.ts)     -> any number of changes, then result | error
  *
@@ -23,7 +23,7 @@
  *   69 changes  rest = Changes, pushed for a stream that stays open
  *
  * The client encodes a Command once, and the same bytes are sent, stored in the log and applied. The one exception is the opening of a session,
- * where the gateway fills in numbers that identify the caller's address and connection:
+ * where the gateway fills in numbers that identify the caller's address and connection. Every Command has this format:
  *
  *   u8 version (1), u8 kind, u64 session, 16 bytes session key, u64 sequence, u64 firstOutstanding, rest = operation
  *
@@ -75,7 +75,7 @@ export const CLIENT_PATH = '/v1/client'
  * role `write`, not `admin`.
  */
 export const HOLD_LEASES = 'leases.hold'
-/** A node answers HOLD_LEASES with this, instead of true, when later reports need to list only the changes. */
+/** A node answers HOLD_LEASES with this, instead of true, if the client's later HOLD_LEASES requests may list only the added and ended leases. */
 export const HOLDS_CHANGES = 'changes'
 /** The endpoint of encrypted links, both for nodes and for clients that know the topic. */
 export const PEER_PATH = '/v1/peer'
@@ -196,7 +196,7 @@ const REQUESTS = {
   admin: { code: 4 },
   watch: { code: 5 },
   unwatch: { code: 6 },
-  /** Long-polls a claim's status. A 0.1.0 node would close the connection, so only a caller whose `claim` was applied sends it. */
+  /** Long-polls a claim's status. A 0.1.0 node would disconnect, so it is sent only after a `claim` was applied, which needs feature level 2. */
   turn: { code: 7 },
   /** A client sends this only to a node whose `leader` message has `streams: true`. */
   stream: { code: 8 },

@@ -4,5 +4,5 @@
 export const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 /** The most requests in one message. A client's unanswered calls and its watches together stay far below it. */
 export const MESSAGE_REQUESTS_MAX = 16_384
-/** The most entries in each list of a transaction: the default of `--max-steps`, and its ceiling. */
+/** The most comparisons of a transaction, and the most steps in each branch: the default of `--max-steps`, and its ceiling. */
 export const STEPS_MAX = { default: 128, ceiling: 10_000 } as const

@@ -37,7 +37,7 @@ export class Session {
   #nextSequence = 1
   /** The lowest sequence without an answer; `#nextSequence` when there is none. */
   #firstOutstanding = 1
-  /** Whether the writes from `#firstOutstanding` on have their answer. Sequence n is at n % windowMax. */
+  /** A ring buffer that tells, for each write from `#firstOutstanding` on, whether it was answered. Sequence n is at index n % windowMax. */
   readonly #isAnswered: boolean[] = []
   #usedAtMs: number
 

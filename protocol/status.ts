@@ -111,8 +111,8 @@ export interface NetworkStatus {
   /** The TCP port of this node: the one to forward. */
   readonly port: number
   /**
-   * The nodes of the topic that have no link to this one, and that are running. Members, and any nodes while the cluster forms, are also listed if
-   * they are behind another router or have just answered through the DHT.
+   * The discovered nodes that have no link to this one, although they are known to run (`isRunning`). For a member, or for any node while the
+   * cluster forms, it is enough to be behind another router or to have just answered through the DHT.
    */
   readonly unreached: readonly UnreachedStatus[]
 }
@@ -169,7 +169,7 @@ export interface MemberBehind {
   readonly memberId: number
   /** The size in bytes of the entries and the snapshot that it still needs. */
   readonly bytes: number
-  /** The rate at which it received them in the last twenty seconds. */
+  /** The rate at which it received entries or snapshot data in the last twenty seconds. */
   readonly bytesPerSecond: number
   /** True when frames for it are queued at the leader, so that the network is the bottleneck and not the member. */
   readonly isLineBusy: boolean

@@ -65,7 +65,7 @@ export function cursorAt(
   return { target, isKey, from, skip, hasPrevious, isBrief }
 }
 
-/** Returns the position after the next event, which has `revision`. `isLast` means that the revision has no further event for this watch. */
+/** Advances a position past one event of `revision`. `isLast` means that the revision has no further event for this watch. */
 export function positionAfter(
   position: WatchPosition,
   revision: number,

@@ -88,8 +88,8 @@ export interface TransportEvents {
   helloChanged(link: Link): void
   refused(info: Refusal): void
   /**
-   * A frame for `peer` is larger than a link carries. `send` took nothing of that call, and never will: unlike a full queue, this is
-   * permanent.
+   * A frame for `peer` is larger than a link carries. `send` dropped it and all other frames of the same call. Unlike with a full queue, a retry
+   * cannot succeed.
    */
   oversized(info: { peer: PeerIdentity; frame: PeerFrame['type']; bytes: number }): void
 }

@@ -3,7 +3,7 @@
  *
  *   u8 kind, u64 revision, then for
  *   1 range        u8 more, u64 count, u32 number of key-values, key-values
- *   2 put          u8 whether a key-value follows
+ *   2 put          u8 1 and the previous key-value, or u8 0
  *   3 deleteRange  u64 deleted, u32 number of key-values, key-values
  *   4 txn          u8 succeeded, u32 number of responses, responses in this form
  *   5 lease        i64 id, u64 ttl + 1, u64 granted ttl, u32 number of keys, keys

@@ -109,7 +109,7 @@ const FROM_ZERO: Bounds = [0, Number.MAX_SAFE_INTEGER]
 const FROM_ONE: Bounds = [1, 0xffff_ffff]
 const ANY: Bounds = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER]
 
-/** Reads a JSON object through `from`. `what` names the object in errors. Throws MalformedError, also for a field that `from` has not read. */
+/** Parses a JSON object with the callback `from`. `what` names the object in errors. Throws MalformedError, also if `from` leaves a field unread. */
 export function readFields<T>(json: unknown, what: string, from: (fields: Fields) => T): T {
   return readObject(json, { what, prefix: '' }, from)
 }

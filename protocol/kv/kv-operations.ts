@@ -28,7 +28,7 @@ const KV_TYPE_BY_CODE = new Map<number, KvOperation['type']>(
   KV_OPERATION_TYPES.map((type) => [OPERATIONS[type].code, type]),
 )
 
-/** The metadata that a put sets besides the value. A put without them clears them; other operations leave them as they are. */
+/** The metadata that a put sets besides the value. A put clears the attributes that it omits; other operations leave them as they are. */
 export interface Attributes {
   /** The key is deleted when this lease ends. */
   readonly lease?: number
@@ -202,8 +202,8 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
 }
 
 /**
- * Returns the class of how much an operation can grow the state per encoded byte (GROWTH_PER_BYTE). It comes from the operation table, but a put
- * with a lease or TTL and an etcd request are `dense`, and any other unknown code is `plain`.
+ * Returns the operation's growth class, which bounds what each of its bytes can add to the state (GROWTH_PER_BYTE). The operation table gives the
+ * class, with three exceptions: a put with a lease or TTL is `dense`, an etcd request is `dense`, and an unknown code is `plain`.
  */
 export function growthOfOperation(operation: Uint8Array): Growth {
   const row = rowOfCode(operation[0])

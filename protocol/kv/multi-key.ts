@@ -79,7 +79,7 @@ export const LEASE_MS_DEFAULT = 10_000
 
 /**
  * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes. `apart` also uses them to find overlapping writes.
- * A transaction lists those of its comparisons, then of `do` and of `else`. A claim lists a placeholder as long as its key can be.
+ * A transaction lists those of its comparisons, then of `do` and of `else`. A claim lists a placeholder key of the greatest possible length.
  */
 export function partsOf(operation: Operation | KvQuery): Part[] {
   switch (operation.type) {
@@ -193,8 +193,8 @@ function readLeaseTime(reader: ByteReader): number {
 }
 
 /**
- * Returns the highest feature level that the operation's code, a TTL in it, or one of its steps needs. An unknown code needs only level 1, and the
- * steps of a transaction that does not decode are not counted by type, because neither changes anything.
+ * Returns the highest feature level that the operation's code, a TTL in it, or one of its steps needs. An unknown code counts as level 1, and the
+ * levels of the steps are ignored in a malformed transaction, because neither operation can change the state.
  */
 export function levelOfKvOperation(operation: Uint8Array): number {
   const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)

@@ -19,7 +19,7 @@ interface OperationRow extends Row {
   readonly level: number
   /** `key` is a single-key operation with a condition (`encodeKvOperation`). `wide` is a multi-key or keyless one (`encodeMultiKeyOperation`). */
   readonly scope: 'key' | 'wide'
-  /** Whether the operation carries a value besides its key and condition. It is required for scope `key`, and determines the type and encoding. */
+  /** Whether the operation carries a value besides its key and condition. Rows of scope `key` must set it: their type and encoding depend on it. */
   readonly hasValue?: boolean
   /** How much it can add to the state for its size in the log: see GROWTH_PER_BYTE. */
   readonly growth: Growth
@@ -76,7 +76,7 @@ export const QUERIES = {
 export const ETCD_CODE = 22
 export const ETCD_LEVEL = 2
 
-/** The names of the rows that have these values. */
+/** The union of the names of those rows in `Table` whose fields match `Values`. */
 type NamesIn<Table, Values> = {
   [Name in keyof Table]: Table[Name] extends Values ? Name : never
 }[keyof Table]

@@ -22,7 +22,7 @@ const IS_NODE = !('Bun' in globalThis || 'Deno' in globalThis)
 export interface FrameRules {
   /** The size limit of an incoming message, which is the WebSocket's `maxPayload`. */
   readonly bytesMax: number
-  /** Message boundaries do not matter. Incoming bytes are passed on as they arrive, and outgoing ones are split into messages of `bytesMax`. */
+  /** If true, message boundaries are ignored: incoming bytes are passed on as they arrive, and outgoing ones are split into messages of `bytesMax`. */
   readonly isByteStream: boolean
 }
 
@@ -65,7 +65,7 @@ export class BinaryFrames {
    */
   send(bytes: Uint8Array, sent?: (error?: Error | null) => void): boolean {
     const socket = this.#socket
-    // A TLS write never finishes synchronously, so it needs the callback. Other sockets omit it, because it costs a nextTick.
+    // A TLS write never finishes synchronously, so it needs the write callback. Plain TCP writes get none, because a callback costs a nextTick.
     const callback = 'encrypted' in socket ? sent : undefined
     if (bytes.length <= COPIED_BYTES_MAX) {
       const frame = this.#header(bytes.length, bytes.length)

@@ -1,6 +1,6 @@
 /**
  * The client key. Once the cluster has rotated its secret, a client needs this key besides the topic. A node sends the key to the clients that are
- * connected at that moment. The key is derived from the new secret, which the members hold, and does not reveal it.
+ * connected during the rotation. The key is derived from the new secret, which the members hold, and does not reveal it.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 

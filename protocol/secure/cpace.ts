@@ -25,7 +25,7 @@ export interface CPaceInputs {
   readonly channel: Uint8Array
   /** The session id, which is unique for each exchange and known to both ends. */
   readonly session: Uint8Array
-  /** The initiator sends the first share, the responder the second. */
+  /** The names of the two ends, which are hashed into the key. The initiator sends the first share, the responder the second. */
   readonly names: { readonly initiator: string; readonly responder: string }
 }
 

@@ -89,7 +89,7 @@ export class NoiseChannel implements Channel {
       if (!this.#closed) this.#events?.sent?.()
     }
     raw.on('sent', sent)
-    // After a drain Noise flushes its queued messages, and the raw stream may take them without emitting `sent`. So it is reported here.
+    // A drain triggers `sent` too, because Noise then flushes its queued messages, and the raw stream may take them without emitting `sent`.
     raw.on('drain', () => queueMicrotask(sent))
     // After a refused connection the Noise stream may never report its end, so the end of the socket ends the channel.
     raw.on('close', () => this.#ended(false))
@@ -128,7 +128,7 @@ export class NoiseChannel implements Channel {
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    // Noise first hands over what was written in this tick, such as the last frame of a link.
+    // Destroying is deferred, so that Noise can first flush what was written in this tick, such as the last frame of a link.
     queueMicrotask(() => {
       this.#noise.destroy()
       this.#raw.destroy()

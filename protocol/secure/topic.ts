@@ -18,8 +18,8 @@ const PHRASE_BYTES_MAX = 128
 const INVITE = /^(.+)\.([0-9a-f]{32})(?:\.i([0-9a-f]{32}))?$/is
 
 /**
- * These parameters must never change, because a phrase would then name another cluster. Each guess costs 128 MiB and about 0.4 s. The salt cannot
- * be random, because the phrase is all that the machines share.
+ * The scrypt parameters must never change, because a phrase would then name another cluster. Each guess costs 128 MiB and about 0.4 s. The salt
+ * cannot be random, because the phrase is all that the machines share.
  */
 const SCRYPT = { N: 2 ** 17, r: 8, p: 1, maxmem: 256 * 1024 * 1024 } as const
 const SCRYPT_SALT = 'raft-p2p/v1/phrase'

@@ -28,7 +28,7 @@ export class WebSocketOverChannel extends EventEmitter {
   #parts: Uint8Array[] = []
   #partBytes = 0
   #writtenBytes = 0
-  /** Callbacks of `send`, each with `writtenBytes` at that time. */
+  /** The pending callbacks of `send`, each with the offset in the written bytes at which its message ends. */
   #leaving: { readonly at: number; readonly taken: () => void }[] = []
   #said: { readonly code: number; readonly reason: string } | null = null
   #timer: ReturnType<typeof setTimeout> | null = null

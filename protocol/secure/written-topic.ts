@@ -84,7 +84,7 @@ export async function underEitherReading<T>(
   }
   return connect(former).catch((error: Error) => {
     if (isWrongTopic(error)) throw first
-    // The error keeps its code, because a cluster under the 0.1.0 reading may exist and only be down.
+    // The TopicError is only appended to the connection error, because a cluster with the 0.1.0 phrase may exist and merely be down.
     if (first === meant) error.message += `. Besides, ${(meant as TopicError).message}`
     throw error
   })
@@ -136,7 +136,7 @@ function tokenIn(text: string): string | null {
       const [before, after] = [line.slice(0, index), line.slice(index + token.length)]
       if (/^[\p{L}\p{N}._-]/u.test(after)) throw damaged('characters follow its end')
       const isAlone = !WORDS.test(before + after.replace(/\s(#|\/\/).*/, ''))
-      // Other words are refused unless they are a label such as `topic:`. In `staging:<topic>` the word may be meant to name another cluster.
+      // Other words on the line are refused, except a label such as `topic:`. The author of `staging:<topic>` may mean a separate cluster.
       if (!isAlone && !LABEL.test(before)) {
         throw new TopicError(`the topic stands among other words: give it alone. ${AS_PHRASE}`)
       }

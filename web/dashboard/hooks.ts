@@ -12,7 +12,7 @@ export const CHANGES_MAX = 100
 export interface Store {
   readonly client: Client
   readonly role: ClientRole
-  /** Without a leader, reads are stale, and the page says so. */
+  /** Whether the cluster has a leader. Without one, the views use stale reads, and the page shows a warning. */
   readonly hasLeader: boolean
 }
 

@@ -42,7 +42,8 @@ export async function* historyOf(
   { key, revision }: { readonly key: Uint8Array; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  // A busy cluster may compact a revision before the watch begins. Then it starts at the key's last change, and failing that at its present value.
+  // The watch starts at the oldest revision in the history. A busy cluster may compact that revision first, so the fallbacks are the key's last
+  // change, and then its present value.
   for (const from of [await oldestRemembered(client, revision, signal), revision]) {
     try {
       yield* client.watch({ key }, { from, signal })
@@ -54,8 +55,8 @@ export async function* historyOf(
 }
 
 /**
- * Finds the oldest uncompacted revision by binary search up to `newest`, which the cluster has reached. Each probe is a watch of all keys. It does
- * not wait for a write, because each revision has a change.
+ * Finds the oldest uncompacted revision by binary search up to `newest`, which the cluster has reached. Each probe watches all keys from one
+ * revision, and returns at once, because every revision has a change.
  */
 async function oldestRemembered(client: Client, newest: number, signal: AbortSignal) {
   let [low, high] = [1, newest]

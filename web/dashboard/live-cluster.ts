@@ -95,7 +95,7 @@ export class LiveCluster {
     this.client.value?.close()
   }
 
-  /** Starts polling the allowed addresses. As in the client library, an address that only a node has named gets the token only if it uses TLS. */
+  /** Starts polling the addresses that may get the token: those that the user allowed and, as in the client library, members' TLS addresses. */
   #followAllowed(): void {
     const { token, addresses } = this.#credentials
     const secure = this.unasked.value.filter((address) => address.startsWith('https:'))

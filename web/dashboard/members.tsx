@@ -28,7 +28,8 @@ export function MemberTable({ status, more }: { status: NodeStatus; more: Column
   const { findings } = diagnose(status)
   const columns: Columns = {
     Member: ({ name, link }) => {
-      // Findings are matched by name, so a shared name gets no tag: after a lost disk two members have one name, and the new one is healthy.
+      // Findings are matched to members by name, so members that share a name get no warning tag. After a lost disk, the healthy new member has
+      // the name of the old one.
       const isUnique = status.members.filter((one) => one.name === name).length === 1
       const fault =
         isUnique && link !== 'down' && findings.find(({ members }) => members.includes(name))

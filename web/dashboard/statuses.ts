@@ -44,8 +44,8 @@ function memberChanges(before: NodeStatus, now: NodeStatus): string[] {
     if (was?.role !== role) return `${name} is a ${role === 'voter' ? 'voter' : 'stand-by'} now`
     if ((was.link === 'down') === (link === 'down')) return []
     if (link === 'down') return `${now.name} has no link to ${name}`
-    // A member counts as back only by its own status, or by that of the node that missed it. Another node may just not have noticed the lost link
-    // yet.
+    // A member counts as back only if the new status comes from that member, or from the node that had reported the link as down. Any other
+    // node may just not have noticed the lost link yet.
     return before.nodeId === now.nodeId || link === 'self' ? `${name} is back` : []
   })
   return [...changes, ...[...left.values()].map(({ name }) => `${name} has left`)]

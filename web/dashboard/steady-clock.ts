@@ -7,8 +7,8 @@ let last = { steadyMs: 0, monotonicMs: performance.now(), wallMs: Date.now() }
 export function steadyNowMs(): number {
   const [monotonicMs, wallMs] = [performance.now(), Date.now()]
   const [ranMs, passedMs] = [monotonicMs - last.monotonicMs, wallMs - last.wallMs]
-  // The wall clock's step is used only when it exceeds the monotonic one by over a second. It counts whole milliseconds, so always taking the
-  // larger step would run fast.
+  // The wall clock's step is used only when it exceeds the monotonic one by over a second. The wall clock counts whole milliseconds, so
+  // always taking the larger step would make this clock run fast.
   const stepMs = passedMs > ranMs + 1000 ? passedMs : ranMs
   last = { steadyMs: last.steadyMs + stepMs, monotonicMs, wallMs }
   return last.steadyMs

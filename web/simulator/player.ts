@@ -124,7 +124,7 @@ export class Player {
     this.stopAt(playback.stage.nowMs)
   }
 
-  /** Fast-forwards to the next scene. It jumps straight to the given one on a second call meanwhile, or if the user prefers reduced motion. */
+  /** Fast-forwards to the next scene, which the caller passes. It jumps there at once if already fast-forwarding, or if reduced motion is preferred. */
   goToScene({ atMs }: Line): void {
     if (calm.matches || this.motion.value === 'hurrying') this.stopAt(atMs)
     else this.motion.value = 'hurrying'

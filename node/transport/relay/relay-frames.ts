@@ -30,7 +30,7 @@ const nodeKeys: Field<readonly string[]> = {
   },
   read: (from, before) => {
     const all: string[] = []
-    // Any further keys are left as trailing bytes, which makes the frame malformed.
+    // Keys beyond NEIGHBOURS_MAX are left as trailing bytes, which makes the frame malformed.
     while (from.at < from.end && all.length < NEIGHBOURS_MAX) all.push(nodeKey.read(from, before))
     return all
   },
@@ -41,7 +41,7 @@ const circuitFields = {
   peerKey: nodeKey,
   /** Chosen by the end that opens the circuit. */
   circuitId: u32,
-  /** The end that sends has opened the circuit. */
+  /** Whether this frame comes from the end that opened the circuit. */
   isOpener: flag,
   /** `close`: the far end has closed the circuit, or its link to the relay. `break`: anything else that ends it. */
   event: oneOf(['open', 'data', 'credit', 'close', 'break']),

@@ -109,7 +109,7 @@ export class Relay {
     this.#forwardedBytes += body.length
   }
 
-  /** Ends this neighbour's circuits, whose frames may be lost. `isGone` means that it closed its last link, or stopped answering. */
+  /** Ends a neighbour's circuits, because frames may be lost with its link. `isGone` means that it closed its last link, or stopped answering. */
   linkLost(nodeKey: string, isGone: boolean): void {
     for (const passage of this.#passages.values()) {
       const ends = [passage.opener, passage.target]

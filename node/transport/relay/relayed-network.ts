@@ -94,7 +94,8 @@ export class RelayedNetwork implements KeyedNetwork {
       const refusal = refusalOf(frame)
       if (refusal !== null) this.#options.neighbours.send(relayKey, refusal)
     } else if (this.#unconfirmed.has(circuit)) {
-      // Frames after `close` are ignored: the relay answers those that this end still sent with `break`, which would cut the confirmation short.
+      // Frames after `close` are ignored. The relay answers this end's late frames with `break`, which would end the circuit before the other
+      // relays can confirm that the peer is gone.
       return
     } else if (event === 'data') circuit.received(frame.body)
     else if (event === 'credit') circuit.credited(frame.creditBytes)
@@ -114,9 +115,9 @@ export class RelayedNetwork implements KeyedNetwork {
   }
 
   /**
-   * Reports a `close` as a normal close only if, within CONFIRM_MS, no other relay offers the peer any more, because a closed link to the leader
-   * starts an election. Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on offering n1, only the line between n1
-   * and n3 has failed, and the circuit ends as if the relay were lost.
+   * Handles a relay's `close` frame. The circuit ends normally only if, within CONFIRM_MS, no other relay offers the peer any more, because a
+   * normally closed link to the leader starts an election. Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on
+   * offering n1, only the line between n1 and n3 has failed, and the circuit ends as if the relay were lost.
    */
   #closed(circuit: Circuit, closed: { peerKey: string; relayKey: string }): void {
     if (this.#isGone(closed)) return circuit.lose(null)

@@ -69,7 +69,7 @@ export class Relaying {
     const { nodeKey } = link.hello
     if (frame.type === 'neighbours') this.#network.offered(nodeKey, frame.nodeKeys)
     else if (!this.#neighbours.has(nodeKey)) {
-      // The peer has already moved its traffic to this link, while this node still uses a relayed one. So the frame is refused.
+      // The peer has moved to this link, but this node still sends over a relayed one, which cannot carry circuits. So the frame is refused.
       const refusal = refusalOf(frame)
       if (refusal !== null) link.send([refusal])
     } else if (frame.type === 'toRelay') this.#relay.receive(nodeKey, frame)

@@ -56,6 +56,8 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
           for await (const event of client.watch(prefix, { from: revision, signal: until })) {
             const key = decodeRecordText(event.key)
             if (event.revision === revision && skip-- > 0) continue
+            // A new prefix may have fewer events in the stored revision than the old one had.
+            skip = 0
             done = event.revision === revision ? done + 1 : 1
             revision = event.revision
             if (key.startsWith(FUNCTIONS_PREFIX)) continue

@@ -33,7 +33,11 @@ export async function confirmOnTerminal(
   if (!isAsked(invocation)) return
   if (!json) return ask(io, 'yes', what)
   const hint = [...what, 'Confirm with: --yes'].join('\n')
-  throw new CommandError('not-confirmed', 'this needs a confirmation', hint)
+  throw new CommandError(
+    'not-confirmed',
+    'this needs a confirmation, which cannot be asked for with --json',
+    hint,
+  )
 }
 
 export function isAsked(invocation: Invocation): boolean {

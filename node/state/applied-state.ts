@@ -512,12 +512,12 @@ function joined(
   const { sessions, keys, machine } = parts
   if (sessions.count !== meta.sessions) {
     throw new MalformedError(
-      `the snapshot must hold ${meta.sessions} sessions, but holds ${sessions.count}`,
+      `the snapshot is damaged: its metadata lists ${meta.sessions} sessions, but it holds ${sessions.count}`,
     )
   }
   if (keys.count !== meta.keys) {
     throw new MalformedError(
-      `the snapshot must hold ${meta.keys} idempotency keys, but holds ${keys.count}`,
+      `the snapshot is damaged: its metadata lists ${meta.keys} idempotency keys, but it holds ${keys.count}`,
     )
   }
   const { index, maxStateBytes, featureLevel = 1 } = meta

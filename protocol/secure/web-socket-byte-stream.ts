@@ -47,7 +47,7 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   /** Returns false for backpressure: wait for `drain`. */
   write(chunk: Buffer): boolean {
     if (this.#destroyed || this.#socket.readyState !== 1) {
-      this.destroy(new Error('the socket is closed'))
+      this.destroy(new Error('cannot send: the WebSocket of this link is already closed'))
       return true
     }
     if (this.#frames === null) this.#sendByWs(chunk)

@@ -21,7 +21,7 @@ export function redirectRules(text: string, file: string, warnings: string[]): R
     if (status === 200 && to[0] !== '/') throw new Error('status 200 needs a path, not a URL')
     if (/\/\*$/.test(from) && /^(\/.*)?\/index(\.html)?$/.test(to)) {
       throw new Error(
-        'a rule from /* to an index page would redirect without end; set "not_found_handling" instead',
+        'a rule from /* to an index page would redirect without end; set "assets.not_found_handling" to "single-page-application" in the wrangler file instead',
       )
     }
     rules.push({ pattern: patternOf(from), to, status })

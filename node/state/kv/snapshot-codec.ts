@@ -152,6 +152,6 @@ function readEnd(keyspace: Keyspace, reader: ByteReader): void {
   keyspace.history.readEnd({ bytesMax: reader.u64(), firstRevision: reader.u64() })
   reader.end()
   if (count !== items) {
-    throw new MalformedError(`the snapshot must hold ${count} items, but holds ${items}`)
+    throw new MalformedError(`the snapshot is damaged: it lists ${count} items, but holds ${items}`)
   }
 }

@@ -62,7 +62,7 @@ export async function getKey(store: Store, exchange: Exchange): Promise<void> {
   if (status === 412)
     throw refuse(
       'compare-failed',
-      `the key is at revision ${got.revision}, which If-Match does not name`,
+      `the key is at revision ${got.revision}, which does not match If-Match`,
     )
   if (status === 304) return exchange.reply({ status })
   const headers = {

@@ -64,7 +64,7 @@ function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['
   return findings.every(({ severity }) => severity === 'notice') ? 'healthy' : 'degraded'
 }
 
-/** Returns the *able* voters: those that the leader reaches and that can store a write. */
+/** Returns the *able* voters: those that the leader reaches, and whose storage has not stopped (`storesNothing`). */
 function ableVoters(status: NodeStatus): MemberStatus[] {
   const { members, reports = [], leaderId } = status
   return members.filter((to) => {
@@ -79,7 +79,7 @@ function votesAlive(status: NodeStatus): number {
   return Math.min(status.quorum.alive, ableVoters(status).length)
 }
 
-/** Returns the able voters that a write would have to wait for, because they are behind or their disk is full. */
+/** Returns the able voters that a write would have to wait for, because they are behind or have the alarm `disk-full`. */
 function doubtfulVoters(status: NodeStatus): MemberStatus[] {
   return ableVoters(status).filter((voter) => {
     const report = status.reports?.find(({ memberId }) => memberId === voter.memberId)

@@ -30,7 +30,7 @@ export function removeDemoData(folder: string): void {
     wakePaused(folder)
     nodeDisk.remove(folder)
   } catch {
-    // Another node of the demo is removing it at the same time.
+    // Errors are ignored, because another node of the demo may be removing the folder too.
   }
 }
 

@@ -106,7 +106,7 @@ function couldNarrowRange(name: string, value: unknown): boolean {
 function checkComparison(compare: Compare): void {
   const [, target, ...rest]: readonly unknown[] = Array.isArray(compare) ? compare : []
   const isUnary = target === 'exists' || target === 'absent'
-  // `[key, 'exists', false]` would mean the opposite of what it says.
+  // A third element of `exists` or `absent` is ignored. So refuse a falsy one or a relation: `[key, 'exists', false]` would test that it exists.
   const isRight = isUnary
     ? rest[0] === undefined || (Boolean(rest[0]) && !RELATIONS.includes(rest[0] as never))
     : COMPARE_TARGETS.includes(target as never) && RELATIONS.includes(rest[0] as never)

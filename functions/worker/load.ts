@@ -1,4 +1,7 @@
-/** Loads a function's module from memory. It may import the runtime's built-ins (built-ins.ts) and the modules that it is given. */
+/**
+ * Compiles and links a function's module from memory, without running it. Its imports may be built-in modules, `data:` URLs and the modules
+ * that the caller passes. This file does not restrict the built-ins; built-ins.ts does.
+ */
 import { isBuiltin } from 'node:module'
 import vm from 'node:vm'
 import { MODULE_NAME } from './stacks.ts'

@@ -41,7 +41,7 @@ const RESEND_MS = 500
 const STABLE_MS = 2_000
 /** F9: a discovery source or a dial that hangs delays the offer by at most this long. */
 const SWEEP_MS_MAX = 10_000
-/** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX, with 50% jitter. */
+/** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX; ±50% jitter comes on top. */
 const BACK_OFF_MS = 2_000
 const BACK_OFF_MS_MAX = 30_000
 /** This long after this node's pledge, a notice to the operator names the founders whose pledges are missing. */

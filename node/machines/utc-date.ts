@@ -64,7 +64,7 @@ function timeOf(args: readonly unknown[]): unknown {
   return isText ? parseDate(value) : (value ?? given)
 }
 
-/** Replaces `Date.parse`. A time without an offset is UTC. Runtimes guess differently at formats other than those above, so they are refused. */
+/** Replaces `Date.parse`. A time without an offset is UTC. Runtimes guess differently at formats other than those above, so those throw. */
 export function parseDate(given: unknown): number {
   const text = `${given}`
   if (!/\d/.test(text)) return Number.NaN

@@ -59,7 +59,7 @@ export class Answers {
     this.#out = out
   }
 
-  /** Ignored when the request is closed: its client no longer waits. */
+  /** Answers the request and closes it. Does nothing if it is closed already, because its client has stopped waiting. */
   finish(pending: Pending, answer: ServiceAnswer): void {
     if (!pending.isOpen) return
     this.#requests.close(pending)

@@ -1,5 +1,5 @@
 /**
- * How old a local read may be, in ticks: the time since this node last heard a leader and had applied all that the leader had
+ * How stale local reads are, in ticks. On a follower it is the time since this node last heard a leader and had applied all that the leader had
  * committed. Pure. Heartbeats alone do not make a follower fresh: one that is behind hears them too.
  */
 

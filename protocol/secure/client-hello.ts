@@ -1,7 +1,7 @@
 /**
  * How a client that knows the topic introduces itself on a node's link. Both ends prove the topic first. Then a node would send its hello,
  * and a client sends a client hello. The node answers with a welcome, and from then on both speak the client protocol
- * (web-socket-over-channel.ts). The first byte tells these messages from the frames between nodes.
+ * (web-socket-over-channel.ts). Both messages begin with VERSION, which tells them from the frames between nodes, and a type byte.
  */
 
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'

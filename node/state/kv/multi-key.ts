@@ -98,7 +98,7 @@ export function deleteRange(
   return { revision: keys.length === 0 ? 0 : revision, deleted: keys.length, more }
 }
 
-/** Returns how many keys a range delete would remove. Counting stops once it has passed `countMax`. */
+/** Counts the keys of the range, without protected claims. Counting stops once it has passed `countMax`. */
 export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: number): number {
   const count = keyspace.items.count(range, countMax)
   return keyspace.claims.size === 0 ? count : keysIn(keyspace, range, countMax + 1).length

@@ -254,7 +254,7 @@ runtime('what is missing says so by name', async () => {
     { httpProtocol: 'HTTP/1.1' },
     null,
     'HTMLRewriter is not defined',
-    'DurableObject is not supported',
+    "DurableObject is not supported by raft-p2p's functions",
   ])
   await logged(/the Cache API stores nothing/)
 })

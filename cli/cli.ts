@@ -138,7 +138,10 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Ends the process when stdout cannot be written. A closed pipe is usually silent; any other failure goes to stderr, even under --json. */
+/**
+ * Ends the process when stdout cannot be written. A closed pipe ends it silently, unless the output is useless when truncated, as a backup is.
+ * Any other failure goes to stderr, even under --json.
+ */
 function outputFailed(error: Error): never {
   if (isHarmless(error)) process.exit()
   process.exit(reportFailure(unwritable('stdout', error), { io, json: false, debug: false }))

@@ -31,7 +31,7 @@ export function serviceNameOf(discoveryKey: Uint8Array): string {
   return `${hex.slice(0, 32)}._raft-p2p._tcp.local`
 }
 
-/** The name holds only half of the key, because a DNS label is limited to 63 bytes. The whole key is in the TXT record. */
+/** The name holds only half of the node key, because a DNS label is limited to 63 bytes. The whole key is in the TXT record. */
 function instanceNameOf(service: string, nodeKey: string): string {
   return `${nodeKey.slice(0, 32)}.${service}`
 }
@@ -65,7 +65,7 @@ export function answerOf(
   }
 }
 
-/** The complete answers for this service in a packet; anything else in it is dropped. */
+/** Returns each node of this service for which the packet has both an SRV record and a TXT record. Anything else is dropped. */
 export function answersIn(packet: LanPacket, service: string) {
   const records = [...(packet.answers ?? []), ...(packet.additionals ?? [])].slice(0, RECORDS_MAX)
   const ports = new Map<string, number>()

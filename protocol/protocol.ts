@@ -16,7 +16,7 @@
  *   8 stream    u32 creditBytes, a WatchCursor (watch-protocol.ts)     -> any number of changes, then result | error
  *
  *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a ClaimStatus
- *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?}
+ *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?, quorumLost?}
  *   67 json     JSON
  *   68 leader   requestId 0, pushed when it changes: JSON {leaderId, leaderUrl, term, clients, streams}. `clients`: how many the node has.
  *               `streams`: true if it knows request 8. Every connection begins with this message
@@ -370,7 +370,7 @@ export interface Command {
   readonly sessionKey: Uint8Array
   readonly sequence: number
   readonly firstOutstanding: number
-  /** The operation that the state machine applies. In a `keyed` command two hashes precede it. It is empty in the other kinds. */
+  /** The operation that the state machine applies. In a `keyed` command this field begins with two hashes. It is empty in the other kinds. */
   readonly operation: Uint8Array
 }
 

@@ -24,7 +24,7 @@ export abstract class Body {
     this.#content = content
   }
 
-  /** Returns the content and marks the body as used. Throws if it was used before. */
+  /** Returns the content and marks the body as used. Throws if it was used before. A null body never counts as used. */
   static take(body: Body): Content {
     const content = Body.#unused(body)
     body.#isTaken = content !== null

@@ -17,7 +17,10 @@ const CHECK_SHARE = 1 / 50
 const PROBATION_CALLS = 16
 /** The most query names that are tracked. It needs a limit because clients choose the names. */
 const NAMES_MAX = 256
-/** How often a difference between two snapshots must be reproduced to count. With random key order, small snapshots often repeat one by chance. */
+/**
+ * Two snapshots count as different only if each comes out with the same bytes this many times. Small ones need more rounds, because a random
+ * key order often repeats by chance.
+ */
 const CONFIRMATIONS = { small: 8, large: 2 }
 
 export class QueryGuard {

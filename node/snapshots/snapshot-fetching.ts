@@ -354,7 +354,7 @@ export function loadNewest(
 function unreadable(info: SnapshotInfo, why: string): StorageError {
   return new StorageError(
     'corrupt-snapshot',
-    `The snapshot at index ${info.index} cannot be read: ${why}`,
+    `The snapshot at index ${info.index} in this node's data directory cannot be read: ${why}`,
   )
 }
 

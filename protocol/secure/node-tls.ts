@@ -30,7 +30,7 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
       port: Number(options.port),
       servername: isIP(host) === 0 ? host : '',
       ...(ca === undefined ? {} : { ca }),
-      // With pinned fingerprints, refusalOf checks the certificate instead of Node, before any byte of the request is sent.
+      // With fingerprints or a `ca`, refusalOf checks the certificate instead of Node, before any byte of the request is sent.
       rejectUnauthorized: known.size === 0,
     })
     const failed = (error: Error): void => done(explained(error, host))

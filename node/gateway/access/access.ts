@@ -1,5 +1,5 @@
 /**
- * Decides which callers may use the node, and in which role. A program needs no token when it runs on this machine as the same user as the node.
+ * Decides which callers may use the node, and in which role. By default a local program of the node's own user may read and write without a token.
  * Only the kernel can tell that. The request itself can only disqualify its caller: Origin and Sec-Fetch-Site reveal a web page in a local
  * browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here may look at the path or log a token.
  */

@@ -60,10 +60,20 @@ function describeFound(found: unknown): string {
 
 /** Refuses a write whose condition does not hold. `revision` is the key's current revision, or 0 when the key is absent. */
 export function conditionFailed(revision: number): Refusal {
-  if (revision === 0) return refuse('compare-failed', 'the key is absent')
-  return new Refusal(errorBody('compare-failed', `the key is at revision ${revision}`), {
-    revision,
-  })
+  if (revision === 0)
+    return refuse(
+      'compare-failed',
+      'the key is absent, so the condition failed and nothing was written',
+    )
+  return new Refusal(
+    errorBody(
+      'compare-failed',
+      `the key is at revision ${revision}, so the condition failed and nothing was written`,
+    ),
+    {
+      revision,
+    },
+  )
 }
 
 export const TOO_MANY_CLIENTS = 'too many clients; try again, or another node'

@@ -65,7 +65,7 @@ export const get: Action<GetArguments> = async (client, { key, ...options }, vie
     throw new CommandError('not-found', `there is no key ${wordFor(encodeUtf8(key))}`)
   if (view.json) await view.print(jsonLine(itemJson(item)))
   else if (view.isTerminal) await view.print(`${shown(item.value, 'layout')}\n`)
-  // A pipe or file gets the exact bytes of the value. Only the shell adds a newline.
+  // To a pipe or file, the command line writes the exact bytes of the value, and the shell adds a newline.
   else await view.print(view.isShell ? Buffer.concat([item.value, NEWLINE]) : item.value)
   return EXIT.ok
 }

@@ -49,7 +49,10 @@ const LATE_MS_DEFAULT = 60_000
 const LOOK_MS = 30_000
 /** The tolerated clock skew. A stored time that is further in the future comes from a wrong clock. */
 const AHEAD_MS_MAX = 60_000
-/** The stamp's note when the key is recreated after a deletion. An empty note would claim that no tick has been taken yet. */
+/**
+ * A schedule's key holds a *stamp*: a time and a note, which is the id of the process that took that tick, or empty before the first tick.
+ * A key that is recreated after a deletion gets this note, because ticks may have run.
+ */
 const RESTORED = 'restored'
 
 export async function schedule(
@@ -126,7 +129,7 @@ class Registrant {
     }
   }
 
-  /** Reads the key, and then takes a tick, repairs the key, or waits. Writes are not abortable, because a tick that was taken must run. */
+  /** Reads the key, and then takes a tick, creates a missing key, or waits. Writes are not abortable, because a tick that was taken must run. */
   async #step(): Promise<Tick | null | 'again'> {
     const { db, clock, signal, lateMs } = this.#parts
     if (!this.#isRegistered) this.#floorMs = await this.#register()
@@ -207,7 +210,7 @@ class Registrant {
       return this.#refuse('ahead', `${what}: correct the wrong clock, then delete the key`)
     }
     if (!isAhead) this.#floorMs = Math.max(this.#floorMs, timeMs)
-    // A process whose clock was ahead registered the schedule. No tick is taken yet, so the schedule can start from the current time instead.
+    // A process whose clock was ahead registered the schedule. No tick is taken yet, so ignore the key's time and start from the current one.
     else if (revision !== this.#revision) this.#floorMs = Math.max(this.#floorMs, clock.now())
     if (revision !== this.#revision) this.#told.clear()
     this.#revision = revision

@@ -361,7 +361,7 @@ export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: 
   const byId = members.find((member) => String(member.memberId ?? '') === id)
   if (byId !== undefined) return byId
   const isPrefix = id.length >= NODE_ID_PREFIX_MIN && /^[0-9a-f]+$/.test(id)
-  // A node chooses its own name, so a name must never win over the key of another node.
+  // A node chooses its own name, so names are ignored for a whole key, and a name that is a prefix of another node's key is ambiguous.
   const meant = members.filter(({ name, nodeKey }) => {
     const isWholeKey = isPrefix && id.length === nodeKey.length
     return (isPrefix && nodeKey.startsWith(id)) || (!isWholeKey && name === id)

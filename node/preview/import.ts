@@ -86,7 +86,10 @@ async function importSource(source: Source, options: AppliedStateOptions): Promi
   }
 }
 
-/** The preview numbered its feature levels differently: all its features are level 1 in the releases. */
+/**
+ * Converts the preview's configuration. It drops the feature level, because all of the preview's features are level 1 in the releases, and it
+ * adds the settings `historyBytes` and `machine`.
+ */
 function translated(record: ConfigurationRecord, own: StateMachine | null): ConfigurationRecord {
   const { featureLevel: _ofPreview, ...kept } = record
   const machine = own === null ? {} : { machine: own.name ?? 'unnamed' }

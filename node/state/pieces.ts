@@ -1,5 +1,5 @@
 /**
- * A machine serializes its state as records of any size. A snapshot holds pieces of a bounded size: many small records in one piece, a large
+ * A machine serializes its state as records of up to RECORD_BYTES_MAX. A snapshot holds pieces of a bounded size: many small records in one piece, a large
  * record over several. Joining the pieces gives the same records again. Pure.
  *
  *   u8 0, then whole records: u32 length, bytes, until the end of the piece

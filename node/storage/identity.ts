@@ -175,7 +175,7 @@ export function writeIdentity(disk: Disk, directory: string, record: IdentityRec
  */
 function refuseUnfinished(disk: Disk, directory: string, hasIdentity: boolean): void {
   const isThere = (name: string): boolean => disk.stat(`${directory}/${name}`) !== null
-  // `recover` archives the old log first and the old identity last. While both are here, it has moved nothing yet, or has finished.
+  // `recover` archives the old log first and the old identity last. If a log and an identity exist, they are both old or both new.
   if (hasIdentity && isThere(LOG_FOLDER)) return
   const isWritten = isThere(`${RESEEDING_FOLDER}/${IDENTITY_FILE}`)
   if (!isWritten && (hasIdentity || !isThere(RESEEDED_FOLDER))) return

@@ -199,15 +199,18 @@ rare('another platform is refused in one sentence', async () => {
   assert.match(stderr, /^.*Linux and macOS.*WSL.*not on freebsd.*\n$/)
 })
 
-rare('a start on a full disk fails with disk-full', async () => {
+rare('a start on a full disk says so, and goes on when there is room', async () => {
   const disk = temporaryDirectory()
   if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'tmpfs', disk]).status !== 0) {
     return console.log('SKIP tmpfs mount: not permitted here')
   }
   try {
     assert.throws(() => writeFileSync(join(disk, 'filler'), Buffer.alloc(2 ** 20)), /ENOSPC/)
-    const { code, stdout } = await raft([...joinAlone(join(disk, 'node')), '--json'])
-    assert.equal([code, JSON.parse(stdout).code], [1, 'disk-full'])
+    const node = new NodeProcess({ topic, data: join(disk, 'node'), args: ALONE })
+    await node.running.waitForEvent('alarm.raised', ({ kind }) => kind === 'disk-full')
+    execFileSync('mount', ['-o', 'remount,size=256m', disk])
+    await putUntilAcknowledged(await node.ready(), 'a', '1')
+    await node.stop()
   } finally {
     execFileSync('umount', ['-l', disk])
   }

@@ -3,6 +3,7 @@
  * outages. No tick runs twice, registrants are told what stops them, and ticks run again when the fault is over.
  */
 import { type Client, connect, RaftError, type Tick } from '../../../client/client.ts'
+import { SESSION_BYTES } from '../../../node/state/sessions/sessions.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { SimFailure, wrong } from '../failure.ts'
 import type { SimOptions } from '../options.ts'
@@ -68,7 +69,10 @@ class ScheduleCheck {
 
   async #operate(db: Client): Promise<void> {
     const { dice, count, tell } = this.#world
-    if (this.#hasQuota) await persist(() => db.deleteRange({ prefix: '' }))
+    if (this.#hasQuota) {
+      await persist(() => db.deleteRange({ prefix: '' }))
+      if (await isFullOfSessions(db)) return count('app: sessions leave no room for a schedule')
+    }
     for (let at = 1; at <= REGISTRANTS; at++) {
       this.#registrants.push(this.#start(`registrant${at}`, (own) => this.#register(own)))
     }
@@ -199,6 +203,13 @@ async function eventually(failure: string, holds: () => boolean): Promise<void> 
     if (waitedMs > PATIENCE_MS) throw new SimFailure('liveness', 'schedule', failure)
     await pause(LOOK_MS)
   }
+}
+
+/** Whether the state holds nothing but sessions, and has too little room for those of the registrants and their keys. */
+async function isFullOfSessions(db: Client): Promise<boolean> {
+  const { state } = await persist(() => db.status())
+  if (state === null) return false
+  return state.bytes % SESSION_BYTES === 0 && state.bytesMax - state.bytes < 8 * SESSION_BYTES
 }
 
 async function persist<T>(call: () => Promise<T>): Promise<T> {

@@ -58,7 +58,7 @@ export function list<T>(
   return { takes: `${item},...`, wanted: `a list of ${wanted}`, read: readAll, absent: [] }
 }
 
-export function readSwitch(given: string): boolean | null {
+function readSwitch(given: string): boolean | null {
   if (/^(true|1|yes|on)$/i.test(given.trim())) return true
   return /^(false|0|no|off)$/i.test(given.trim()) ? false : null
 }

@@ -171,7 +171,7 @@ hostile('a keyed command has two whole hashes and an operation', () => {
   ] as const) {
     const input = encodeCommand({ kind: 'keyed', ...numbers, operation: new Uint8Array(bytes) })
     if (isOne) assert.is(decodeCommand(input).operation.length, bytes)
-    else assert.throws(() => decodeCommand(input), /of operation in a command of kind keyed/)
+    else assert.throws(() => decodeCommand(input), /command of kind keyed cannot have an operation/)
   }
 })
 

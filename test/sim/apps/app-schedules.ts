@@ -71,7 +71,7 @@ class ScheduleCheck {
     const { dice, count, tell } = this.#world
     if (this.#hasQuota) {
       await persist(() => db.deleteRange({ prefix: '' }))
-      if (await isFullOfSessions(db)) return count('app: sessions leave no room for a schedule')
+      await this.#makeRoomBesideSessions(db)
     }
     for (let at = 1; at <= REGISTRANTS; at++) {
       this.#registrants.push(this.#start(`registrant${at}`, (own) => this.#register(own)))
@@ -95,6 +95,23 @@ class ScheduleCheck {
     }
     for (const app of this.#registrants.slice(1)) this.#kill(app)
     await this.#ticksRun('on the last registrant')
+  }
+
+  /** Sessions alone can fill a small state. Then the operator raises `max-state`, as the alarm `quota` advises. */
+  async #makeRoomBesideSessions(db: Client): Promise<void> {
+    for (let waitedMs = 0; waitedMs <= PATIENCE_MS; waitedMs += PERIOD_MS) {
+      const { state } = await persist(() => db.status())
+      if (state === null || state.bytesMax - state.bytes >= 8 * SESSION_BYTES) return
+      if (state.bytes % SESSION_BYTES === 0) {
+        this.#world.count('app: max-state is raised for sessions')
+        const { runtime } =
+          this.#world.machines
+            .map(({ process }) => process)
+            .find((one) => one?.runtime?.status().role === 'leader') ?? {}
+        runtime?.admin('config.set', { settings: { 'max-state': 2 * state.bytes } }).catch(() => {})
+      }
+      await pause(PERIOD_MS)
+    }
   }
 
   async #register(db: Client): Promise<void> {
@@ -203,13 +220,6 @@ async function eventually(failure: string, holds: () => boolean): Promise<void> 
     if (waitedMs > PATIENCE_MS) throw new SimFailure('liveness', 'schedule', failure)
     await pause(LOOK_MS)
   }
-}
-
-/** Whether the state holds nothing but sessions, and has too little room for those of the registrants and their keys. */
-async function isFullOfSessions(db: Client): Promise<boolean> {
-  const { state } = await persist(() => db.status())
-  if (state === null) return false
-  return state.bytes % SESSION_BYTES === 0 && state.bytesMax - state.bytes < 8 * SESSION_BYTES
 }
 
 async function persist<T>(call: () => Promise<T>): Promise<T> {

@@ -410,7 +410,7 @@ export class Connection {
     return bufferedAmount > FRAME_BYTES ? bufferedAmount : 0
   }
 
-  /** The bytes received so far. It is always 0 where the socket does not report it, as in browsers. */
+  /** The bytes received so far. It is always 0 where the socket does not report it, as in browsers and on Bun. */
   get #arrivedBytes(): number {
     return this.#socket.receivedBytes ?? this.#socket._socket?.bytesRead ?? 0
   }

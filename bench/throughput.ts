@@ -151,7 +151,10 @@ async function startAll(names: readonly ContenderName[], notes: string[]): Promi
   return contenders
 }
 
-/** The contenders take turns within each round, so that a change of the machine meets all of them. */
+/**
+ * The contenders take turns within each round, so that a change of the machine meets all of them. The order is reversed in every other round,
+ * so that none always follows the same one, whose snapshots and garbage collection may still be running.
+ */
 async function measureCase(
   name: string,
   contenders: readonly Contender[],
@@ -168,7 +171,7 @@ async function measureCase(
   const load = { ...one, warmUpMs, measureMs: seconds * 1000 }
   const rounds = new Map<ContenderName, Figures[]>()
   for (let round = 0; round < Number(values.rounds); round++) {
-    for (const contender of contenders) {
+    for (const contender of round % 2 === 0 ? contenders : [...contenders].reverse()) {
       if (isQuick && round > 0 && contender.name === 'baseline') continue
       const figures = await measure(contender, load, notes)
       if (figures === null) continue

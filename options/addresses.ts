@@ -3,7 +3,10 @@
 import { URL_CHARS_MAX } from '../base/pure/shapes.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 
-/** Parses `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`; a missing host is `anyHost`. Returns null if the text is malformed, or there is no host. */
+/**
+ * Parses `HOST:PORT`, `[::1]:PORT`, `:PORT` or `PORT`, or returns null if malformed. `anyHost` is the default host; if it is null, a host is
+ * required.
+ */
 export function parseHostPort(text: string, anyHost: string | null): Endpoint | null {
   const match = /^(?:(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s/]*)):)?(\d{1,5})$/.exec(text.trim())
   if (match === null) return null

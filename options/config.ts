@@ -63,7 +63,7 @@ const OPTIONS = {
     ),
     help: 'only the nodes with these keys may found it',
   },
-  /** 5 survives two losses; more voters slow every write. */
+  /** The default of 5 voters survives the loss of two; more voters slow every write. */
   maxVoters: {
     flag: 'max-voters',
     ...wholeNumber(1, 31),
@@ -77,7 +77,7 @@ const OPTIONS = {
     help: 'a stand-by replaces a voter that is out of reach for this long',
     default: '10m',
   },
-  /** `auto`: a node that proves the topic enters as a learner. `approve`: an operator adds each member. */
+  /** `auto`: any node that proves it knows the topic is added as a learner. `approve`: an operator adds each member. */
   admit: {
     flag: 'admit',
     ...choice('auto', 'approve'),
@@ -98,7 +98,7 @@ const OPTIONS = {
     ...text('DIR'),
     help: "data directory; without it the topic's first free one on this machine",
   },
-  /** If the default port is in use, the node takes a free one. It does not if the option was given (`explicit.has('listen')`). */
+  /** If the default port is in use, the node falls back to a free one. There is no fallback if the option was given (`explicit.has('listen')`). */
   listen: {
     flag: 'listen',
     takes: 'HOST:PORT',
@@ -179,14 +179,14 @@ const OPTIONS = {
     help: 'bytes a second that this node relays at most',
     default: '64MiB',
   },
-  /** 100 ms: a tenth of the election timeout, so that nine lost heartbeats in a row are needed for a false alarm. */
+  /** 100 ms: a tenth of the election timeout, so that nine lost heartbeats in a row are needed for a spurious election. */
   heartbeatMs: {
     flag: 'heartbeat',
     ...duration(LIMITS.tickMsMin, 60_000),
     help: 'time between two heartbeats of the leader',
     default: '100ms',
   },
-  /** 1 s is longer than the pauses of a busy laptop. A crash is detected sooner anyway, because its link closes. */
+  /** 1 s is longer than the pauses of a busy laptop. Followers detect a crashed leader process sooner anyway, because their links to it close. */
   electionMs: {
     flag: 'election',
     ...duration(5 * LIMITS.tickMsMin, 600_000),
@@ -199,7 +199,7 @@ const OPTIONS = {
     help: 'log entries between two snapshots',
     default: `${LIMITS.snapshotEntries}`,
   },
-  /** 1 GiB: a node may hold the state in memory several times while it takes a snapshot. */
+  /** The default is only 1 GiB because a node may hold several copies of the state in memory while it takes a snapshot. */
   maxStateBytes: {
     flag: 'max-state',
     ...size(64 * KIB, 1024 * GIB),
@@ -285,7 +285,7 @@ const OPTIONS = {
     ...text('FILE'),
     help: 'used when no topic is given; if FILE is missing, it is made with a random topic',
   },
-  /** Off by default: a phrase can be guessed, so a node with one refuses an address that the internet may reach. */
+  /** Off by default: a phrase can be guessed, so a node whose topic is a phrase refuses to start at an address that the internet may reach. */
   allowPhrase: {
     flag: 'allow-phrase',
     ...SWITCH,
@@ -304,7 +304,7 @@ const OPTIONS = {
     help: 'lowest level that is logged: debug, info, warn or error',
     default: 'info',
   },
-  /** Attach the shell to this terminal. */
+  /** Opens the interactive raft-p2p shell on the node's terminal. */
   repl: { flag: 'repl', ...SWITCH, help: 'open the shell on this terminal' },
 } as const satisfies Readonly<Record<string, FlagSpec & Kind<unknown>>>
 
@@ -367,7 +367,7 @@ export function envNameOf(flag: string): string {
   return `RAFT_P2P_${flag.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** An empty environment variable counts as not set: that is how compose files leave one out. Throws UsageError. */
+/** Merges flags, environment and config file. An empty variable counts as not set: that is how Compose files leave one out. Throws UsageError. */
 export function gatherOptions(sources: OptionSources): GivenOptions {
   const given = new Map<string, Given>()
   for (const [flag, value] of Object.entries(fileEntries(sources.file ?? null))) {
@@ -404,7 +404,7 @@ export const PROGRAM_SPECS: ReadonlyMap<string, FlagSpec & Kind<unknown>> = new 
   SPECS.filter(([name]) => !COMMAND_LINE_ONLY.some((one) => one === name)),
 )
 
-/** The options of a program that embeds a node: each by its name, as a value or as the text that its flag takes. */
+/** The options of a program that embeds a node, keyed by option name (`maxVoters`). Each is a parsed value or the text that its flag takes. */
 export type ProgramOptions = {
   readonly [Name in Exclude<keyof OptionValues, (typeof COMMAND_LINE_ONLY)[number]>]?:
     | OptionValues[Name]
@@ -412,7 +412,7 @@ export type ProgramOptions = {
     | undefined
 }
 
-/** Like `gatherOptions`, for a program that embeds a node. Its options override the environment. Throws UsageError. */
+/** Like `gatherOptions`, for a program that embeds a node. `options` overrides the environment. Throws UsageError. */
 export function gatherProgramOptions(
   options: ProgramOptions,
   env: OptionSources['env'],
@@ -476,7 +476,7 @@ interface Surroundings {
   readonly isTty: boolean
 }
 
-/** Throws UsageError, naming the flag, the variable or the key of the file that is wrong. */
+/** Parses the given options and fills in the defaults. Throws a UsageError that names the offending flag, variable or config key. */
 export function resolveOptions(given: GivenOptions, around: Surroundings): NodeOptions {
   const read = Object.fromEntries(
     SPECS.map(([name, spec]) => [name, readOption(spec, given.get(spec.flag))]),

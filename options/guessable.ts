@@ -6,7 +6,7 @@ import { LOOPBACK, urlOf } from '../discovery/addresses.ts'
 import { internetHosts } from '../discovery/internet-hosts.ts'
 import { type NodeOptions, UsageError } from './config.ts'
 
-/** Throws UsageError. */
+/** Throws UsageError if the internet may reach the node and `allowPhrase` is off. Call it only if the topic is a phrase. */
 export function refuseGuessable(
   options: Pick<NodeOptions, 'listen' | 'advertise' | 'allowPhrase'>,
 ): void {

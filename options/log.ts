@@ -1,6 +1,6 @@
 /**
- * The log of a node: events with fields, as one JSON object a line or as coloured text. The names of events and fields are stable. Callers must
- * never pass a topic, a token or a secret key. A call of the log never throws (see `logInto`), and never writes two lines for one event.
+ * The logger of a node (not the Raft log): events with fields, as JSON lines or as coloured text. The names of events and fields are stable. Callers
+ * must never pass a topic, a token or a secret key. A log call never throws to its caller (see `logInto`), and never writes two lines for one event.
  */
 import pc from 'picocolors'
 import type { LogFormat, LogLevel } from './config.ts'
@@ -19,7 +19,7 @@ export type LogFields = Readonly<Record<string, unknown>>
 
 export interface Log {
   (level: LogLevel, event: string, fields?: LogFields): void
-  /** From now on every line carries what `context` returns at that moment. */
+  /** Sets the function that is called for each later line to supply its `LogContext`. */
   identify(context: () => LogContext): void
   /** True when a line of this level would be written: guards fields that cost something to compute. */
   enabled(level: LogLevel): boolean
@@ -29,9 +29,9 @@ export interface LogOptions {
   readonly format: LogFormat
   /** The least level that is written. */
   readonly level: LogLevel
-  /** Gets one line with its newline. */
+  /** Called with each formatted line, including its newline. */
   readonly write: (line: string) => void
-  /** Colours in the pretty format. */
+  /** Whether the pretty format uses colours. */
   readonly color?: boolean
   /** Returns the wall clock in milliseconds since 1970. */
   readonly now?: () => number
@@ -52,7 +52,7 @@ export function createLog(options: LogOptions): Log {
   }, options.level)
 }
 
-/** Gets an event of a node. `fields` are the event's own. */
+/** Called for each logged event. `fields` holds only the event's own fields; the common ones are in `context`. */
 export type LogFunction = (
   level: LogLevel,
   event: string,
@@ -60,7 +60,7 @@ export type LogFunction = (
   context: LogContext,
 ) => void
 
-/** Hands events to a program instead of writing them. */
+/** Creates a logger that passes each event of at least `level` to `tell`, unformatted. */
 export function logInto(tell: LogFunction, level: LogLevel): Log {
   const least = LEVELS.indexOf(level)
   let context: () => LogContext = () => UNKNOWN_NODE
@@ -70,7 +70,7 @@ export function logInto(tell: LogFunction, level: LogLevel): Log {
     try {
       tell(asked, event, fields, context())
     } catch (error) {
-      // The error belongs to the program's log function. Rethrow it later, so that it cannot interrupt the node in the middle of its work.
+      // Rethrow an error from `tell` later, as an uncaught exception, so that it cannot interrupt the node in the middle of its work.
       setImmediate(() => {
         throw error
       })
@@ -145,7 +145,7 @@ function paintOf({ level, event }: Line, colors: Colors): (text: string) => stri
   }
 }
 
-/** Values as a reader of JSON expects them: bytes in hex, errors by their message. */
+/** Makes a value JSON-friendly: bytes become hex, an error its message, a bigint a string. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('hex')
   if (value instanceof Error) return value.message

@@ -16,8 +16,8 @@ export type Settings = Readonly<Record<string, number | string | boolean>>
 export const SETTING_FLAGS: readonly string[] = REPLICATED_SETTINGS.map(flagOf)
 
 /**
- * Reads settings by their own names (`maxVoters`) or by their flags (`max-voters`), as numbers or as texts such as `10m`, and checks
- * them together with the `present` ones. Returns those that were given, in milliseconds and bytes. Throws UsageError.
+ * Parses the settings in `given`, keyed by name (`maxVoters`) or flag (`max-voters`), as numbers or as text such as `10m`. Validates them together
+ * with `present`, the cluster's current settings. Returns only the given ones, in milliseconds and bytes. Throws UsageError.
  */
 export function readSettings(given: unknown, present: Settings): Record<string, number | string> {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
@@ -35,7 +35,7 @@ export function readSettings(given: unknown, present: Settings): Record<string, 
   if (wanted.size === 0) throw new UsageError(`name a setting: ${SETTING_FLAGS.join(', ')}`)
   const flags: Record<string, unknown> = {}
   for (const name of REPLICATED_SETTINGS) flags[flagOf(name)] = wanted.get(name) ?? present[name]
-  // `resolveOptions` refuses a `maxVoters` below `expect`, which is allowed after founding. Passing 1 for `expect` disables that check.
+  // `resolveOptions` refuses `maxVoters` < `expect`, but a running cluster may have that. Passing 1 for `expect` disables the check.
   if (!wanted.has('expect')) flags.expect = 1
   const options = resolveOptions(gatherOptions({ flags, env: {} }), {
     topic: '',

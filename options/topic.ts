@@ -1,7 +1,7 @@
 /**
- * The keys, tokens and invites that are derived from a topic (docs/internals/topic.md). The topic is a capability: a machine that knows it can
- * become a member. This file must never log or store it, and touches neither disk nor network. A phrase (a topic that a person made up) is
- * stretched with scrypt, and the caller hands in the cache for that.
+ * The keys, tokens and invites that are derived from a topic (docs/internals/topic.md). The topic is a capability: a machine that knows it can become
+ * a member. This file must never log or store the topic, and touches neither disk nor network. A phrase (a topic that a person made up) is stretched
+ * with scrypt, and the caller hands in the cache for that.
  */
 
 import { createHmac } from 'node:crypto'
@@ -33,7 +33,9 @@ export interface DerivedTopic {
   /** 32 bytes: the key that both ends of a link prove to know. The proof is bound to the link's handshake. */
   readonly linkCapability: Uint8Array
   readonly isPhrase: boolean
-  /** A short form for logs and `status`. It is enough to recognise a known topic. Guesses of a phrase can be tested against it, at the cost of scrypt. */
+  /**
+   * The masked topic for logs and `status`, enough to recognise a known topic. Guesses of a phrase can be tested against it, at one scrypt run each.
+   */
   readonly masked: string
   /** The client token of a role, base64url. From epoch 1 on, the caller must pass the cluster's `secret`. */
   tokens(role: ClientRole, epoch: number, secret?: string | null): string

@@ -171,7 +171,10 @@ class Situation {
     })
   }
 
-  /** Whether the voters stay the same, or a majority of both the old and the new ones is alive. Otherwise the joint configuration would be stuck. */
+  /**
+   * Whether the changes are safe to propose: they leave the voters as they are, or a majority of both the old and the new voters is alive. Otherwise
+   * the joint configuration would be stuck.
+   */
   carries(changes: readonly ConfChange[]): boolean {
     const before = this.voters.map((voter) => voter.memberId)
     const after = votersAfter(before, changes)
@@ -227,7 +230,7 @@ class Situation {
 
 type Rule = (situation: Situation) => Decision | null
 
-/** The first rule whose decision has live majorities wins. Repairs come before growth. */
+/** The first decision that passes `Situation.carries` (enough voters are alive to commit it) wins. Repairs come before growth. */
 const RULES: readonly Rule[] = [
   swapLost,
   makeOdd,
@@ -238,7 +241,7 @@ const RULES: readonly Rule[] = [
   removeLost,
 ]
 
-/** Replaces a voter that lost its disk: by the same node with its new disk, or by any learner. */
+/** Replaces a voter that lost its disk with a learner that is fit for promotion, preferably the same node with its new disk. */
 function swapLost(situation: Situation): Decision | null {
   for (const voter of situation.voters.filter((one) => situation.isLost(one))) {
     const able = situation.standBys(voter)

@@ -67,7 +67,7 @@ export type AccessChange = Checked<typeof isRotation> | Checked<typeof isInvitat
 
 const isRequest = objectOf({
   verb: oneOf(CHANGE_OPERATIONS),
-  /** A memberId, a name or a unique prefix of a nodeId; for `add`, of a node that waits for admission. A `transfer` may leave it out. */
+  /** The target member: its memberId, name or a unique prefix of its nodeId. For `add`, a node that awaits admission. Optional for `transfer`. */
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),

@@ -82,7 +82,7 @@ type FrameName =
   | RaftMessage['type']
   | (PeerFrame & { type: 'forward' })['request']
 
-/** The level from which nodes can read a frame. A new frame gets a row with a new level. */
+/** The lowest feature level that can read each frame type. A new frame type gets a row with a new level. */
 const LEVELS: Readonly<Record<FrameName, number>> = {
   founding: 1,
   forwardReply: 1,

@@ -19,7 +19,10 @@ export function newSecret(randomId: () => string): string {
   return randomId() + randomId()
 }
 
-/** Makes the first leader of a cluster create the secret. The topic alone still grants access. Call it periodically on every node. */
+/**
+ * Makes the leader propose the secret of epoch 0 if there is none. In that epoch the topic alone still grants access. Call it periodically on every
+ * node.
+ */
 export function makeFirstSecret(
   raft: Pick<Raft, 'role' | 'termCommitted' | 'log' | 'changeConfiguration'>,
   randomId: () => string,

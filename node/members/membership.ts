@@ -157,7 +157,7 @@ export class MemberChanges<Requester> {
     this.decide([{ type: 'access', access }], RENEWED)
   }
 
-  /** Whether the leader still sends entries to a removed member, or was removed itself. That member must not learn a new secret. */
+  /** Whether the leader still sends entries to a removed member, or was removed itself. A new secret would then reach a removed member. */
   #reachesRemoved({ configuration }: ConfigurationRecord): boolean {
     const { self, tracker } = this.#parts.raft
     const members = new Set(configuration.members.map(peerIdOf))
@@ -361,7 +361,8 @@ export function pick<M extends Omit<Member, 'memberId'> & { readonly memberId?: 
   const byId = members.find((member) => String(member.memberId ?? '') === id)
   if (byId !== undefined) return byId
   const isPrefix = id.length >= NODE_ID_PREFIX_MIN && /^[0-9a-f]+$/.test(id)
-  // A node chooses its own name, so names are ignored for a whole key, and a name that is a prefix of another node's key is ambiguous.
+  // A node chooses its own name, and could pose as another node's key. So an `id` that is a whole key never matches a name, and one that matches one
+  // node's name and another's key prefix is ambiguous.
   const meant = members.filter(({ name, nodeKey }) => {
     const isWholeKey = isPrefix && id.length === nodeKey.length
     return (isPrefix && nodeKey.startsWith(id)) || (!isWholeKey && name === id)

@@ -64,7 +64,7 @@ export class Admission {
   #ticks = 0
   readonly #claims = new RemovalClaims()
   readonly #known: KnownPeers
-  /** The hash of the invitation that each linked peer has shown. */
+  /** The hash of the invitation that each linked peer has presented, in order of arrival. */
   readonly #invitations = new Map<PeerId, string>()
   /** Linked peers that may not enter, each with the tick at which it arrived. Their invitation may still be on its way. */
   readonly #uninvited = new Map<PeerId, number>()
@@ -167,7 +167,10 @@ export class Admission {
     this.#uninvited.delete(peer)
   }
 
-  /** Returns false when the frame was handled here (a removal, proof or invitation), or must be dropped because KnownPeers rejects its sender. */
+  /**
+   * Returns whether the caller should process the frame. It should not when the frame was handled here (a removal notice, proof or invitation), or
+   * when KnownPeers rejects its sender.
+   */
   admits(peer: PeerId, frame: PeerFrame): boolean {
     if (frame.type === 'removed') this.#hearRemoval(peer)
     else if (frame.type === 'memberProof') this.#known.hear(peer, frame.proofs)

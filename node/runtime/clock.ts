@@ -40,7 +40,10 @@ export const systemTimers: Timers = {
 
 /** Once this fraction of a tick has passed, `turn` runs the tick early. Each heartbeat wakes a follower anyway, so this saves a wake-up. */
 const EARLY = 0.9
-/** The timer's period, in ticks. Being above 1, it shifts the timer until heartbeats arrive just before it fires. Then `turn` runs the ticks. */
+/**
+ * The timer's period, in ticks. It is slightly above 1, so a follower's timer drifts against the leader's heartbeats until they arrive just before
+ * it fires. From then on `turn` runs the tick when a heartbeat arrives (see EARLY).
+ */
 const DRIFT = 1.05
 /** A gap of this many ticks counts as a stall of the event loop. */
 const STALL = 3
@@ -67,7 +70,7 @@ export function startClock(
     tick(elapsedMs)
   }
   const timer = timers.every(tickMs * DRIFT, () => {
-    // Read what arrived during the stall before any timeout is judged.
+    // Without a stall, tick at once. After one, first read what arrived meanwhile, so that no timeout expires while its input is waiting.
     if (timers.nowMs() - last < STALL * tickMs) return run()
     if (late) return
     mark('clock: a stall counts as one tick')

@@ -40,7 +40,7 @@ export interface FoundingDriverParts {
   readonly joined: (storage: LogStorage, first: LogStart) => void
 }
 
-/** A message and its bytes, in either direction. */
+/** A sent or received message, with its encoding. */
 interface KnownMessage {
   readonly body: Uint8Array
   readonly message: FoundingMessage
@@ -53,7 +53,7 @@ export class FoundingDriver {
   readonly #parts: FoundingDriverParts
   readonly #founding: Founding
   #first: { readonly storage: LogStorage; readonly batch: Save } | null = null
-  /** The last message sent, and the last one of each peer. Messages repeat far more often than they change, and parsing one is slow. */
+  /** Caches the last message sent, and the last one received from each peer. Messages mostly repeat, and parsing one is slow. */
   #lastSent: KnownMessage | null = null
   readonly #lastReceived = new Map<string, KnownMessage>()
   /** The kinds of the alarms that founding has raised. They end when the node is bound. */
@@ -90,7 +90,7 @@ export class FoundingDriver {
     this.#founding.linkDown(nodeKey)
   }
 
-  /** Notes that a linked peer has become bound to the cluster `clusterId`. */
+  /** Notes that a linked peer has founded or joined the cluster `clusterId`. */
   belongs(nodeKey: string, clusterId: string): void {
     this.#founding.belongsTo(nodeKey, clusterId)
   }

@@ -18,7 +18,7 @@ import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { Append, Heartbeat } from '../raft/messages.ts'
 
-/** The length of one wait. A link is busy when the next entries followed its last notice within this time. */
+/** The length of one wait (see WAITS_MAX). A link counts as busy when an Append with entries follows a commit notice within this time. */
 export const HOLD_MS = 4
 /** An Append is held for at most this many waits. Another wait follows if the commit index still rose in the second half of the last one. */
 const WAITS_MAX = 3

@@ -34,7 +34,7 @@ export interface KnownPeersParts {
   readonly departingTicks: number
 }
 
-/** A proof may be lost. This node asks for it again after this many ticks, and sends its own at most twice as often. */
+/** A proof may be lost, so this node asks a peer again after this many ticks. It sends its own proofs at least ASK_TICKS / 2 ticks apart. */
 const ASK_TICKS = 10
 /** Raise an alarm after this time without a leader, while peers without a proof send frames of this cluster. */
 const ALARM_TICKS = 200

@@ -12,7 +12,10 @@ import type { LogStorage } from '../storage/storage.ts'
 const READS_MAX = 2
 /** How long to pause after a failed read. */
 const PAUSE_TICKS = 10
-/** How many consecutive transient failures, such as a lack of file descriptors, are retried. A wrong checksum is never retried. */
+/**
+ * After more consecutive transient failures than this, such as a lack of file descriptors, the entry is reported as unreadable. A wrong checksum is
+ * reported at once.
+ */
 const FAILURES_MAX = 3
 
 export interface LogLoaderParts {

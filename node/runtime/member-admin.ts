@@ -138,7 +138,7 @@ export class MemberAdmin {
     return report
   }
 
-  /** Waits until a revoked secret is renewed: a token derived from it would be outdated in a moment. Rejects with `timeout`. */
+  /** If the secret is revoked, waits for its renewal: a token issued before that would be invalid a moment later. Rejects with `timeout`. */
   async untilRenewed(): Promise<void> {
     if (await this.#isRenewed(0)) return
     throw asError(

@@ -11,7 +11,7 @@ interface Asked {
   readonly answer: (position: number, answer: ServiceAnswer) => void
   /** How many of them are still unanswered. */
   left: number
-  /** Their arrival, for the metrics. It is null when they are not writes, or nothing is measured. */
+  /** When the requests arrived, for the metrics. Null when they are not writes, or there is no meter. */
   readonly arrival: Arrival | null
 }
 

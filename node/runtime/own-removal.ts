@@ -28,7 +28,10 @@ export class OwnRemoval {
     this.#parts = parts
   }
 
-  /** Settles as `asked` does. But a request that removes this node also succeeds when the removal is committed, up to DOUBT_MS after a `timeout`. */
+  /**
+   * Returns a promise that settles like `asked`, the leader's answer. If the request removes this node, the promise also resolves as soon as the
+   * removal is committed, and a `timeout` error is held back for DOUBT_MS in case that still happens.
+   */
   follow(request: ChangeRequest, asked: Promise<unknown>): Promise<unknown> {
     const memberId = this.#parts.memberId()
     const before = this.#parts.config()?.record

@@ -277,7 +277,7 @@ export class Runtime implements Service, TransportEvents {
     })
   }
 
-  /** Every discovery source has searched once; `pendingDials` of the addresses found are still being dialled (founding rule F9). */
+  /** Called once every discovery source has searched. `pendingDials` counts the found addresses still being dialled (founding rule F9). */
   discoverySwept(pendingDials: number): void {
     this.#founding.discoverySwept(pendingDials)
   }

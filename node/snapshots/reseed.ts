@@ -29,8 +29,8 @@ import { loadNewest, loadState, type Newest } from './snapshot-fetching.ts'
  */
 export const INDEX_GAP = 1_000_000
 /**
- * How far revisions and ids jump if they have already reached the floor. It is larger than INDEX_GAP because one entry may hold
- * thousands of writes. A cluster needs months for this many writes.
+ * How far revisions and ids jump if they have already reached the floor, or there is no floor. It is larger than INDEX_GAP because one entry may
+ * hold thousands of writes. A cluster needs months for this many writes.
  */
 export const REVISION_GAP = 1_000_000_000_000
 

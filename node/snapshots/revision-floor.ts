@@ -6,7 +6,7 @@
 /** The floor counts from this date. A recent one keeps the numbers at 15 digits until 2051, the most that 0.1.0 reads in a query string. */
 const EPOCH_MS = Date.UTC(2020, 0, 1)
 const NUMBERS_PER_MS = 1000
-/** A clock outside these years is wrong, as on a machine without a battery. The floor at the end of this range is 5.7e15. */
+/** A wall clock outside this range counts as wrong, as on a host without an RTC battery. The floor at the end of the range is 5.7e15. */
 const PLAUSIBLE_MS = { min: Date.UTC(2026, 0, 1), max: Date.UTC(2200, 0, 1) }
 
 /** The highest floor that is accepted. It leaves room for 2,000 jumps of REVISION_GAP (reseed.ts) below the lease ids reserved from 8e15 on. */

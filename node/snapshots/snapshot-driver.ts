@@ -83,7 +83,7 @@ export class SnapshotDriver {
   #failuresInRow = 0
   /** Whether the newest file is damaged. Then another snapshot is due, even if little has changed. */
   #needsAnother = false
-  /** The index of an entry that could not be read from disk. Until it is compacted, compaction keeps no entries that the snapshot covers. */
+  /** The index of an entry that could not be read from disk, or 0. While the log contains it, compaction goes right up to the snapshot's index. */
   #unreadableIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
@@ -319,7 +319,7 @@ export class SnapshotDriver {
     const captured = replica.capture()
     if (captured === null) {
       const { quarantined, alarm } = replica.comparison
-      // A quarantine lasts until the next start, and its state must not become a backup.
+      // A quarantined (diverged) state must not become a backup. Fail the waiting requests, because the quarantine lasts until the next start.
       if (quarantined) this.#backups.failed(errorBody('no-leader', alarm ?? 'in quarantine'))
       return
     }
@@ -431,7 +431,7 @@ export class SnapshotDriver {
     this.#parts.note('warn', event, { code, reason: message })
   }
 
-  /** A snapshot file is damaged on this disk. If it is the newest, take another and offer that. */
+  /** Handles a damaged snapshot file. If it is the newest, a new snapshot becomes due, which followers are then offered. */
   #broken(info: SnapshotInfo, error: StorageError): void {
     mark('snapshots: a snapshot cannot be read for sending')
     this.#needsAnother ||= info.checksum === this.#newest?.checksum

@@ -53,7 +53,7 @@ interface Receiving {
   readonly pulls: Set<number>
   /** The chunks that are not written yet, by offset. They may arrive out of order. */
   readonly chunks: Map<number, Uint8Array>
-  /** Everything before this offset was pulled. */
+  /** Everything before this offset has been requested, but may not have arrived. */
   nextOffset: number
   /** Everything before this offset was given to the disk. */
   position: number
@@ -88,14 +88,15 @@ export class SnapshotFetching {
     return { state, index: id.index, bytes: position, sizeBytes }
   }
 
-  /** The file that is being received or loaded, or will be continued. It must stay. */
+  /** The offer whose file is being received or loaded, or will be resumed. That file must not be deleted. */
   get offer(): SnapshotOffer | null {
     return this.#receiving?.offer ?? this.#loading?.offer ?? this.#interrupted
   }
 
   /**
-   * Prefers to finish a file that was already begun: a leader may offer a newer snapshot every minute, and a slow link would never complete one.
-   * The sender keeps the older file and the log after it, or says that the file is gone. A different leader has neither.
+   * Handles a leader's offer, but first finishes a file that was already begun: a leader may offer a newer snapshot every minute, and a slow link
+   * would never complete one. The sender keeps the older file and the log after it, or says that the file is gone. Another leader keeps neither, so
+   * its offer replaces an interrupted transfer.
    */
   onOffer(offer: SnapshotOffer): void {
     if (this.#loading !== null || this.#restTicks > 0) return
@@ -156,7 +157,7 @@ export class SnapshotFetching {
     }
     const { pullAgainTicks } = this.#parts
     receiving.recentChunks *= Math.max(0, 1 - 2 / pullAgainTicks)
-    // While chunks arrive, the other pulls are only queued on a slow link, and repeating them would send each chunk twice.
+    // Repeat the pulls only after a silence. While chunks arrive, the missing ones are just queued on a slow link, and would be sent twice.
     if (receiving.quietTicks % pullAgainTicks === 0) this.#askAgain(receiving)
   }
 

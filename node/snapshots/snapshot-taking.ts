@@ -23,8 +23,8 @@ import type {
 import { loadState } from './snapshot-fetching.ts'
 
 /**
- * The snapshot is written this many times as fast as the log grows, if the disk allows. The state keeps what it overwrites until then, so a slow
- * snapshot costs memory.
+ * The snapshot is written at least this many times as fast as the log grows, if the disk and TURN_BYTES_MAX allow. The copy-on-write state keeps
+ * overwritten values until the snapshot is written, so a slow snapshot costs memory.
  */
 const PACE = 8
 /** The most bytes of pieces that one event-loop turn produces, which takes a few milliseconds. */
@@ -37,7 +37,7 @@ export interface TakingParts {
   readonly durableIndex: () => Index
   /** Returns the size of the applied entries in the log. */
   readonly logBytes: () => number
-  /** Restores a state from a file, only to check that it works. */
+  /** Returns a restorer that is used only to verify that the new file can be loaded. */
   readonly checker: () => StateRestorer
   /** Called when the file is complete and durable, and was read back; `captured` is what it holds. */
   readonly taken: (info: SnapshotInfo, captured: Captured) => void

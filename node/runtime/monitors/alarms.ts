@@ -52,7 +52,7 @@ export class Alarms {
     this.show('restored-copy', [...this.#regressed.values()].at(-1) ?? null)
   }
 
-  /** Raises `restored-copy` for the event `member.regressed`. The alarm stays raised until every such member is removed. */
+  /** Raises `restored-copy` for a member that lost acknowledged entries (`member.regressed`). It stays until every such member is removed. */
   regressed(fields: Readonly<Record<string, unknown>>): void {
     const detail = restoredCopy(fields)
     this.#regressed.delete(fields.member)
@@ -178,7 +178,7 @@ export class RefusalAlarms {
     this.#refused = this.#refused.filter(stays)
     for (const { kind, detail } of gone) {
       const shown = this.#alarms.list.find((alarm) => alarm.kind === kind)
-      // An alarm with another text stays: it shows another peer, or is the `clone` that founding raises.
+      // Clear the alarm only if it shows this refusal. Any other text is about another peer, or is the `clone` alarm that founding raises.
       if (shown?.detail !== detail) continue
       this.#alarms.clear(kind)
       this.#show(kind)

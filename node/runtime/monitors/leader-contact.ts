@@ -65,15 +65,15 @@ export class LeaderContact {
       return { ...errorBody('no-leader', `no majority: ${quorumLost}`), quorumLost: true }
     }
     if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null
-    // A node that is only behind goes on applying entries.
+    // Do not refuse while entries are still being applied: this node is then lagging, but not cut off.
     const isApplying = this.#idleTicks < this.#pauseTicks
     if (isApplying || raft.log.appliedIndex !== this.#appliedIndex) return null
     return raft.leader === null && this.#isLeftOut ? LEADER_LOST : OUT_OF_TOUCH
   }
 
   /**
-   * Whether the others could have a leader without this node: it has had links to a majority for PATIENCE and has heard from a majority, and the
-   * other voters alone are a quorum.
+   * Whether the other voters could have a leader without this node: they are a quorum by themselves. Also, this node must have had links to a
+   * majority for PATIENCE election timeouts, and have heard from a majority in that time.
    */
   get #isLeftOut(): boolean {
     const { tracker, self } = this.#parts.replica.raft

@@ -16,7 +16,7 @@ import type { PeerBook } from '../peer-book.ts'
 import type { Alarms } from './alarms.ts'
 
 const TELL_MS = 1000
-/** What a waiting node was told is shown for this long. */
+/** A node that awaits admission shows a member's report of a lost quorum for this long. */
 const VALID_MS = 5000
 
 const isName = text(NAME_CHARS_MAX)
@@ -87,7 +87,7 @@ export class LostQuorumNews {
     this.#parts = parts
   }
 
-  /** What a member has told this node, which waits for admission. */
+  /** The lost quorum that a member has reported while this node awaits admission, or null. */
   get heard(): LostQuorum | null {
     return this.#heard?.lostQuorum ?? null
   }

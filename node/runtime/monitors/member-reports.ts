@@ -30,7 +30,7 @@ import { CatchUp, type CatchUpParts } from './catch-up.ts'
 /** A member reports once a second, and less often when it has more than ten peers. */
 const PAUSE_MS_MIN = 1000
 const PAUSE_MS_PER_PEER = 100
-/** A report is not shown when this many later ones are overdue. */
+/** A member's report is dropped once it is older than this many reporting intervals. */
 const MISSED_MAX = 5
 /** A delayed report looks like a clock that is behind, so the offset nearest to zero among this many samples is used. */
 const CLOCK_SAMPLES = 3
@@ -161,7 +161,7 @@ export class MemberReports {
     for (const member of others) this.#parts.send(peerIdOf(member), [{ type: 'report', body }])
   }
 
-  /** The link names the sender, so no member can report for another one. */
+  /** Stores a received report. `from` comes from the authenticated link, so no member can report for another one. */
   hear(from: Member | null, body: Uint8Array): void {
     const report = from && decodeReport(body)
     if (from === null || report === null) return

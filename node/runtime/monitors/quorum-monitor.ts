@@ -65,7 +65,7 @@ export class QuorumMonitor {
   #ticksWithoutQuorum = 0
   /** When this node began to reach too few voters. */
   #withoutQuorumSince: Date
-  /** How many ticks this node has reached enough voters without a leader. */
+  /** For how many ticks this node has had links to a majority, but no leader. */
   #ticksLeaderless = 0
   #raised: { readonly kind: 'no-quorum' | 'no-leader'; readonly since: Date } | null = null
 
@@ -113,7 +113,7 @@ export class QuorumMonitor {
     } else if (isReached) this.#alarms.restate('no-quorum', AGAIN)
   }
 
-  /** Returns `debug` for the events of a failing election while an alarm of this monitor is raised, since that says enough. Otherwise `level`. */
+  /** Returns an event's log level: `debug` for a failing election while `no-quorum` or `no-leader` already reports it, otherwise `level`. */
   levelOf<Level>(
     event: string,
     fields: Readonly<Record<string, unknown>>,

@@ -22,7 +22,7 @@ const TWO_32 = 0x1_0000_0000
 const NOTHING = new Uint8Array(0)
 const SPARE_BYTES_MIN = 256
 const SPARE_BYTES_MAX = 64 * 1024
-/** The size of the buffer pool. The gateway has a writer open for each client that it answers in one event-loop turn. */
+/** The most buffers in the pool. Many are needed, because the gateway has a writer open for each client that it answers in one event-loop turn. */
 const SPARES_MAX = 128
 /** Smaller buffers bypass the pool: V8 stores them inline on the heap, which is cheaper than copying out of a pooled buffer. */
 const OWN_BUFFER_BYTES_MIN = 64
@@ -316,7 +316,7 @@ function tooShort(count: number, { remaining }: ByteReader): MalformedError {
   )
 }
 
-/** Compares bytewise, with a prefix before any longer array. Keys are in this order everywhere. */
+/** Compares lexicographically by bytes, so `ab` sorts before `abc`. Keys are in this order everywhere. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length)
   for (let i = 0; i < length; i++) {

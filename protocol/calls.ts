@@ -12,7 +12,7 @@ import { RaftError } from './errors.ts'
 const CALL_LIMITS = { depthMax: JSON_DEPTH_MAX + 1, valuesMax: Number.POSITIVE_INFINITY }
 
 export function encodeCall(name: string, args: readonly unknown[]): Uint8Array {
-  // A string would be spread into its characters.
+  // Without this check, a string passed as `args` would be spread into its characters.
   if (!Array.isArray(args))
     throw new TypeError(
       `the arguments of "${name}" belong in an array, even if there is only one: pass [value]`,

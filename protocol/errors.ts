@@ -1,4 +1,4 @@
-/** What a failed call throws. The codes are stable: programs decide by them, never by the message. */
+/** The errors that client calls throw. Their codes are stable, so programs should branch on the code, never on the message. */
 import { decodeJsonObject } from '../base/json.ts'
 import { shareClass } from '../base/shared-class.ts'
 import {

@@ -18,8 +18,8 @@
  *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a ClaimStatus
  *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?, quorumLost?}
  *   67 json     JSON
- *   68 leader   requestId 0, pushed when it changes: JSON {leaderId, leaderUrl, term, clients, streams}. `clients`: how many the node has.
- *               `streams`: true if it knows request 8. Every connection begins with this message
+ *   68 leader   requestId 0, pushed on a leader change: JSON {leaderId, leaderUrl, term, clients, streams}. `clients`: the node's client count.
+ *               `streams`: true if the node supports request 8. Every connection begins with this message
  *   69 changes  rest = Changes, pushed for a stream that stays open
  *
  * The client encodes a Command once, and the same bytes are sent, stored in the log and applied. The one exception is the opening of a session,
@@ -31,8 +31,8 @@
  * Each later command of the session carries the same key, because the id alone can be guessed. kind 2 is an operation of that session.
  * `firstOutstanding` is the lowest sequence the client has no answer for yet: replies below it may be forgotten (thesis 6.3). kind 3 closes the
  * session. kind 4 is an operation without a session (id and key are zeros) that has an idempotency key: 32 bytes SHA-256 of that key, 32 bytes
- * SHA-256 of the request, then the operation. Its `sequence` is the number of moves of log time that the accepting node had seen. A copy that is
- * applied two or more moves later is not run.
+ * SHA-256 of the request, then the operation. Its `sequence` is the number of moves (`time` entries that sessions react to) that the
+ * accepting node had seen. If the command is applied two or more moves later, it is not run, because its key may have been forgotten by then.
  */
 import { ByteReader, ByteWriter, MalformedError, namesByCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
@@ -60,14 +60,17 @@ export * from './watch-protocol.ts'
 
 export const PROTOCOL_VERSION = 1
 
-/** Default limits, bytes. A node may be set to others; it answers `too-large` beyond its own. */
+/** The default size limits of a key and a value. A node can be configured with other limits, and answers `too-large` when they are exceeded. */
 export const KEY_BYTES_MAX = 1024
 export const VALUE_BYTES_MAX = 1024 * 1024
 
 /** The WebSocket subprotocol; a browser that has a token offers a second one, `token.<base64url token>`. */
 export const SUBPROTOCOL = 'raft-p2p.v1'
 export const TOKEN_SUBPROTOCOL_PREFIX = 'token.'
-/** An admin tool offers this subprotocol too, to get a reserved connection slot at a full node. No node selects it. */
+/**
+ * An admin tool offers this subprotocol too, to get a reserved slot at a node that is at its connection limit. It is only a marker: the handshake
+ * never selects it.
+ */
 export const OPERATOR_SUBPROTOCOL = 'raft-p2p.operator'
 export const CLIENT_PATH = '/v1/client'
 /**
@@ -112,7 +115,7 @@ export interface ErrorBody {
   readonly retriable: boolean
   readonly maybeApplied: boolean
   readonly leaderUrl?: string | null
-  /** The answering node reaches too few voters, so a prompt retry can succeed only at another node. */
+  /** The answering node reaches too few voters or, for a watch, has lost the leader. A prompt retry can succeed only at another node. */
   readonly quorumLost?: boolean
 }
 

@@ -1,4 +1,4 @@
-/** The limits that no flag of a node raises. So a client can refuse what is past them before it encodes or sends it. Pure. */
+/** Hard limits of requests. No node can be configured to accept more, so a client can refuse a larger request before it encodes or sends it. Pure. */
 
 /** The largest WebSocket message from a client. One message holds its requests of one event-loop turn. */
 export const MESSAGE_BYTES_MAX = 8 * 1024 * 1024

@@ -4,7 +4,9 @@
  */
 import { type Command, SESSION_KEY_BYTES } from './protocol.ts'
 
-/** The most writes from the oldest unanswered one to the newest. The cluster keeps no more replies for one session. */
+/**
+ * The size of the sliding window of writes, from the oldest unanswered one to the newest. The cluster keeps at most this many replies per session.
+ */
 const WINDOW_MAX = 1024
 /**
  * A session that was idle for longer is not used again. The cluster may have expired it, and then the client could not tell whether

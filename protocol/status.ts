@@ -111,8 +111,8 @@ export interface NetworkStatus {
   /** The TCP port of this node: the one to forward. */
   readonly port: number
   /**
-   * The discovered nodes that have no link to this one, although they are known to run (`isRunning`). For a member, or for any node while the
-   * cluster forms, it is enough to be behind another router or to have just answered through the DHT.
+   * The discovered nodes that have no link to this one, although they are known to run (`isRunning`). A member, or any node while the cluster forms,
+   * is also listed without `isRunning` if it is behind another router or has just answered through the DHT.
    */
   readonly unreached: readonly UnreachedStatus[]
 }

@@ -4,9 +4,9 @@
  * a client that does not poll costs nothing. Pure.
  *
  * A `stream` is such a request with credit: a number of bytes that the node may push. The node pushes each answer as `changes`, moves the cursor
- * past it and keeps waiting. It sends the answer as the `result` that ends the request, instead, when that answer
+ * past it and keeps waiting. An answer is instead sent as the final `result`, which ends the stream, if it
  *
- *   - uses up the credit (`costOfPush`), or comes more than STREAM_MS after the request;
+ *   - uses up the credit (`costOfPush`), or comes more than STREAM_MS after the request; or
  *   - has no events, or does not reach the node's newest revision: the client pulls a backlog at its own pace.
  *
  * The client grants new credit by its next request, once a consumer has taken everything. A `watch` is a stream without credit.

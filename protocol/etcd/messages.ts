@@ -135,7 +135,7 @@ export interface WatchEvent {
   readonly prevKv: KeyValue | null
 }
 
-/** Why a request changed nothing. The position is the code in a result, so add only at the end. */
+/** The reasons for refusing a request. Their codes in an encoded result follow from their order, so add only at the end. */
 export const ETCD_REASONS = [
   'empty-key',
   'key-not-found',

@@ -33,7 +33,7 @@ export interface ClaimOperation {
 export interface ClaimRequest {
   readonly queue: Uint8Array
   readonly lease: number
-  /** The claim's revision. It lets a node tell a claim that it has not applied yet from one that has ended. */
+  /** The claim's `createRevision`. It lets a node tell a claim that it has not applied yet from one that has ended. */
   readonly token: number
   readonly places: number
 }

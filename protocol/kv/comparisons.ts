@@ -6,8 +6,8 @@ export const COMPARE_TARGETS = ['value', 'revision', 'createRevision', 'version'
 export const RELATIONS = ['=', '!=', '<', '>'] as const
 
 /**
- * Holds when the `target` of the key stands in this relation to `operand`. All numbers of an absent key are 0, so `version = 0` means
- * absent. No comparison of a value holds for an absent key.
+ * Holds when `target relation operand` is true of the key, as in `version > 3`. The revisions, version and lease of an absent key are 0, so `version
+ * = 0` means absent. Every comparison of the value is false for an absent key, even `!=`.
  */
 export type Comparison = {
   readonly key: Uint8Array

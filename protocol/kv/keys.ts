@@ -1,4 +1,4 @@
-/** Ranges of keys, and the parts in which a request names keys or carries values. Pure. */
+/** Key ranges, and `Part`, which describes the keys and values of a request for size checks. Pure. */
 import { compareBytes } from '../bytes.ts'
 
 /** A range of keys. `from` is inclusive. `to` is exclusive, and null means no upper bound. */

@@ -26,7 +26,7 @@ type Json = Readonly<Record<string, unknown>>
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export function bytesJson(name: 'key' | 'value', bytes: Uint8Array): Json {
-  // `isUtf8` avoids a fatal decoder, whose exception would cost ten times as much as the rest of an item.
+  // `isUtf8` is used instead of a TextDecoder with `fatal: true`, whose exception would cost ten times as much as converting the rest of an item.
   if (isUtf8(bytes)) return { [name]: UTF8.decode(bytes) }
   const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
   return { [`${name}Base64`]: base64 }

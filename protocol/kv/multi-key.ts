@@ -52,8 +52,8 @@ export interface RangeDelete extends KeyRange {
 export type TransactionStep = Extract<Operation | KvQuery, { readonly type: StepType }>
 
 /**
- * Runs `do` when all comparisons in `if` hold, `else` when not: all steps of that list, at one revision, or none of them. Queries answer
- * as of before the transaction, wherever they stand. Two writes of one key in one list are malformed.
+ * Runs the steps of `do` if all comparisons in `if` hold, and those of `else` otherwise. The branch is applied atomically, at one revision. Its
+ * queries see the state before the transaction, even if they follow a write. A branch that writes one key twice is malformed.
  */
 export interface Transaction {
   readonly type: 'transaction'
@@ -194,7 +194,7 @@ function readLeaseTime(reader: ByteReader): number {
 
 /**
  * Returns the highest feature level that the operation's code, a TTL in it, or one of its steps needs. An unknown code counts as level 1, and the
- * levels of the steps are ignored in a malformed transaction, because neither operation can change the state.
+ * step levels of a malformed transaction are ignored. That is safe, because an unknown or malformed operation never changes the state.
  */
 export function levelOfKvOperation(operation: Uint8Array): number {
   const level = Math.max(rowOfCode(operation[0])?.level ?? 1, hasTtl(operation) ? KEY_TTL_LEVEL : 1)
@@ -305,7 +305,10 @@ function apart(steps: readonly TransactionStep[]): readonly TransactionStep[] {
   return steps
 }
 
-/** The fast path of `apart` for a few single-key writes, where comparing each pair of keys is cheaper than sorting ranges. */
+/**
+ * The fast path of `apart` for a few single-key writes, where comparing each pair of keys is cheaper than sorting ranges. False means only that the
+ * full check must decide.
+ */
 function areFewAndApart(steps: readonly TransactionStep[]): boolean {
   if (steps.length > PAIRED_STEPS_MAX) return false
   for (let at = 0; at < steps.length; at++) {

@@ -8,8 +8,8 @@ interface Row {
   /** The first byte of the encoding. A code is never reused for another operation, or another query. */
   readonly code: number
   /**
-   * The feature level (docs/operating/upgrades.md) from which it may be a step of a transaction, or null if never. A member that does not know
-   * one step refuses the whole transaction, while the others would run it.
+   * The feature level (docs/operating/upgrades.md) from which this operation or query may be a step of a transaction, or null if never. Without this
+   * gate members would diverge: one that does not know a step would refuse the whole transaction, while newer members would run it.
    */
   readonly stepLevel: number | null
 }

@@ -50,7 +50,7 @@ export function partsOfQuery(query: KvQuery): Part[] {
       }))
     }
     case 'range':
-      // A trailing zero byte of a bound does not count against the key size limit, because `keyAfter` adds one even to the longest key.
+      // A trailing zero byte of a bound does not count against the key size limit, because `keyAfter` appends one even to a key of the maximum size.
       return [query.from, query.to ?? query.from].map((end) => ({
         kind: 'bound',
         bytes: end.at(-1) === 0 ? end.subarray(0, -1) : end,

@@ -1,4 +1,4 @@
-/** The queues of locks and elections as people see them: who holds, and who waits. Pure. */
+/** Converts the claims of a lock or election into the holders and waiters that listings show. Pure. */
 import { decodeJsonObject } from '../../base/json.ts'
 import type { ClaimKind, ListedQueue } from './claims.ts'
 import type { KvItem } from './items.ts'

@@ -92,7 +92,7 @@ export interface StepResults {
   readonly increment: { readonly revision: number; readonly value: number }
   /** `deleted` tells whether the key existed. */
   readonly delete: { readonly revision: number; readonly deleted: boolean }
-  /** `deleted` counts the keys. */
+  /** `deleted` is the number of keys that the step deleted. */
   readonly deleteRange: { readonly revision: number; readonly deleted: number }
   /** The item as it was before the transaction, or null when the key was absent. */
   readonly get: KvItem | null

@@ -14,9 +14,9 @@ export const HELLO_BYTES_MAX = 16 * 1024
 export interface ChannelEvents {
   /** The handshake is done, and has authenticated `nodeKey`. Only the two ends know `handshakeHash`. */
   open(nodeKey: string, handshakeHash: Uint8Array): void
-  /** The bytes are the receiver's to keep. */
+  /** A decrypted message has arrived. The handler may keep `bytes` without copying them. */
   message(bytes: Uint8Array): void
-  /** Something that was written has left: `pendingBytes` is smaller. */
+  /** Written bytes were handed to the kernel, so `pendingBytes` has decreased. */
   sent?(): void
   /** There is room again after a write that returned false. */
   drain(): void
@@ -27,7 +27,7 @@ export interface ChannelEvents {
 }
 
 export interface Channel {
-  /** Called before anything arrives. A second call hands the channel to another owner, which gets all later events. */
+  /** Sets the event handlers. Call it before anything arrives. A second call hands the channel to another owner, which gets all later events. */
   start(events: ChannelEvents): void
   /** Returns a zeroed buffer for a `write` that follows at once. That write needs no copy, and may encrypt the buffer in place. */
   allocate?(sizeBytes: number): Uint8Array

@@ -15,7 +15,7 @@ export type ClientRole = 'read' | 'write' | 'admin'
 export const CLIENT_ROLES: readonly ClientRole[] = ['read', 'write', 'admin']
 
 export interface ClientHello {
-  /** What the client means to do. With the topic it may have any role, and it asks for the least that it needs. */
+  /** The requested role. Knowing the topic entitles a client to any role, and it asks for the least privileged one that it needs. */
   readonly role: ClientRole
   /**
    * Proofs of the newest client keys that the client has received, 64 hex digits each. After a cluster has rotated its secret, it requires such a

@@ -129,7 +129,7 @@ export function withLengths(...parts: readonly (string | Uint8Array)[]): Uint8Ar
 
 // --- Curve25519 ---------------------------------------------------------------------------------------------------------
 
-/** What stands before the 32 bytes of an X25519 key in PKCS #8 (RFC 8410, section 7). */
+/** The DER prefix of a 32-byte X25519 private key in PKCS #8 (RFC 8410, section 7). */
 const PRIVATE_KEY_HEAD = Buffer.from('302e020100300506032b656e04220420', 'hex')
 
 /** Computes X25519. Returns null when the result is the neutral element, which the runtimes refuse. */

@@ -21,7 +21,7 @@ export interface ByteStream extends Pick<EventEmitter, 'on' | 'off'> {
   resume(): unknown
   end(): unknown
   destroy(error?: Error | null): unknown
-  /** Bytes that were written and have not left. */
+  /** The bytes that were written and not yet handed to the kernel. */
   readonly writableLength: number
 }
 

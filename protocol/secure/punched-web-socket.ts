@@ -7,7 +7,7 @@ import { MESSAGE_BYTES_MAX } from './web-socket-byte-stream.ts'
 /** Punches a hole to a node. Calls back once, asynchronously and within its own time limit. Returns a function that cancels. */
 export type Punch = (nodeKey: string, punched: (socket: Duplex | null) => void) => () => void
 
-/** The time limit for the WebSocket upgrade after the punch. Only this timeout reveals a stream that carries no data. */
+/** The time limit for the WebSocket upgrade after the punch. A punched stream may open and yet deliver nothing, which only this timeout detects. */
 const UPGRADE_MS = 4000
 
 export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {

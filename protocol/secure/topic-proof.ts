@@ -3,7 +3,7 @@
  * first; the other end sends nothing against which a topic could be tested until that proof was right. Four messages:
  *
  *   dialler    share       a point that looks random
- *   responder  share       the same
+ *   responder  share       its own such point
  *   dialler    proof       can be made and checked only with the topic
  *   responder  proof, or `refused`
  *
@@ -63,7 +63,7 @@ export class TopicProof {
     return encodeProofMessage({ type: 'share', body: this.#own.share })
   }
 
-  /** Must not be called again after another outcome than `wait`. */
+  /** Handles the other end's next message. It may be called again only if the outcome is `wait`. */
   receive(bytes: Uint8Array): ProofStep {
     const message = decodeProofMessage(bytes)
     if (message === null) return { outcome: 'malformed', say: null }

@@ -21,7 +21,7 @@ const CLOSE_MS = 5000
 /** RFC 6455, section 7.4.1. */
 export const CLOSE = { protocolError: 1002, noClose: 1006, tooBig: 1009 } as const
 
-/** Emits message (Buffer, true), pong, key (Uint8Array), and once close (code, reason). */
+/** Emits message (Buffer, true), pong, key (Uint8Array), and close (code, reason), which is emitted only once. */
 export class WebSocketOverChannel extends EventEmitter {
   readonly #channel: Channel
   readonly #messageBytesMax: number
@@ -48,7 +48,7 @@ export class WebSocketOverChannel extends EventEmitter {
     })
   }
 
-  /** Bytes that were sent and have not left this process. */
+  /** The outgoing bytes that are still buffered in this process. */
   get bufferedAmount(): number {
     return this.#channel.pendingBytes
   }

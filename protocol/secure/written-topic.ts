@@ -13,7 +13,10 @@ export interface WrittenTopic {
   readonly text: string
   /** The topic in the grammar of `parseTopic`, or why there is none. */
   readonly meant: string | TopicError
-  /** The phrase that version 0.1.0 reads from this input, under which a cluster may exist. It is null when 0.1.0 reads the same topic, or none. */
+  /**
+   * The input taken literally as a phrase, which is how version 0.1.0 reads it, so a cluster may exist under that phrase. It is null when the literal
+   * input is not a valid phrase, or is the same topic as `meant`.
+   */
   readonly former: string | null
 }
 

@@ -3,7 +3,7 @@
  * `instanceof` would silently be false for an error from the other copy.
  */
 
-/** Makes `instanceof type` true for the instances of every copy's class of this `name`. Subclasses keep the usual check. */
+/** Makes `instanceof type` also accept instances of the class that another copy registered under the same `name`. Subclasses keep the usual check. */
 export function shareClass(type: { readonly prototype: object }, name: string): void {
   const brand = Symbol.for(`raft-p2p.${name}`)
   Object.defineProperty(type.prototype, brand, { value: true })

@@ -147,7 +147,7 @@ function outputFailed(error: Error): never {
   process.exit(reportFailure(unwritable('stdout', error), { io, json: false, debug: false }))
 }
 
-/** Ends as soon as the output is written: a timer or socket that a command left open must not delay the end. */
+/** Runs the command, and exits as soon as the output is flushed: a timer or socket that a command left open must not keep the process alive. */
 main(process.argv.slice(2)).then((code) => {
   process.exitCode = code
   io.stdout.write('', (error) => {

@@ -1,5 +1,5 @@
 /**
- * Builds an Invocation (a command's arguments and flags) from what the commander package has parsed, and checks for mistakes that it accepts
+ * Builds an Invocation (a command's arguments and flags) from what the commander package has parsed, and checks for mistakes that commander accepts
  * silently.
  */
 import type { Command, Option } from 'commander'

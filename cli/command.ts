@@ -16,7 +16,10 @@ export type ExitCode = number
 /** One parsed command line. */
 export interface Invocation {
   readonly args: readonly string[]
-  /** Flag values by name, without dashes. A switch is `true`. Repeated values of a list flag are joined by commas, those of `--cron` by newlines. */
+  /**
+   * Flag values by name, without the leading `--`. A flag without a value (a switch) is `true`. Repeated values of a list flag are joined by commas,
+   * those of `--cron` by newlines.
+   */
   readonly flags: Readonly<Record<string, unknown>>
   readonly json: boolean
   readonly io: Io
@@ -30,7 +33,7 @@ export interface Io {
   readonly env: Readonly<Record<string, string | undefined>>
 }
 
-/** Runs one command; resolves with the exit code and throws what failed. */
+/** Runs one command. Resolves with the exit code, and throws on failure. */
 export type Run = (invocation: Invocation) => Promise<ExitCode>
 
 /** Prints a failure and returns its exit code. With --json it prints one JSON value on stdout, and otherwise text on stderr. */

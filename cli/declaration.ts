@@ -21,7 +21,7 @@ export interface CommandSpec {
   readonly flags: Flags
   /** Imports the command's code. `commands` is the whole command table, which shell completion needs. */
   readonly load: (commands: readonly CommandSpec[]) => Promise<Run>
-  /** The protocol's operations and queries that this command exposes. A test checks that each one has a command. */
+  /** The protocol's operations and queries that this command exposes. A test uses these lists to find any that no command exposes. */
   readonly operations?: readonly (OperationType | QueryType)[]
   /** Omitted if the command is not available in the shell. */
   readonly shell?: ShellSpec

@@ -6,7 +6,7 @@ import { isatty } from 'node:tty'
 
 /**
  * Node resets the SIG_IGN that `nohup` sets for SIGHUP. So that `nohup` still works, SIGHUP is ignored when the process looks as it does under
- * `nohup`: no terminal on stdout and stderr, nor on Linux on stdin. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child.
+ * `nohup`: none of stdout, stderr and (on Linux) stdin is a terminal. The exceptions are `lock` and `elect`, which pass SIGHUP on to their child.
  */
 const ignoresHangUp =
   !(isatty(1) || isatty(2) || (process.platform === 'linux' && isatty(0))) &&
@@ -26,7 +26,10 @@ export function onEndingSignal(ended: (signal: NodeJS.Signals) => void): void {
   listen()
 }
 
-/** `cleanUp` runs once: when the returned function is called, or else before the process exits or dies of a stop signal. */
+/**
+ * Runs `cleanUp` once: when the returned function is called, or else before the process exits or dies of a stop signal. This replaces any handler set
+ * with `onEndingSignal`.
+ */
 export function atAnyEnd(cleanUp: () => void): () => void {
   const run = (): void => {
     process.off('exit', run)

@@ -199,7 +199,7 @@ function quorumLost(status: NodeStatus): Partial<Finding> {
   const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
   const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
   const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
-  // With these alarms the others run and refuse this node. `recover` is not advised, because it would split the cluster.
+  // These alarms suggest that the missing voters are running but refuse this node. `recover` is not advised, because it would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
     return { severity: 'critical', problem, steps: [ask] }
   }

@@ -56,8 +56,8 @@ export function listed(names: readonly string[]): string {
 }
 
 /**
- * Operators paste commands into a shell, and names and paths come from other machines. A text with spaces is quoted, and one with other
- * special characters is replaced by the placeholder.
+ * Makes a name or path safe in a command that an operator pastes into a shell, because it may come from another machine. A text with spaces is
+ * quoted, and one with other special characters is replaced by `placeholder`.
  */
 export function shellWord(text: string, placeholder: string): string {
   if (/^[\w/][\w./@:+-]*$/.test(text)) return text

@@ -17,7 +17,10 @@ import {
 export const FSYNC_MS_SLOW = 100
 /** The fewest fsyncs from which a disk is judged: one slow fsync in an idle cluster says little. */
 const FSYNCS_MIN = 3
-/** The size of four log segments. Free space counts as low below this plus the size of the state, which the next snapshot needs. */
+/**
+ * The size of four log segments. A member's disk counts as nearly full if it has less free space than this plus the state's size (room for the next
+ * snapshot).
+ */
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
 const CLOCK_OFFSET_MS_MAX = 2000
 const STALLED_MS_MAX = 10_000
@@ -35,7 +38,7 @@ export function hostFindings(status: NodeStatus): Finding[] {
   return [...findings, ...clockFindings(status)].filter((one) => one !== null)
 }
 
-/** Returns whether the member answers but cannot store entries, so that it helps no write to commit. */
+/** Returns whether the member answers but cannot help commit writes: its log is full, an fsync hangs (alarm `disk-slow`), or it is stuck. */
 export function storesNothing(status: NodeStatus, report: MemberReport): boolean {
   const isFull = hasAlarm(report, 'disk-full') && report.isLogFull !== false
   return isFull || hasAlarm(report, 'disk-slow') || isStuck(status, report)
@@ -45,7 +48,10 @@ export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string)
   return alarms.some((alarm) => alarm.kind === kind)
 }
 
-/** Whether the member has made no progress for STALLED_MS_MAX while its link is not busy. 0.2.0 reports no progress while a large entry arrives. */
+/**
+ * Whether the member has applied nothing for STALLED_MS_MAX although the leader has committed more. It does not count as stuck while the leader's
+ * link to it is busy, because raft-p2p 0.2.0 reports a stall while it receives a large entry.
+ */
 function isStuck(status: NodeStatus, report: MemberReport): boolean {
   return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true
 }

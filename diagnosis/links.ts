@@ -17,7 +17,10 @@ import { reachSteps, unreachedOf } from './reach.ts'
 /** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
 
-/** Returns whether this node deliberately makes no links. Then missing links say nothing about the others. */
+/**
+ * Returns whether this node deliberately makes no links: it runs on a copied data directory, or cannot record its start on disk. Its missing links
+ * then say nothing about the other members.
+ */
 export function isUnlinked({ alarms }: NodeStatus): boolean {
   return alarms.some(({ kind }) => kind === 'refused-copy' || kind === 'start-pending')
 }
@@ -68,14 +71,20 @@ function isSettled(link: MissingLink | null | undefined): boolean {
   return (link?.forMs ?? 0) >= SETTLED_MS
 }
 
-/** Returns whether this node has no link to `to`, and no member reports one. Within SETTLED_MS of the loss, the others' reports are ignored. */
+/**
+ * Returns whether neither this node nor any reporting member has a link to `to`. For SETTLED_MS after this node loses its link, the result is true
+ * regardless of the other members' reports, which may be stale.
+ */
 function isGone(status: NodeStatus, to: MemberStatus): boolean {
   if (to.link !== 'down') return false
   if (!isSettled(missingLink(status, { from: status, to }))) return true
   return !status.members.some((from) => from !== to && missingLink(status, { from, to }) === null)
 }
 
-/** Returns whether two members report the link between them as down for SETTLED_MS. If this node reaches only one of them, that one decides. */
+/**
+ * Returns whether both members report the link between them as down for at least SETTLED_MS. If this node reaches only one of them, that member's
+ * report is enough.
+ */
 function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boolean {
   const heard = [
     { from: one, to: other },
@@ -88,7 +97,7 @@ function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boo
 function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | undefined {
   return members.find(({ memberId, link, nodeId, name, url, role }) => {
     if (memberId <= old.memberId || link === 'down') return false
-    // Two voters with one name are more likely two machines with one configuration.
+    // If both are voters, they are more likely two machines that were configured with the same name than one node that lost its data.
     if (role === 'voter' && old.role === 'voter') return false
     return nodeId === old.nodeId || name === old.name || (url !== null && url === old.url)
   })
@@ -160,7 +169,7 @@ function outOfReach(
   return finding('member-down', { members, problem, steps })
 }
 
-/** Builds the finding for members behind another NAT router. It names no cause, because a failed dial says nothing about such a machine. */
+/** Builds the finding for members behind another NAT router. It ignores why the dial failed, because that says nothing about a machine behind NAT. */
 function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
   const { name, network } = status
   const down = outOfReach(status, gone, null)

@@ -12,8 +12,8 @@ import { writeAll } from './write-all.ts'
 
 export interface AtomicFileOptions {
   /**
-   * True if the user named this file as an output: an existing file keeps its mode and owner, and a new one belongs to this process's user.
-   * If false, the file always gets mode 0600, and a file that root writes belongs to the owner of its directory.
+   * True if the user named this file as an output: an existing file keeps its mode and owner, and a new one gets mode 0600 and this process's user.
+   * If false, the file always gets mode 0600. Its owner is the one that `heirOf` returns, or else that of the replaced file, where permitted.
    */
   readonly isOutput?: boolean
   /** Never replaces an existing file: `commit` throws EEXIST instead. */
@@ -115,7 +115,7 @@ export function isTemporaryName(name: string): boolean {
   return DRAFT_NAME.test(name)
 }
 
-/** Follows symbolic links, also to a file that does not exist yet. `old` is the existing file whose owner and mode may be kept. */
+/** Resolves symbolic links, even dangling ones, to the `target` path. `old` is the existing file whose owner and mode may be kept, or null. */
 function destinationOf(path: string): { target: string; old: fs.Stats | null } {
   const self = process.geteuid?.()
   const linkOwners: number[] = []
@@ -161,7 +161,10 @@ function keepAccess(fd: number, old: fs.Stats): void {
   attempt(() => fs.fchmodSync(fd, old.mode & 0o777 & ~(hasGroup ? 0 : GROUP_BITS)))
 }
 
-/** Removes the temporary files of killed writers, whatever their targets. Removing a live one loses no data: its writer fails at the rename. */
+/**
+ * Removes the abandoned drafts in `directory`, whatever their targets. If a draft's writer is still alive, its `commit` fails, so no data is lost
+ * silently.
+ */
 function removeAbandoned(directory: string): void {
   for (const name of attempt(() => fs.readdirSync(directory)) ?? []) {
     const [, host, pid] = DRAFT_NAME.exec(name) ?? []

@@ -97,7 +97,7 @@ export function warnOnce(where: string, mistake: string): void {
   if (isNew(where, '')) warn(`${where} ${mistake}`)
 }
 
-/** Tells whether ignoring an unknown field could lose data. */
+/** Decides whether an unknown field is a TypeError instead of a warning, because ignoring it could lose data. */
 export type IsRefused = (name: string, value: unknown) => boolean
 
 /** As `checkOptions`, but throws TypeError for a non-object, and for an unknown field for which `isRefused` holds (by default, every one). */

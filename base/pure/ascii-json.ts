@@ -1,6 +1,6 @@
 /**
- * JSON as ASCII bytes, for the rare messages that must stay readable by every later version. Pure code has no TextEncoder; JSON
- * can always be written in ASCII, so none is needed.
+ * JSON as ASCII bytes, for the rare messages that must stay readable by every later version. Pure code may not use TextEncoder, and needs none here,
+ * because non-ASCII characters are written as \u escapes.
  */
 
 export function encodeAsciiJson(value: unknown): Uint8Array {

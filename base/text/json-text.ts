@@ -7,7 +7,7 @@ import { printParseErrorCode, visit } from 'jsonc-parser'
 import { CommandError, UsageError } from '../command-error.ts'
 
 export const JSON_DEPTH_MAX = 64
-/** Bounds memory: a parsed value takes up to 200 bytes for 3 bytes of text. */
+/** The limit on the number of values in one text. It bounds memory: 3 bytes of text can take up to 200 bytes once parsed. */
 export const JSON_VALUES_MAX = 500_000
 
 const CAUSES: Readonly<Record<string, string>> = {

@@ -89,7 +89,7 @@ export async function readStreamBytes(
   return Buffer.concat(parts)
 }
 
-/** Whether a reader failed because there is no such file. */
+/** Whether this error of `readFileBytes` or `readTextFile` means that the file does not exist. */
 export function isMissing(error: unknown): boolean {
   return ((error as Error).cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
 }

@@ -151,7 +151,10 @@ function answered(status: NodeStatus): Asked {
   return { check: check('node', 'ok', detail), status }
 }
 
-/** Returns the results of the cluster's checks. A check yields one warning or failure for each of its findings, or else passes or is skipped. */
+/**
+ * Turns the diagnosis of a status into checks. A finding of severity `notice` becomes a warning, and any other finding a failure. A check without
+ * findings passes or is skipped.
+ */
 export function clusterChecks(status: NodeStatus): Check[] {
   const { findings, nextFailure } = diagnose(status)
   const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])

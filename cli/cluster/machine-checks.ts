@@ -87,7 +87,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
       echo(MDNS_GROUP, (socket) => {
         socket.addMembership(MDNS_GROUP, address)
         socket.setMulticastInterface(address)
-        // With a TTL of 0, the packet reaches only the group's members on this machine.
+        // With a TTL of 0, the multicast packet does not leave this machine.
         socket.setMulticastTTL(0)
       }),
     ),
@@ -98,7 +98,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
   return check('multicast', 'warning', reason, NAME_A_PEER)
 }
 
-/** Sends a UDP packet to the sending socket itself. Returns null if it arrives, and otherwise the reason. */
+/** Sends a UDP packet to the sending socket's own port at `host`. Returns null if it arrives, and otherwise the reason for the failure. */
 async function echo(host: string, prepare: (socket: Socket) => void): Promise<string | null> {
   const socket = createSocket('udp4')
   try {

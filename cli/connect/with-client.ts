@@ -21,7 +21,7 @@ export interface ClientTarget
   /** The role to request when authenticating with the topic. A token carries its own role. */
   readonly role: ClientRole
   readonly timeoutMs: number
-  /** If false, the client stays connected to the named node. Default: true. */
+  /** If false, the client does not move its connection to the leader. Default: true. */
   readonly followLeader?: boolean
   /** Marks a short administrative command, which a node admits even when it has reached `--max-clients`. */
   readonly operator?: boolean
@@ -29,10 +29,10 @@ export interface ClientTarget
 
 export const OPERATOR = { operator: true } as const
 
-/** Loads the client library only here: commands that need no connection start without it. */
+/** Connects to `target`. The client library is imported lazily, so that commands that need no connection start without it. */
 export async function openClient(target: ClientTarget): Promise<Client> {
   const library = await import('../../client/connect-to.ts')
-  // A node that refuses the connection as overloaded counts as unavailable. An overload after connecting is an ordinary error.
+  // `overloaded` while connecting gets exit code 4 (unavailable). After connecting, it gets exit code 1.
   const connect: typeof library.connectTo = (...given) =>
     library.connectTo(...given).catch((error) => {
       throw error?.code === 'overloaded' ? Object.assign(error, { isUnavailable: true }) : error

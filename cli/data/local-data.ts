@@ -19,8 +19,8 @@ import { type IdentityRecord, readIdentity } from '../../node/storage/identity.t
 import { CommandError, dataFlag, type Invocation } from '../command.ts'
 
 /**
- * Returns the one directory that `fits` accepts, or throws CommandError. A node name in the first argument narrows the choice, and a node of this
- * container wins over those of others. `isNamed` tells `fits` whether `--data` named the directory.
+ * Returns the one data directory that `fits` accepts, or throws CommandError. A node name in the command's first argument narrows the choice, and a
+ * node in this container is preferred to nodes in other containers. `isNamed` tells `fits` whether `--data` named the directory.
  */
 export async function theDirectory(
   invocation: Invocation,

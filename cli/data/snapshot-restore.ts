@@ -94,7 +94,7 @@ export const restore: Run = async (given) => {
   }
 }
 
-/** Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`, and one of that name may hold the backup. */
+/** Refuses a directory with unrelated files. The restore replaces subfolders such as `snapshots`, where the user may have stored the backup itself. */
 function refuseForeign(path: string): void {
   const [name] = foreignNames(nodeDisk, path, [RESEEDING_FOLDER, COPY_FOLDER])
   if (name === undefined) return

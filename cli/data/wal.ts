@@ -1,4 +1,4 @@
-/** `raft-p2p wal dump <dir>`: prints a log directory, record by record, however damaged. Reads only. */
+/** `raft-p2p wal dump <dir>`: prints a write-ahead log record by record, even if it is damaged. It changes no file. */
 import { basename, dirname, resolve } from 'node:path'
 import { escapeControls } from '../../base/text/escape.ts'
 import { LOG_FOLDER } from '../../directory/file-names.ts'

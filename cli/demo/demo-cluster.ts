@@ -39,7 +39,7 @@ interface DemoNode {
   /** Null until it listens. */
   url: string | null
   readonly log: string[]
-  /** Resolves when the current process exits. */
+  /** Resolves when `child` exits. */
   exited: Promise<void>
 }
 
@@ -248,7 +248,10 @@ function listeningUrl(line: string): string | null {
   }
 }
 
-/** Tests whether a port is in use by connecting to it. Binding would not tell: macOS allows 127.0.0.1 while a node listens on 0.0.0.0. */
+/**
+ * Tests whether a port is in use by connecting to it. Binding would not tell: macOS allows binding 127.0.0.1:port while a node listens on
+ * 0.0.0.0:port.
+ */
 async function isAnswering(port: number): Promise<boolean> {
   const socket = connect({ host: '127.0.0.1', port, signal: AbortSignal.timeout(PROBE_MS_MAX) })
   try {

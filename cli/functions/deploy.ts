@@ -14,7 +14,7 @@ import { buildProject, type Project } from './project/project.ts'
 import { type Choices, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'
 
-/** The value of `--cron`, `--watch`, `--port` or `--host` that clears the setting of the previous version. */
+/** Passing this word to `--cron`, `--watch`, `--port` or `--host` clears that setting, which the new version would otherwise inherit. */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
 

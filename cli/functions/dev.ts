@@ -38,7 +38,7 @@ interface Session {
   readonly path: string
   readonly access: Access
   readonly triggers: Choices
-  /** The function's name and port. The first deploy fixes both until `dev` ends. */
+  /** The function's name and port. If null, the first successful build sets them. They then stay the same until `dev` ends. */
   name: string | null
   port: number | null
   /** Identifies the running version's code, schedules and settings. Empty before the first deploy. */
@@ -90,7 +90,7 @@ async function startHost(
   closers: (() => unknown)[],
 ): Promise<Access> {
   await node.listening
-  // The environment is emptied, because the user's variables and contexts name other clusters.
+  // Pass an empty `env`, because the user's environment variables and saved contexts could select another cluster.
   const where = { args: [], flags: { data: node.directory }, json: false, io: { ...io, env: {} } }
   const target = await findCluster(where)
   const connect = () => openClient({ ...target, role: 'admin', timeoutMs: TIMEOUT_MS })

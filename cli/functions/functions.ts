@@ -55,7 +55,8 @@ export const functions: Run = async (invocation) => {
   if (name !== undefined) checkName(name)
   return withClient(invocation, 'admin', async (client) => {
     const access = await accessOf(client)
-    // These actions need no existing function: `rollback` restores a deleted one, and `set` and `secret` may precede the first deploy.
+    // An action on a name requires that function to exist, except `rollback`, which can restore a deleted one, and `set` and `secret`, which may
+    // precede the first deploy.
     const isNeeded = name !== undefined && !['rollback', 'set', 'secret'].includes(word)
     if (isNeeded && !(await exists(access, name))) {
       throw new CommandError('not-found', `there is no function ${name}`)
@@ -88,7 +89,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
 
 async function setVariable(invocation: Invocation, access: Access, name: string): Promise<number> {
   const [word, , key = '', value = ''] = invocation.args
-  // The message omits the key, because the user may have typed the secret in its position.
+  // The error does not quote the invalid KEY, because the user may have typed the secret there by mistake.
   if (!VARIABLE.test(key)) {
     throw new UsageError(
       'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',

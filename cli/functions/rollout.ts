@@ -74,12 +74,12 @@ export function outcomeOf(
 }
 
 /**
- * Whether `other` runs on the same machine as `host` and serves the function's port. Only one host on a machine can bind the port; another takes
- * it over when that one stops.
+ * Whether `other` seems to run on the same machine as `host`, and serves the function's port. Only one `serve` process on a machine can bind the
+ * port; another takes it over when that one stops.
  */
 function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionRecord): boolean {
-  // The same IP address does not prove the same machine, because any host can report 127.0.0.1. Two hosts on one machine have different ports,
-  // so a host with the very same URL is on another machine.
+  // `other` must serve the port at the IP address of `host`. That alone does not prove the same machine, because any host can report 127.0.0.1. Two
+  // hosts on one machine listen on different ports, so an equal `url` means `host` itself or a host on another machine.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
   return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
 }

@@ -109,7 +109,7 @@ export interface Exchange {
   readonly value: string
 }
 
-/** A comparison that fails changes nothing and is exit code 3. */
+/** Compare-and-set. If the comparison fails, it writes nothing and throws `compare-failed` (exit code 3). */
 export const cas: Action<Exchange> = async (client, { key, expected, value }, view) => {
   const { succeeded, revision } = await client.cas(key, expected, value, { signal: view.signal })
   if (succeeded) return written(view, { key: encodeUtf8(key), value: encodeUtf8(value), revision })

@@ -15,7 +15,7 @@ import { processTable } from './process-table.ts'
  * left, so the command is dead before another process can get the lock.
  */
 const END_SHARE = 0.05
-/** If this process was sent a signal, processes that outlive the command have this long between SIGTERM and SIGKILL. */
+/** After this process was sent a signal and the command has exited, the job's remaining processes get SIGTERM, and SIGKILL this much later. */
 const GRACE_MS = 5_000
 /** The interval between scans of the job's processes while the command runs. After its exit, the interval grows from 5 ms to LEFT_LOOK_MS_MAX. */
 const RUNNING_LOOK_MS = 1_000
@@ -30,7 +30,7 @@ const OTHER_SIGNALS = [
 
 interface HeldCommand {
   readonly client: Client
-  /** The file and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[]
   /**
    * The lock or leadership. It must be acquired with `outlivesProcess`, so that the node does not free it as soon as this process dies: the command

@@ -1,8 +1,8 @@
 /**
- * A job is a command and the processes that it starts. They stay in the caller's process group, because Node can create a group only together with
- * a new Unix session. That would cut the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the group. The
- * group may also hold unrelated processes, such as the other end of a pipe. So the job's processes are found by ancestry, and orphans by an
- * inherited environment variable. A descendant that starts its own session is a daemon, and has left the job.
+ * A job is a command and the processes that it starts. They stay in this process's process group, because Node can create a group only together with
+ * a new Unix session. A new session would cut the command off from /dev/tty, Ctrl-C and Ctrl-Z, and hide it from a supervisor that kills the group.
+ * The shared group may also hold unrelated processes, such as the other end of a pipe. So the job's processes are found by ancestry, and orphans by
+ * an inherited environment variable. A descendant that starts its own session counts as a daemon, and is not part of the job.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -50,7 +50,7 @@ export class Job {
       try {
         process.kill(pid, signal)
       } catch {
-        // The process has exited, or belongs to another user, as after sudo. In that case it keeps running and the lock stays held.
+        // The process has exited, or belongs to another user, as after sudo. Another user's process keeps running, and the lock stays held.
       }
     }
   }

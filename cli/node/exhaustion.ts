@@ -7,7 +7,7 @@ import type { Log } from '../../options/log.ts'
 const EXHAUSTED: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOBUFS'])
 const QUIET_MS = 10_000
 
-/** Replaces the `uncaughtException` listeners with one that logs resource exhaustion, at most every 10 s, and passes other exceptions on to them. */
+/** Wraps the existing `uncaughtException` listeners. Resource exhaustion is only logged, at most every 10 s; other exceptions reach those listeners. */
 export function surviveExhaustion(log: Log): void {
   const others = process.listeners('uncaughtException')
   let toldMs = Number.NEGATIVE_INFINITY

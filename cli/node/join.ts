@@ -138,7 +138,8 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const starting = ownMachine(options, log).then((machine) =>
     whenDiskHasSpace(log, () => startNode(options, { log, machine })),
   )
-  // After a signal during the start, the node is stopped as soon as it runs: only a running node can remove the lock on its data directory.
+  // A signal does not cancel the start, because only a started node can release the lock on its data directory: `attach` stops it afterwards.
+  // `ending.ended` wins this race only if the start outlasts the shutdown deadline.
   const node = await Promise.race([starting, ending.ended])
   if (!('stop' in node)) {
     starting.catch(() => {})

@@ -34,9 +34,9 @@ export async function ownMachine(options: NodeOptions, log: Log): Promise<StateM
 }
 
 /**
- * Returns the state machine for a command that reads a cluster's data offline. Refuses a machine other than the one that `record`, the cluster's
- * configuration, names: it would compute a different state from the same log. A null `record` accepts any machine. `any-version` accepts another
- * version of the named one, which is safe for a snapshot.
+ * Returns the state machine for a command that reads a cluster's data offline. It must be the state machine named in `record`, the cluster's
+ * configuration, because another would compute a different state from the same log; otherwise this throws UsageError. A null `record` accepts any
+ * state machine. `any-version` accepts another version of the named one, which is safe for loading a snapshot.
  */
 export async function machineFor(
   invocation: Invocation,

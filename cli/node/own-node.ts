@@ -64,7 +64,7 @@ async function ended({ path }: NodeDirectory, timeoutMs: number, hint: string): 
   }
 }
 
-/** The cluster removes the node first. Then the node ends by itself, and its data is archived, so that the same `join` starts blank. */
+/** Removes the node from its cluster, waits for it to exit, and archives its data, so that the same `join` command starts a blank node. */
 export const leave: Run = async (invocation) => {
   const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
   const { path } = node
@@ -88,7 +88,7 @@ async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void>
   try {
     await withHint(leaveCluster(client), 'leader')
   } catch (error) {
-    // A node that leaves may close the connection before its answer arrives. Its directory tells whether it left.
+    // A node that leaves may close the connection before it answers. `archiveLeft` later checks in the data directory whether it left.
     const { code, maybeApplied } = error as { code?: unknown; maybeApplied?: unknown }
     if (maybeApplied !== true) throw error
     if (code === 'timeout' && (await leaderOf(client)) === null) {

@@ -1,6 +1,6 @@
 /**
- * On Node, tunes V8 for a process that runs only a node, since V8 flags affect the whole process. The executable cannot choose its own startup flags, so
- * it uses only flags that V8 rereads at run time.
+ * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs nothing but a raft-p2p node. The executable cannot
+ * choose its own startup flags, so it uses only flags that V8 rereads at run time.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
@@ -72,9 +72,9 @@ export class V8Flags {
   }
 
   /**
-   * Called after each full collection. While those are frequent, it raises the heap's headroom to about HEAP_ROOM_BYTES. V8 counts new buffers
-   * against that headroom, which is about 8 MiB for a small heap with few new objects. It would then collect after every fifty writes of 64 KiB,
-   * which takes half of a node's CPU time.
+   * Called after each full collection. While those are frequent, it raises the heap's headroom (the growth that triggers the next one) to about
+   * HEAP_ROOM_BYTES. V8 counts new buffers against the headroom, which by default is about 8 MiB for a small heap with few new objects. With that
+   * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU time.
    */
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN

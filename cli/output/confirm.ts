@@ -1,9 +1,7 @@
 /** Asks for confirmation before a command that no other command can undo. */
 import { CommandError, type Invocation, type Io, switchFlag, textFlag } from '../command.ts'
 
-/**
- * The user types `word`, or gives it as `--confirm <word>`. Throws CommandError `not-confirmed`, with what to type as the hint.
- */
+/** Requires the user to type `word` on a terminal, or to pass `--confirm <word>`. Throws CommandError `not-confirmed` otherwise. */
 export async function confirm(
   invocation: Invocation,
   { word, what }: { readonly word: string; readonly what: readonly string[] },
@@ -22,8 +20,8 @@ export async function confirm(
 }
 
 /**
- * Asks the user to type `yes` before a step such as removing a member. It asks only if stdin is a terminal and `--yes` is absent; a script is never
- * asked. Throws CommandError `not-confirmed` for any other answer, and with `--json` in place of the question.
+ * Asks the user to type `yes` before a step such as removing a member, and throws CommandError `not-confirmed` for any other answer. It returns
+ * without asking if `--yes` is given or stdin is not a terminal. Otherwise, with `--json`, it throws instead of asking.
  */
 export async function confirmOnTerminal(
   invocation: Invocation,

@@ -1,4 +1,4 @@
-/** Tables: drawn and coloured in the shell on a terminal, aligned columns elsewhere. */
+/** Formats tables: with borders and colour in the shell on a terminal, and as plain aligned columns elsewhere. */
 import Table from 'cli-table3'
 import type { View } from './types.ts'
 

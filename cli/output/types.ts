@@ -1,4 +1,4 @@
-/** What the shell is given, and what every command prints through. Types only. */
+/** The types of the shell's options, and of the View through which commands print. */
 
 import type { Client } from '../../client/client.ts'
 
@@ -36,12 +36,12 @@ export interface ShellOptions {
 }
 
 /**
- * Shows what cannot be undone and asks the user whether to continue. Null where no user can answer, as in a script; the command then proceeds
- * without asking.
+ * Shows what cannot be undone and asks the user whether to continue. If the user declines, it resolves with false in the shell, and throws
+ * `not-confirmed` on the command line. It is null in a script or with `--yes`; the command then proceeds without asking.
  */
 export type Confirm = ((what: readonly string[]) => Promise<boolean>) | null
 
-/** Where a command prints, asks and is cancelled. The command line and the shell each make one. */
+/** A command's interface to the user: output, confirmation and cancellation. The command line and the shell each implement it. */
 export interface View {
   readonly json: boolean
   /** The shell answers in sentences (`Success! Set "a" to: "1"`), the command line in short lines (`OK a = 1`). */
@@ -67,5 +67,5 @@ export type Action<Arguments> = (
   view: View,
 ) => Promise<number>
 
-/** An action whose arguments have been read. */
+/** An Action with its parsed arguments already bound. */
 export type Work = (client: ShellClient, view: View) => Promise<number>

@@ -169,7 +169,7 @@ export function decodeIfUtf8(bytes: Uint8Array): string | null {
   }
 }
 
-/** Formats bytes as a shell word that parses back to the same bytes. By default it is quoted only if necessary. */
+/** Formats bytes as a word that LineReader parses back to the same bytes. By default it is quoted only if necessary. */
 export function wordFor(bytes: Uint8Array, quotes: 'if needed' | 'always' = 'if needed'): string {
   const text = decodeIfUtf8(bytes)
   const isPlain = text !== null && text !== '' && !/[\p{C}\p{Z}"\\]/u.test(text)

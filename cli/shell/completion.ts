@@ -71,7 +71,7 @@ async function keys(client: Pick<ShellClient, 'listBytes'>, rest: string): Promi
   const page = await client.listBytes(prefix, options)
   const hits = page.items
     .map(({ key }) => wordFor(key, isQuoted && decodeIfUtf8(key) !== null ? 'always' : 'if needed'))
-    // Completion cannot change what was typed, so a key that needs quotes is offered only if the user began with a quote.
+    // Completion cannot change what was typed, so a key that needs quotes is dropped if the user began typing it without a quote.
     .filter((hit) => hit.startsWith(rest))
   return { hits, partial: rest }
 }

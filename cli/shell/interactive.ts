@@ -9,7 +9,7 @@ import { complete } from './completion.ts'
 import { execute, type Session } from './execute.ts'
 import { HISTORY_LINES_MAX, History } from './history.ts'
 
-/** How often the prompt polls the client's cached leader. This sends no request. */
+/** How often the prompt polls the client's cached leader. A poll sends a request only if the leader's name is unknown. */
 const PROMPT_POLL_MS = 200
 const STATUS_TIMEOUT_MS = 1000
 
@@ -150,7 +150,7 @@ class InteractiveShell {
     if (prompt === this.#prompt) return
     this.#prompt = prompt
     this.#readline.setPrompt(prompt)
-    // #begin draws the first prompt, and #work the one after a command.
+    // Do not draw before the first prompt or while a command runs: #begin and #work draw the prompt afterwards.
     if (this.#promptTimer !== null && this.#running === null) this.#readline.prompt(true)
   }
 
@@ -175,12 +175,12 @@ class InteractiveShell {
     try {
       const status = await this.#session.client.status({ timeoutMs: STATUS_TIMEOUT_MS })
       const names = new Map(status.members.map(({ memberId, name }) => [memberId, name]))
-      // The leader is added separately, because `members` may lack it. The prompt would then request the status again and again.
+      // `members` may lack the leader. Without an entry for it, the prompt would request the status again and again.
       const name = leaderName(status)
       if (status.leaderId !== null && name !== null) names.set(status.leaderId, name)
       this.#names = names
     } catch {
-      // No node answers: the prompt shows the leader's number.
+      // The status request failed, so the prompt shows a leader with an unknown name by its memberId.
     }
     this.#learning = false
     this.#refreshPrompt()

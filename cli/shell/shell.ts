@@ -39,7 +39,8 @@ export async function runShell(options: ShellOptions): Promise<number> {
       ]),
     ),
   }
-  // The reader of the output may end early, as `head` does. The remaining commands still run.
+  // The shell ignores write errors, because the reader may close the pipe early, as `head` does. In the executable, cli.ts still exits on a stdout
+  // error.
   const ignore = (): void => {}
   output.on('error', ignore)
   errorOutput.on('error', ignore)

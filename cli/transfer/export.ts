@@ -59,7 +59,8 @@ async function writeLines(parts: {
   let leased = 0
   await write([{ kind: 'header' }])
   for await (const items of pages) {
-    // Keys of a client's lease are left out: imported without it, they would never expire. A shared lease only stands for a key's own TTL.
+    // Keys attached to a client's lease are left out: imported without the lease, they would never expire. Keys of a shared lease were put with a
+    // TTL, and are exported with the remaining time.
     const lasting = items.filter(({ lease }) => lease === 0 || isSharedLease(lease))
     const lines = lasting.map(({ key, value, mediaType, lease }) => {
       const ttlMs =

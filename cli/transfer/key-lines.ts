@@ -84,7 +84,7 @@ function jsonOf(text: string): unknown {
   }
 }
 
-/** Computes the trailer: a key count and a checksum. It hashes the parsed keys, so reformatting the JSON keeps the checksum valid. */
+/** Computes the trailer: a key count and a checksum. It hashes each parsed record, value included, so reformatting the JSON keeps the checksum valid. */
 export class Tally {
   readonly #hash = createHash('sha256')
   #count = 0

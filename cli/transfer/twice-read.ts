@@ -1,4 +1,4 @@
-/** An input that is read twice. A stream is kept in a temporary file without a name, which is gone when the process ends. */
+/** An input that can be read twice. A stream is spooled to an unlinked temporary file, which disappears when the process ends. */
 import { randomBytes } from 'node:crypto'
 import { fstatSync, openSync, readSync, unlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'

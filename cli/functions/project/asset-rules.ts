@@ -34,7 +34,7 @@ export function headerRules(text: string, file: string, warnings: string[]): Hea
   let rule: HeaderRule | null = null
   eachLine(text, file, warnings, (line) => {
     if (ADDRESS.test(line)) {
-      // If `patternOf` throws, the headers below it must not be added to the previous rule.
+      // Reset `rule` first: if `patternOf` throws, the header lines that follow in the file must not be added to the previous rule.
       rule = null
       rule = { pattern: patternOf(line), set: [], unset: [] }
       rules.push(rule)

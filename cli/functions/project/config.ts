@@ -58,7 +58,10 @@ const NOT_INHERITED =
   `vars define secrets kv_namespaces durable_objects d1_databases r2_buckets queues services
   workflows hyperdrive vectorize ai analytics_engine_datasets`.split(/\s+/)
 
-/** Compatibility flags that cause no warning. Functions always have Node's modules, and reach other sites over the network. */
+/**
+ * Compatibility flags that get no "has no effect" warning, because their behaviour is implemented or always on. For example, functions always have
+ * Node's modules, and always fetch other sites over the network.
+ */
 const FLAGS_IN_EFFECT =
   /^(nodejs_|enable_nodejs_|assets_navigation_|global_fetch_strictly_public$|enable_request_signal$|(no_)?websocket_standard_binary_type$)/
 const NAVIGATION_SINCE = '2025-04-01'

@@ -1,4 +1,4 @@
-/** Builds what `deploy` and `dev` are given: a folder with a wrangler file, such a file, or a main module. It needs no cluster. */
+/** Builds a function from the path given to `deploy` or `dev`: a project folder, a wrangler file, or a main module. It needs no cluster. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'

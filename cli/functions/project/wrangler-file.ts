@@ -62,7 +62,7 @@ export function oneOf<const T extends string>(...words: readonly T[]): Kind<T> {
   return { name: `one of ${words.join(', ')}`, has: (one): one is T => words.includes(one as T) }
 }
 
-/** An object in the file. It remembers which keys were read, so that no other is ignored silently. */
+/** An object in a wrangler file. It records which keys were read, so that the caller can refuse the unread ones instead of ignoring them. */
 export class Table {
   readonly values: Readonly<Record<string, unknown>>
   readonly #file: string

@@ -51,7 +51,7 @@ function callOf({ signal, timeoutMs }: CallOptions): CallOptions {
   return { ...(signal && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) }
 }
 
-/** Admits a node that waits for admission as a learner. `id` is its node key or name. */
+/** Adds a node that is waiting for admission to the cluster. It joins as a learner. `id` is its node key or name. */
 export async function addMember(
   client: AdminClient,
   id: MemberReference,
@@ -75,7 +75,7 @@ export async function removeMember(
   return change(client, 'members.remove', wanted, options)
 }
 
-/** Makes a learner that has caught up a voter. */
+/** Promotes a learner to voter. The learner must have caught up with the log. */
 export async function promoteMember(
   client: AdminClient,
   id: MemberReference,

@@ -569,7 +569,10 @@ export class Client implements OperationMethods {
     return this.#query(encodeBriefly(writeKvQuery, query), options, read)
   }
 
-  /** @internal Puts a claim. Once the write may have been applied, the signal cannot abort it: it ends with its answer, or when the client ends. */
+  /**
+   * @internal Puts a claim, without a timeout. Once the write may have been applied, the call ignores `signal` and waits for the answer, or until the
+   * client has ended.
+   */
   claim(operation: ClaimOperation, signal: AbortSignal): Promise<ClaimResult> {
     const options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [CLEAN_UP]: true }
     return this.#multiKey(operation, decodeClaimResult, options, { isPatient: true })

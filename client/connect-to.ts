@@ -1,6 +1,6 @@
 /**
- * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given: with the WebSocket of the package `ws` (Node
- * 20 has no global one), and with links for clients that know the topic. It must never read the environment.
+ * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given, and must never read the environment. It uses the
+ * WebSocket of the package `ws` (Node 20 has no global one), or an encrypted link if the client knows the topic.
  */
 import type { ClientRequest } from 'node:http'
 import { hostname } from 'node:os'

@@ -1,4 +1,4 @@
-/** For jobs of the package node-cron: `setRunCoordinator(runCoordinator(db))`, and each tick runs on one of all copies of an app. */
+/** An adapter for the package node-cron. After `setRunCoordinator(runCoordinator(db))`, each tick of a job runs on only one instance of an app. */
 import type { Client } from './client.ts'
 
 /** The minimum time for which a tick is remembered, because a copy of the app whose clock is behind may ask this late. */
@@ -9,7 +9,7 @@ export interface RunCoordinator {
   shouldRun(key: string, ttlMs: number): Promise<boolean>
 }
 
-/** For node-cron's `setRunCoordinator`: each tick of a job runs on one of all copies of an app. */
+/** For node-cron's `setRunCoordinator`: each tick of a job runs on only one instance of an app. */
 export function runCoordinator(db: Pick<Client, 'once'>): RunCoordinator {
   return {
     async shouldRun(key, ttlMs) {

@@ -70,8 +70,8 @@ function isGranted(permission: object): boolean {
 }
 
 /**
- * Looks up a local node's token only after a refusal. Where the node identifies the user through the kernel, as on Linux, no file is read and no
- * token is sent.
+ * Returns a LocalAccess that looks up a local node's token only after a connection without it was refused. So where the node identifies the user
+ * through the kernel, as on Linux, no file is read and no token is sent.
  */
 function afterRefusal(
   { token, topic }: ConnectOptions,

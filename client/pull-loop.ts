@@ -1,6 +1,6 @@
 /**
- * An async generator over a producer that is asked synchronously. It behaves as `async function*` does: it begins at the first step, and
- * answers calls in order. But a value costs one promise instead of four, which is a third of a client's CPU time in watch fan-out.
+ * An async generator that pulls its values from a synchronous producer. Like `async function*`, it starts at the first `next()` and settles calls in
+ * order. But a value costs one promise instead of four. That overhead is a third of a client's CPU time in watch fan-out.
  */
 
 export interface Producer<T> {

@@ -1,6 +1,6 @@
 /**
- * Abort signals that follow others. On Node 20 `AbortSignal.any` keeps memory for as long as a source lives, and an application's own signal
- * lives for ever.
+ * Helpers that combine abort signals. They replace `AbortSignal.any`, which on Node 20 retains memory for as long as a source signal lives. That is a
+ * leak, because an application's own signal may live as long as the process.
  */
 
 /** A shared reason for aborts that only free a signal. Without a reason the runtime creates an error with a stack trace each time. */
@@ -31,7 +31,10 @@ function listen(signal: AbortSignal): Set<() => void> {
   return listeners
 }
 
-/** A controller that aborts with the first of the sources, and for its reason. Abort it when it is not needed any more: that unlinks it. */
+/**
+ * Returns a controller that aborts as soon as any source does, with that source's reason. Abort it when it is no longer needed, to remove its
+ * listeners from the sources.
+ */
 export function linkedSignal(...sources: readonly (AbortSignal | undefined)[]): AbortController {
   const linked = new AbortController()
   const cancels = sources.map((source) => onAbort(source, () => linked.abort(source?.reason)))

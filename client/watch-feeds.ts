@@ -100,7 +100,7 @@ export class Subscriber {
    * later.
    */
   take(): KvEvent | null {
-    // An abort removes the subscriber from its feed. It is thrown only between answers, so that no revision is delivered in part.
+    // An abort removes the subscriber from its feed. The `aborted` error is thrown only between answers, so that no revision is delivered in part.
     if (this.#feed === null && this.#next === 0 && this.#signal?.aborted)
       throw aborted(this.#signal)
     const event = this.#events[this.#next]
@@ -135,7 +135,7 @@ export class Subscriber {
     pauseAfter(error).then(this.#consumer.wake, this.#consumer.fail)
   }
 
-  /** Idempotent. The last one to leave a feed cancels its request. */
+  /** Leaves the current feed, whose request is cancelled if this was its last subscriber. Idempotent. */
   leave(): void {
     this.#unlisten()
     this.#feed?.remove(this)

@@ -36,7 +36,10 @@ function demoFolders(root: string): string[] {
   }
 }
 
-/** Whether this user alone owns the folder. Another user could create a folder or symlink of this name, to direct commands to their own node. */
+/**
+ * Whether the path is a real directory that this user owns and no one else may access. Another user could create a folder or symlink of this name, to
+ * direct commands to their own node.
+ */
 function isPrivate(path: string): boolean {
   const stat = lstatSync(path, { throwIfNoEntry: false })
   return (

@@ -51,7 +51,7 @@ export interface Target {
   readonly finder?: OpenFinder | undefined
   /** Set with `finder`. Await it after closing the last client, or the process may exit before the client's close message is sent. */
   readonly ended?: (() => Promise<void>) | undefined
-  /** Which certificates count for wss://. Default: those that the system's authorities vouch for. */
+  /** The certificates to trust for wss://. By default these are the ones that the runtime's certificate authorities have signed. */
   readonly tls?: TlsTrust | undefined
   /**
    * Resolves with the link capability, a key derived from the topic, or null if the command does not know the topic. Client and node prove to each
@@ -103,7 +103,8 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   }
   const named = await topicNamed(wanted)
   const candidates = data === null && named !== null ? await named.candidates() : []
-  // A malformed topic has no local nodes, but version 0.1.0 accepted it and may have formed a cluster under it elsewhere.
+  // If the topic is malformed and no local data uses it, skip the local nodes and go on to discovery: version 0.1.0 accepted such a topic, and may
+  // have formed a cluster under it on other machines.
   const nodes = candidates.length > 0 && named?.isRefused ? [] : await localNodes(wanted)
   const found = listening(nodes)
   if (found.length > 0) {
@@ -269,7 +270,7 @@ function targetOf(nodes: readonly Listening[], token: string | null, env: Env): 
       `nodes of ${topics} topics run on this machine: say which with --topic T or --data DIR\n  ${pathsOf(nodes)}`,
     )
   }
-  // Members first: a node that waits for admission knows neither members nor leader.
+  // Members are tried first, because a node that still waits for admission knows neither the members nor the leader.
   const isMember = ({ path }: Listening): boolean => membershipIn(nodeDisk, path) === 'member'
   const [first, ...more] = [...nodes.filter(isMember), ...nodes.filter((node) => !isMember(node))]
   const urls = [first, ...more].flatMap((node) => node?.endpoint.url ?? [])
@@ -339,7 +340,7 @@ function nodeAt(urls: readonly string[], own: readonly Listening[]): Listening |
 
 // --- certificates ---------------------------------------------------------------------------------------------
 
-/** Commands accept the certificates of this user's nodes, whatever name and date they carry. */
+/** Returns the certificate fingerprints of these local nodes. Commands pin them, so their host names and expiry dates are not checked. */
 function fingerprintsOf(nodes: readonly Listening[]): string[] {
   return nodes.flatMap(({ endpoint }) => endpoint.fingerprint ?? [])
 }

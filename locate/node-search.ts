@@ -10,7 +10,10 @@ import type { SeenNode } from '../discovery/nat.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
 
-/** The longest search, and how long it continues after the first address: the other nodes answer soon after it. */
+/**
+ * `settled` resolves MORE_MS after the first address is found, because the other nodes answer soon after it, or after SEARCH_MS_MAX if none is found.
+ * Discovery itself continues until the search is released.
+ */
 const SEARCH_MS_MAX = 8000
 const MORE_MS = 500
 /** How long to wait for hole punching if the user set no timeout. HyperDHT guesses ports for 35 s. */

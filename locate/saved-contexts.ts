@@ -40,7 +40,7 @@ function pathIn(env: Env): string {
   return join(dataRoot(env), APPLICATION_FOLDER, 'contexts.json')
 }
 
-/** A damaged file is an error: without its context a command would go to another cluster. */
+/** Reads the saved contexts. It throws for a damaged file, because ignoring the file could send a command to the wrong cluster. */
 export function loadContexts(env: Env): SavedContexts {
   const path = pathIn(env)
   const bytes = nodeDisk.read(path)

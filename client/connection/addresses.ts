@@ -63,7 +63,7 @@ export class Addresses {
       readonly learning: boolean
       /**
        * How this client authenticates. `token`: it uses a learned address only with TLS and a verified certificate, to protect the token.
-       * `proof`: it sends nothing before the node has proved the topic, and may use every address.
+       * `proof`: it sends no request before the node has proved the topic, and may use every address.
        */
       readonly trust?: 'none' | 'token' | 'proof'
       /** If set, the addresses of this source replace the given ones. */

@@ -5,7 +5,7 @@ import type { Call } from './call.ts'
 const COMPACT_AT = 1024
 
 export class CallQueue {
-  /** The calls that were put back for a retry, the newest first. */
+  /** The calls that were put back for a retry. Once sorted, the oldest is at the end of the array, and is sent first. */
   #returned: Call[] = []
   #sorted = true
   #calls: Call[] = []
@@ -40,7 +40,8 @@ export class CallQueue {
   drop(): void {
     if (this.#returned.pop() !== undefined) return
     this.#head++
-    // Usually all calls are sent together. Emptying the array then keeps them from surviving a garbage collection, which would copy them.
+    // Usually one flush drains the queue. Clearing the array right then drops its references to the calls, which the garbage collector would
+    // otherwise have to keep and copy.
     const isEmpty = this.#head === this.#calls.length
     if (isEmpty || (this.#head >= COMPACT_AT && this.#head * 2 >= this.#calls.length)) {
       this.#calls.splice(0, this.#head)

@@ -103,7 +103,7 @@ export class Call {
   requestId = 0
   sentMs = 0
   sentBytes = 0
-  /** Set for good once an attempt ends with an unknown result, so that the call may have run. */
+  /** True once any attempt has ended with an unknown result, which means that the call may have run. It is never reset. */
   doubt = false
   /** The last refusal by a node, for the message when time runs out. */
   refusal: ErrorBody | null = null
@@ -144,7 +144,10 @@ export class Call {
     return type === 'watch' || type === 'stream' || type === 'turn'
   }
 
-  /** Whether a result of this call shows that the node reaches a majority. A node that is cut off can still answer other calls. */
+  /**
+   * Whether a successful answer proves that the node reaches a majority. That is not so for a stale read or a status, which an isolated node answers
+   * too.
+   */
   get provesService(): boolean {
     const { request } = this
     if (request.type === 'query') return request.consistency === 'linearizable'

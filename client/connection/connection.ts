@@ -54,8 +54,9 @@ const BYTES_PER_ROUND_TRIP = 16 * 1024
 /** After this much further silence, the client ends the connection. */
 const GONE_MS = 2_750
 /**
- * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's number of clients, so that a node gets at most
- * about 500 probes a second. At WATCHING_MS_MAX no probe is sent to a healthy node, because it answers even an idle watch within 6 s.
+ * These replace SILENCE_MS when only long polls are in flight. The time grows with the node's number of clients, so that a node gets at most about
+ * 500 probes a second. Once the time has grown to WATCHING_MS_MAX, a healthy node gets no probes at all, because it answers even an idle watch within
+ * 6 s.
  */
 const WATCHING_MS_MIN = 1_000
 const WATCHING_MS_PER_CLIENT = 2
@@ -190,8 +191,8 @@ export class Connection {
   }
 
   /**
-   * Whether a pending call waits for a majority. A long poll counts only at a node without a leader, because it is silent anyway while nothing
-   * changes.
+   * Whether a pending call waits for a majority. A long poll counts only if the node knows no leader, because an unanswered long poll is otherwise
+   * normal: it means that nothing has changed.
    */
   get needsMajority(): boolean {
     return this.#majorityCalls > 0 || (this.#polls > 0 && this.leader.leaderId === null)

@@ -39,7 +39,7 @@ export interface ConnectorEvents {
   readonly isIdle: boolean
   /** Calls go to another connection from now on. */
   connected(): void
-  /** A node has named a leader of a new term: refused calls need not wait any longer. */
+  /** A node has reported the leader of a new term, so refused calls can be retried without waiting out their back-off. */
   elected(): void
   /** There is room to send, possibly on another connection. */
   flushSoon(): void
@@ -65,7 +65,7 @@ export class Connector implements ConnectionOwner {
   #current: Connection | null = null
   /** The connection that takes over once `#current` is drained. Its node has sent its status already. */
   #next: Connection | null = null
-  /** A dial to the leader while `#current` serves. */
+  /** A connection to the leader that is still being opened. Meanwhile calls go to `#current`. */
   #candidate: Connection | null = null
   readonly #scouts: Scouts
   /** A round dials each known address once. These are its open dials, and the addresses that it has still to dial. */
@@ -338,7 +338,7 @@ export class Connector implements ConnectionOwner {
     if (isLeader) this.#failedTerm = leader.term
   }
 
-  /** The present connection, if it is silent, refuses or stalls. */
+  /** The current connection if it is silent, keeps refusing calls, or is stalled; otherwise null. */
   get #troubled(): Connection | null {
     const current = this.#current
     return current !== null && (hasFailed(current) || current.isStalled) ? current : null
@@ -361,7 +361,10 @@ export class Connector implements ConnectionOwner {
     this.#moveTo(scout)
   }
 
-  /** Whether the scout's node knows a leader that the current node lacks, or is the leader itself. The clients of a merely busy leader stay. */
+  /**
+   * Whether the scout's node is a better choice: it knows a leader while the current node knows none or one of an older term, or it is itself the
+   * leader and has not failed this client. So a client does not leave a leader that is merely busy.
+   */
   #knowsBetter(scout: Connection, current: Connection): boolean {
     const { leaderId, term } = scout.leader
     if (leaderId === null) return false

@@ -64,14 +64,14 @@ export class Dispatcher implements ConnectorEvents {
   /** Writes have their own queue, because they must wait for a session and the other calls need not. */
   readonly #writes = new CallQueue()
   readonly #others = new CallQueue()
-  /** Every call without an answer, wherever it is. */
+  /** All of the user's unsettled calls, whether queued or in flight. */
   readonly #open = new CallDeadlines((call) => this.#expire(call))
   readonly #signals = new Map<
     AbortSignal,
     { readonly calls: Set<Call>; readonly stop: () => void }
   >()
   readonly #sendWindow = new RequestWindow()
-  /** How long the node took for the last write or read. */
+  /** The latency of the last successful write or query, from sending to its answer. */
   #answerMs = 0
   #session: Session | null = null
   #opening: Call | null = null
@@ -327,7 +327,7 @@ export class Dispatcher implements ConnectorEvents {
     return wasSearched || nowMs - sinceMs >= QUORUM_MS_MAX
   }
 
-  /** Whether the same node has refused this call before, and the search for another node has ended. */
+  /** Whether this call's last `quorumLost` refusal came from the same node, and the search for another node has ended. */
   #wasSearched(connection: Connection, call: Call): boolean {
     return call.cutOff?.url === connection.url && !this.#connector.isSearching
   }

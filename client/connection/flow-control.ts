@@ -7,14 +7,17 @@
  * and queues the others. When the other clients leave, its window is back at the maximum after about 70 round trips.
  */
 
-/** The largest window: as many writes as a session may have unanswered, and as many reads. */
+/** The largest window: room for the 1,024 writes that a session may have unanswered, plus 1,024 reads. */
 export const WINDOW_MAX = 2048
 /** A full window of answers grows the window by one request plus this fraction of its size. */
 const GROWTH = 1 / 16
 
 export class RequestWindow {
   #size = WINDOW_MAX
-  /** The number of requests in flight at the last send. A refusal sets the window to at most half of this, because any room above it is untested. */
+  /**
+   * The number of requests in flight at the last send. If it is below the window, a refusal halves this number instead, because halving a window that
+   * was not filled might not reduce the load.
+   */
   #used = 0
   /** How many requests from before the last halving are unanswered. Their refusals do not halve the window again. */
   #earlier = 0

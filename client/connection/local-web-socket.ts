@@ -16,7 +16,7 @@ export interface LocalPass {
 export interface LocalAccess {
   /** Returns the pass of the node of this user that listens at this client URL, or null if there is none. Never rejects. */
   passAt(url: string): Promise<LocalPass | null>
-  /** These client URLs are dialled only with a pass. Any other is tried without one first, and with one after a refusal. */
+  /** These client URLs are dialled only with a pass. Any other URL is first dialled without a pass, and again with one if that is refused. */
   readonly onlyWithPass: readonly string[]
 }
 

@@ -9,7 +9,10 @@ const PATIENCE_MS_MIN = 200
 const PATIENCE_MS_MAX = 1_000
 /** Added for each client of the node, so that a short pause does not make thousands dial at once. */
 const PATIENCE_MS_PER_CLIENT = 0.25
-/** The delay of a second check that confirms a stall. After a blocked event loop, timers run before sockets are read. */
+/**
+ * The delay of a second check that confirms a stall. After a blocked event loop, timers run before sockets are read, so the first check may miss an
+ * answer that has already arrived.
+ */
 const CONFIRM_MS = 25
 /** The interval between two reports of the same stall. */
 const AGAIN_MS = 100
@@ -29,7 +32,7 @@ export class StallMonitor {
    * to a stall.
    */
   #sinceMs: number | null = null
-  /** The length of the last wait that ended with progress. The stall timeout adapts to it, so that a slow cluster gets longer. */
+  /** The length of the last wait that ended with progress. The stall timeout grows with it, so that a slow cluster is not taken for a stalled one. */
   #lastWaitMs = 0
   #phase: 'patient' | 'confirming' | 'stalled' = 'patient'
   #timer: ReturnType<typeof setTimeout> | null = null

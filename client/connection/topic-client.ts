@@ -13,7 +13,10 @@ import type { WebSocketConstructor } from './connection.ts'
 import type { NodeFinder } from './node-finder.ts'
 import { type TopicAccess, topicWebSocket } from './topic-web-socket.ts'
 
-/** `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability, the 32-byte key derived from the topic. */
+/**
+ * `topic` is the text as a person wrote it, the bytes of a topic file, or the link capability (the key derived from the topic). Any array of exactly
+ * 32 bytes is taken for the capability.
+ */
 export function connectByTopic<Client>(
   topic: string | Uint8Array,
   access: Omit<TopicAccess, 'capability'>,

@@ -1,7 +1,7 @@
 /**
- * The WebSocket class of a client that knows the topic. It opens a node's link, runs the topic proof with the node, and speaks
- * the client protocol inside. The client tells a node nothing about the topic before the node has proved it, so the client may dial an
- * address from any source.
+ * The WebSocket class of a client that knows the topic. It opens an encrypted link to a node, runs the topic proof, and speaks the client protocol
+ * inside. The client may dial an address from any source: it sends no request before the node has proved the topic, and an impostor can test only one
+ * guess of the topic per connection (topic-proof.ts).
  */
 import { WebSocket } from 'ws'
 import { CLIENT_PATH, PEER_PATH } from '../../protocol/protocol.ts'
@@ -29,7 +29,10 @@ export interface TopicAccess {
   readonly capability: Uint8Array
   readonly role: ClientRole
   readonly operator?: boolean | undefined
-  /** The addresses that the user gave; all if absent. A wrong topic is a refusal only at these: a learned one may lead to an unrelated machine. */
+  /**
+   * The addresses that the user gave. If this field is absent, every address counts as given. A node with another topic causes `unauthorised` only at
+   * these. Elsewhere it counts as unreachable, because a learned address may lead to an unrelated machine.
+   */
   readonly named?: readonly string[]
   readonly finder?: NodeFinder
 }

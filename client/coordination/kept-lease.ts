@@ -20,7 +20,10 @@ const KEEP_SHARE = 0.3
 const FRESH_SHARE = 0.5
 /** A lease that is older than this is renewed before it is handed to another program (delegate.ts), which cannot know its age. */
 const HANDED_MS_MAX = 100
-/** The lease's age is checked after this fraction of the TTL, and at least every second, because timers may stop while the machine is suspended. */
+/**
+ * The interval between checks of the lease's age, as a fraction of the TTL, and at most LOOK_MS_MAX. One long timer would not do, because timers may
+ * stop while the machine is suspended.
+ */
 const LOOK_SHARE = 0.1
 const LOOK_MS_MAX = 1_000
 /** How long a caller that has given up waits for the revocation of its lease. */
@@ -83,7 +86,10 @@ export class KeptLease {
     return other === undefined ? this.signal : linkedSignal(this.signal, other).signal
   }
 
-  /** Call this before work begins under the lease. It renews an old lease, and starts to enforce its age. Returns false when the lease has ended. */
+  /**
+   * Call this before work begins under the lease. It renews the lease unless that was done recently. From then on `signal` aborts shortly before the
+   * lease could expire. Returns false when the lease has ended.
+   */
   async rely(wait: Wait, { isDelegated }: Delegation): Promise<boolean> {
     let ageMsMax = isDelegated === true ? HANDED_MS_MAX : this.#ttlMs * FRESH_SHARE
     while (!this.signal.aborted && this.#elapsedMs() >= ageMsMax) {
@@ -102,7 +108,10 @@ export class KeptLease {
     return !this.signal.aborted
   }
 
-  /** Whether no other caller can have taken over yet. Closing the client aborts the signal, but leaves the lease its remaining time. */
+  /**
+   * Whether the lease has been valid all along, as far as this process knows. Unlike `isAlive`, it stays true after the client is closed, until the
+   * lease nears its expiry: closing aborts the signal, but does not revoke the lease.
+   */
   hasLasted(): boolean {
     return this.isAlive() || (this.#endedByClose && this.#leftMs() > 0)
   }

@@ -188,7 +188,7 @@ export async function waitForLock(
         await lease.giveUp()
         throw error
       }
-      // The claim has ended during the wait, and the caller queues again at the end.
+      // The claim has ended during the wait, so the next iteration puts a new one at the back of the queue.
       await lease.giveUp()
     }
   })

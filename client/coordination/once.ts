@@ -197,8 +197,8 @@ class Start {
         await retried(() => db.txn(parts, cleanUp), retry)
       }
     }
-    // The marks are removed before the release, while the others still wait, and again after it: a mark in flight may be applied until the lease
-    // ends.
+    // The marks are removed before the lease is released, or waiting callers would find a mark without a runner and fail with `unfinished`. They are
+    // removed again afterwards, because a write of a mark that is still in flight may be applied until the lease ends.
     const released = unmark().finally(() => kept?.release())
     await briefly(released.then(unmark), this.#wait.clock)
   }

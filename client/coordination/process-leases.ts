@@ -1,6 +1,6 @@
 /**
  * The leases that end with this process. The client reports them to its node, so that a node on the same machine ends them at once when the
- * process is gone (node/gateway/access/lease-holders.ts). Otherwise they end with their time to live.
+ * process is gone (node/gateway/access/lease-holders.ts). A node on another machine cannot, so there they end only by their TTL.
  */
 import { encodeJson } from '../../base/json.ts'
 import { HOLD_LEASES, HOLDS_CHANGES } from '../../protocol/protocol.ts'

@@ -26,7 +26,10 @@ export async function queuesUnder(
   }
 }
 
-/** Lists the claims under `prefix`, the oldest first. A claim that is put between two pages may be missed, but it is younger than the caller's. */
+/**
+ * Lists the claims under `prefix`, the oldest first. A claim that is put between two pages may be missed. That is harmless for a waiter, because such
+ * a claim is behind its own in the queue.
+ */
 export async function listedClaims(
   db: LeaseClient,
   prefix: string,

@@ -171,7 +171,7 @@ class Registrant {
       if (seen.revision > 0 && seen.timeMs === null) return 0
       if (seen.timeMs !== null && seen.note === note && !this.#isAhead(seen.timeMs))
         return seen.timeMs
-      // Without a record, the pattern is assumed never to have changed.
+      // If the `since` key is absent, the pattern is assumed to have always been in effect, so its time is 0.
       const timeMs = seen.revision === 0 ? 0 : clock.now()
       await replaceStamp(db, this.#keys.since, seen, { timeMs, note })
     }

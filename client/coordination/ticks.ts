@@ -39,7 +39,10 @@ export async function ticksOf(
   return given
 }
 
-/** Throws for an expression that matches no date at all. One whose ticks are all in the past is accepted, because its program may be restarted. */
+/**
+ * Throws for an expression that matches no date at all. One whose ticks are all in the past is accepted, so that a program does not fail when it is
+ * restarted after its last tick.
+ */
 function requireMatch(expression: string, ticks: Ticks): void {
   if ((ticks.nextRun(new Date()) ?? ticks.nextRun(new Date(0))) !== null) return
   throw new TypeError(`the cron expression "${expression}" matches no date`)

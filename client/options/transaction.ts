@@ -106,7 +106,8 @@ function couldNarrowRange(name: string, value: unknown): boolean {
 function checkComparison(compare: Compare): void {
   const [, target, ...rest]: readonly unknown[] = Array.isArray(compare) ? compare : []
   const isUnary = target === 'exists' || target === 'absent'
-  // A third element of `exists` or `absent` is ignored. So refuse a falsy one or a relation: `[key, 'exists', false]` would test that it exists.
+  // A third element after `exists` or `absent` is ignored, so one that looks meant to change the test (a falsy value or a relation) is refused.
+  // Otherwise `[key, 'exists', false]` would silently test that the key exists.
   const isRight = isUnary
     ? rest[0] === undefined || (Boolean(rest[0]) && !RELATIONS.includes(rest[0] as never))
     : COMPARE_TARGETS.includes(target as never) && RELATIONS.includes(rest[0] as never)

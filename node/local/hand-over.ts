@@ -1,7 +1,7 @@
 /** Transfers leadership before a leader stops. */
 import type { Runtime } from '../runtime/runtime.ts'
 
-/** How long a leader waits for a follower to take over before it stops anyway. */
+/** How long a stopping leader waits for the transfer to end its leadership. After that it stops anyway. */
 const HAND_OVER_MS_MAX = 1500
 const HAND_OVER_POLL_MS = 20
 

@@ -1,6 +1,6 @@
 /**
- * A process that answers each line with a line, while the caller blocks. A state machine is
- * synchronous, and the pipes of `spawn` need the event loop. So this file uses named pipes, and polls them.
+ * Runs a child process that answers each request line with one line, and blocks the caller meanwhile. A state machine is synchronous, but the pipes
+ * of `spawn` need the event loop. So this file uses named pipes, and polls them.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
@@ -37,7 +37,7 @@ export class LineProcess {
       // It gets its own process group, so that Ctrl-C does not end it before the node has stopped.
       detached: true,
     })
-    // `read` reports a process that did not start: its output ends.
+    // Spawn errors are ignored here: a process that did not start has no output, so `read` throws.
     this.#child.on('error', () => {}).unref()
     closeSync(theirs.input)
     closeSync(theirs.output)

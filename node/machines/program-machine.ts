@@ -17,7 +17,10 @@ const PIECE_BYTES = 64 * 1024
 const HASH_CHARS = 16
 const NAME_CHARS_MAX = 64
 const NO_CALL = encodeAsciiJson({ error: 'this is no call of a function' })
-/** A restart of the program replays the journal: the commands since its last snapshot. A new snapshot is taken once they have run this long. */
+/**
+ * A restart of the program replays the journal: the commands since its last snapshot. To keep that short, a new snapshot is taken once their
+ * execution times add up to this.
+ */
 const JOURNAL_MS = 100
 /** Extends JOURNAL_MS to this many times the duration of the last snapshot, if that is longer, so that a large state is written less often. */
 const JOURNAL_PER_SNAPSHOT = 5

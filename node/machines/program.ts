@@ -29,7 +29,7 @@ interface Answer {
   readonly undo: boolean
 }
 
-/** A request is tried twice, because the first attempt may find a process that died long before. */
+/** A request gets a second attempt after a failure, because the first may have gone to a process that died long before. */
 const ATTEMPTS = 2
 const SHOWN_BYTES_MAX = 200
 const SNAPSHOT = encodeAsciiJson({ type: 'snapshot' })
@@ -110,8 +110,8 @@ export class Program {
   }
 
   /**
-   * Keeps the twin up to date: runs the journal's newest command, which the first process has already run. Returns false only if the two results
-   * differ. Does nothing if the twin does not have this journal loaded.
+   * Called on the twin, to keep it up to date: runs the journal's newest command, which the first process has already run. Returns false only if the
+   * two results differ. Does nothing if the twin does not have this journal loaded.
    */
   follow(journal: Journal, what: string): boolean {
     const [process, command] = [this.#process, journal.commands.at(-1)]

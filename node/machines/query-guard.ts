@@ -18,8 +18,8 @@ const PROBATION_CALLS = 16
 /** The most query names that are tracked. It needs a limit because clients choose the names. */
 const NAMES_MAX = 256
 /**
- * Two snapshots count as different only if each comes out with the same bytes this many times. Small ones need more rounds, because a random
- * key order often repeats by chance.
+ * Two snapshots count as different states only if restoring and printing each one gives stable bytes this many times. Small ones need more rounds,
+ * because a random key order often repeats by chance.
  */
 const CONFIRMATIONS = { small: 8, large: 2 }
 
@@ -79,7 +79,7 @@ export class QueryGuard {
 
   #takeCheck(what: string, result: Uint8Array): boolean {
     let left = this.#checksLeft.get(what)
-    // A name that the program does not know gets an error, and must not take up an entry.
+    // A new query name is tracked only once the query succeeds, so that names which the program does not know cannot fill `#checksLeft`.
     if (left === undefined && this.#checksLeft.size < NAMES_MAX) {
       left = decodeJsonObject(result)?.error === undefined ? 1 : 0
     }

@@ -64,7 +64,10 @@ function timeOf(args: readonly unknown[]): unknown {
   return isText ? parseDate(value) : (value ?? given)
 }
 
-/** Replaces `Date.parse`. A time without an offset is UTC. Runtimes guess differently at formats other than those above, so those throw. */
+/**
+ * Replaces `Date.parse`. A time without an offset is UTC, and a text without digits gives NaN. Any other format than ISO 8601, PRINTED or WRITTEN
+ * throws, because runtimes would parse it differently.
+ */
 export function parseDate(given: unknown): number {
   const text = `${given}`
   if (!/\d/.test(text)) return Number.NaN

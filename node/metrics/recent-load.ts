@@ -25,7 +25,7 @@ export class RecentLoad {
     this.#meter = meter
   }
 
-  /** The rates are those since the last call. `nowMs` is monotonic. */
+  /** Returns the throughput since the last call, and the latencies of about the last WINDOW_MS. `nowMs` is from the monotonic clock. */
   sample(nowMs: number): Load {
     const { writes, reads, fsync, commit } = this.#meter
     const now: Totals = {

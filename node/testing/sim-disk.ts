@@ -29,7 +29,7 @@ export interface DiskFate {
 /** A sector whose new content is not durable. */
 interface Unsynced {
   readonly durable: Uint8Array
-  /** An fsync of it has failed: the system believes that it is clean. */
+  /** Whether an fsync of the sector has failed. The kernel then treats it as clean, so later fsyncs skip it until it is written again. */
   lost: boolean
 }
 
@@ -146,7 +146,7 @@ export class SimDisk implements Disk {
     this.#fate = fate
   }
 
-  /** The process is gone: what it had under way is left as it is. With `powerCut` the page cache is gone too. */
+  /** Called when the process dies. Each operation under way is left undone, partly done or done. With `powerCut` the page cache is lost too. */
   detach(how: 'killed' | 'powerCut'): void {
     this.#fate = null
     for (const running of this.#running) running.abandon()
@@ -392,7 +392,7 @@ export class SimDisk implements Disk {
           file.writeDurably(position, buffers)
           return done(null)
         }
-        // The system may notice only on the way to the disk that there is no room.
+        // A full disk may be detected only at the fsync, when all bytes are already in the page cache.
         const isLate = error.code === 'io' || this.#dice.below(2) === 0
         file.writeAll(position, buffers, isLate ? size : reached())
         if (isLate) file.syncFailed()

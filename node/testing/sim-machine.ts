@@ -31,7 +31,7 @@ const EPOCH_MS = Date.UTC(2026, 0, 1)
 const STOP_US = 100_000
 const HAND_OVER_US_MAX = 1_500_000
 
-/** How a disk behaves; the owner of the world may change it at any time. */
+/** A disk's failure rates and latency. The test or scenario may change them at any time. */
 export interface DiskMood {
   /** Chance that an operation fails with an I/O error, parts per million. */
   ioPpm: number
@@ -63,7 +63,7 @@ export interface MachineOptions {
   readonly makeStateMachine: () => StateMachine
   /** Supplies measurements of the process. Without this option, members do not exchange the reports that the diagnosis needs. */
   readonly gauges?: RuntimeParts['gauges']
-  /** How fast its clock runs, parts per million of the true one. */
+  /** The speed of the machine's clock, in parts per million of virtual time: 1,000,000 means no drift. */
   readonly clockPpm: number
   /** The delay from an input to the turn that handles it, in microseconds. */
   readonly turnUs: number
@@ -74,7 +74,7 @@ interface KeyPair {
   readonly secretKey: Uint8Array
 }
 
-/** What the owner of the world is told. */
+/** Callbacks through which the test or scenario observes the simulated machines. */
 export interface MachineHooks {
   /** A process handled the inputs of a turn. */
   turned?(process: SimProcess): void
@@ -119,7 +119,7 @@ export class SimMachine {
   /** Why the last start was refused. */
   refusal: StorageError | null = null
   starts = 0
-  /** By how much its wall clock is wrong. */
+  /** The offset that is added to this machine's wall clock, to simulate clock skew. */
   wallShiftMs = 0
 
   constructor(world: World, dice: Dice, options: MachineOptions) {
@@ -135,7 +135,7 @@ export class SimMachine {
     return this.options.index
   }
 
-  /** Starts a process unless one lives. Returns whether one lives now; otherwise `refusal` tells why not. */
+  /** Starts a process if there is none. Returns whether one is alive afterwards. If a StorageError prevented the start, `refusal` holds it. */
   start(): boolean {
     if (this.process !== null) return true
     this.refusal = null
@@ -145,7 +145,7 @@ export class SimMachine {
     try {
       process.boot()
     } catch (error) {
-      // It may have died in the middle of its start, which is no refusal.
+      // A process that was killed while it booted has not refused to start, so its exception is ignored.
       if (this.process !== process) return false
       process.end()
       this.disk.detach('killed')
@@ -194,9 +194,9 @@ export class SimProcess implements EndpointOwner {
   #isAlive = true
   #isPaused = false
   #backlog: (() => void)[] = []
-  /** Every event takes this much longer. */
+  /** An extra delay for every event scheduled with `later`: timers, turns and disk operations. */
   slowUs = 0
-  /** The embedding program takes this long in each turn of the event loop: every event waits for the next turn. */
+  /** Simulates an embedding program that blocks each event-loop turn for this long: every event waits for the next multiple of this time. */
   busyUs = 0
   /** The process is killed, or told to stop, after this many further crash points (calls of `boundary`). */
   armed: { effects: number; how: 'killed' | 'powerCut' | 'stopped' } | null = null
@@ -241,7 +241,7 @@ export class SimProcess implements EndpointOwner {
     return this.#identity
   }
 
-  /** What it has pledged or is bound to, as its disk holds it. Null before it has booted. */
+  /** The node's founding record (its pledge, and the cluster it is bound to), as stored on disk. Null before the process has booted. */
   get foundingRecord(): Identity['record']['founding'] | null {
     return this.#identity?.record.founding ?? null
   }
@@ -325,7 +325,7 @@ export class SimProcess implements EndpointOwner {
     }
   }
 
-  /** SIGTERM: hands over its leadership, answers what waits, and ends with everything closed. */
+  /** Simulates SIGTERM: transfers leadership, answers the waiting requests, closes the runtime and ends the process. */
   stop(): void {
     const runtime = this.#runtime
     if (runtime === null || !this.isRunning) return
@@ -360,7 +360,7 @@ export class SimProcess implements EndpointOwner {
     try {
       event()
     } catch (error) {
-      // Whatever a process does between its death and the end of the call is void.
+      // A process that is killed at a crash point still runs to the end of the current event. Exceptions after its death are ignored.
       if (this.#isAlive) this.machine.world.hooks.crashed(this, error)
     }
   }

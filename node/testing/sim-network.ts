@@ -23,7 +23,7 @@ export interface Weather {
   readonly delayUsMin: number
   /** The longest delay outside a spike; default 500. */
   readonly delayUsMax: number
-  /** Now and then a message takes up to this long. */
+  /** The longest delay of a message during a latency spike. */
   readonly spikeUsMax: number
   /** The chance of such a spike. */
   readonly spikePpm: number
@@ -78,7 +78,7 @@ export interface NetworkHooks {
    * refuse it: a node that sees only the copy would take it for the original, and no protocol could prevent that.
    */
   readonly isCopy?: (owner: EndpointOwner) => boolean
-  /** These two have refused each other, because one runs on a copy of a disk. */
+  /** Called when a link between two processes was refused, because one runs on a copy of a disk. */
   readonly refusedCopy?: (a: EndpointOwner, b: EndpointOwner) => void
 }
 
@@ -135,7 +135,7 @@ export class SimNetwork {
     this.#way(from, to).cloggedUntilUs = this.#timeline.nowUs + durationUs
   }
 
-  /** Everything arrives again. */
+  /** Ends all cuts and clogs. The random loss and delay of `weather` continue. */
   heal(): void {
     for (const way of this.#ways.values()) way.cuts = way.cloggedUntilUs = 0
   }
@@ -384,7 +384,7 @@ export class SimNetwork {
     return this.#dice.between(LINK_TIMEOUT_US, LINK_TIMEOUT_US + BEAT_US)
   }
 
-  /** Schedules a check of the link at `to`, which may hear nothing from `from` from now on. */
+  /** Schedules the ping timeout at `to`: it closes the link if `from` is still cut off or paused by then, and has stayed silent. */
   #listenForSilence(from: number, to: number): void {
     const wire = this.#endpoints.get(to)?.wireTo(from)
     if (wire === undefined) return

@@ -32,7 +32,7 @@ import { CALM, SimNetwork, type Weather } from './sim-network.ts'
 import { Timeline } from './timeline.ts'
 
 export interface SimulatedClusterOptions {
-  /** The application. Called for each start of each node: state lives in the log, not in the machine. */
+  /** Creates the application's state machine. It is called at each start of each node, and must return a new machine in its initial state. */
   readonly machine: () => StateMachine
   /** The number of founding nodes; default 3. */
   readonly nodes?: number
@@ -181,7 +181,7 @@ export class SimulatedCluster {
     }
   }
 
-  /** Runs until every running node follows one leader and has applied what it has committed. */
+  /** Runs until every running node is ready: it knows a leader and has caught up. Throws after `timeoutMs` of virtual time. */
   untilReady(timeoutMs = 60_000): void {
     this.until(() => {
       const running = this.#machines.flatMap(({ process }) => process?.runtime ?? [])

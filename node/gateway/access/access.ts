@@ -12,7 +12,7 @@ import type { TokenEpochs, Tokens } from './client-tokens.ts'
 import type { IsSameUser } from './same-user.ts'
 
 export interface AccessOptions extends TokenEpochs {
-  /** Ask programs of the node's own user for a token too. */
+  /** Whether local programs of the node's own user need a token too. */
   readonly requireToken: boolean
   /** Names under which this node is addressed besides the loopback ones: its bound and advertised hosts. */
   readonly hosts?: readonly string[]
@@ -154,7 +154,7 @@ function tokenNeeded(reason: string): Refusal {
   return refuse('unauthorised', `a token is needed, because ${reason}: ${advice}`)
 }
 
-/** The token a request carries, or null. A malformed Authorization header counts as a token that is wrong. */
+/** The token that a request carries, or null. A malformed Authorization header gives '', which is then refused as a wrong token. */
 function tokenOf(request: Asking): string | null {
   const { authorization } = request.headers
   if (authorization !== undefined) return /^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? ''
@@ -201,7 +201,7 @@ const FOREIGN_PAGE = 'a web page of another origin may not call this node withou
 function createWhyForeignPage(ownHosts: readonly string[]): (request: Asking) => string | null {
   const hosts = new Set(ownHosts.map((host) => hostnameOf(host) ?? host))
   const isOwn = (url: URL): boolean => isLoopbackHost(nameIn(url)) || hosts.has(nameIn(url))
-  /** The last Host header that named this node. Parsing a URL costs more than all other checks together. */
+  /** Caches the last Host header that named this node, because parsing a URL costs more than all other checks together. */
   let last: { readonly header: string; readonly url: URL } | null = null
   return (request) => {
     const header = request.headers.host ?? ''

@@ -13,7 +13,10 @@ export interface TokenEpochs {
   readonly epoch?: number
   /** The tokens of the epoch before, during their grace period. They give no admin role, because an administrator could undo the rotation. */
   readonly earlier?: { readonly epoch: number; readonly tokens: Tokens } | null
-  /** A key derived from the epoch's secret, or null. Clients that connected with the topic get it, and need topic and key to reconnect. */
+  /**
+   * A key derived from the epoch's secret. Clients that connected with the topic get it, and need topic and key to reconnect. It is null in epoch 0,
+   * and after a revocation, when connected clients must not get it.
+   */
   readonly clientKey?: Uint8Array | null
 }
 

@@ -35,7 +35,7 @@ export interface LeaseHoldersParts {
   readonly revoke: (lease: number) => void
 }
 
-/** The most leases in one request, and the most that are remembered for one connection. */
+/** LEASES_MAX limits the leases in one report, HELD_MAX those remembered for one connection, and OTHERS_MAX the further pids of one lease. */
 const LEASES_MAX = 1_000
 const HELD_MAX = 1_000
 const OTHERS_MAX = 16
@@ -152,7 +152,8 @@ export class LeaseHolder {
     const { findPeerSocket, processes } = this.#parts
     const peer = await findPeerSocket(this.#socket)
     if (peer === null || !(await processes.owns(pid, peer.inode))) return null
-    // Identify the process after the socket check. If its pid was reused in between, the node monitors the new process, and only ends leases later.
+    // Identify the process after the socket check. If its pid was reused in between, the node monitors the new process. That is safe: a lease then
+    // ends late, never early.
     return processes.identify(pid)
   }
 

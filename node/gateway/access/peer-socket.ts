@@ -10,7 +10,7 @@ export interface PeerSocket {
   readonly inode: number
 }
 
-/** Looks once for each connection and remembers the answer. */
+/** Finds the socket at the other end of the connection. The result is cached per connection. */
 export type FindPeerSocket = (socket: Socket) => Promise<PeerSocket | null>
 
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6']
@@ -20,7 +20,7 @@ const TABLES = ['/proc/net/tcp', '/proc/net/tcp6']
  */
 const ATTEMPTS_MAX = 8
 
-/** `readTables` gives the text of all tables, or an empty text. */
+/** `readTables` returns the concatenated text of the kernel's TCP tables, or '' if none can be read. */
 export function createFindPeerSocket(readTables = readSystemTables): FindPeerSocket {
   const fresh = shareReads(readTables)
   const answers = new WeakMap<Socket, Promise<PeerSocket | null>>()
@@ -87,7 +87,7 @@ function lineOfPeer(socket: Socket): RegExp | null {
   const peer = endIn(remoteAddress, remotePort)
   const own = endIn(localAddress, localPort)
   if (peer === null || own === null) return null
-  // An IPv4 connection stands in either table: with four bytes, or with sixteen when the peer has used an IPv6 socket.
+  // An IPv4 connection may be listed in either table: in tcp, or in tcp6 with IPv4-mapped addresses if the peer uses an IPv6 socket.
   const pairs = peer.flatMap((one, form) => (own[form] === undefined ? [] : `${one} ${own[form]}`))
   return new RegExp(
     `: (?:${pairs.join('|')}) [0-9A-F]{2} \\S+ \\S+ \\S+ +(\\d+) +\\d+ +(\\d+) `,

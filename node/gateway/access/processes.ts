@@ -1,4 +1,4 @@
-/** What the kernel says of other processes on this machine. Only Linux tells enough. When in doubt, a process counts as alive. */
+/** Inspects other processes on this machine through /proc, so it works only on Linux. When in doubt, a process counts as alive. */
 import { readdir, readFile, readlink } from 'node:fs/promises'
 
 /** Identifies a process. The kernel may reuse a pid, but not with the same start time. */

@@ -188,7 +188,10 @@ function isShallow(json: Uint8Array): boolean {
 /** The messages of these errors differ between runtimes and their versions. */
 const ERRORS_OF_RUNTIMES = [TypeError, RangeError, ReferenceError, SyntaxError, EvalError, URIError]
 
-/** Returns an error's message, unless immer wrote it or its class is one that runtimes throw. A result must be the same on every member. */
+/**
+ * Returns an error's message. If immer wrote it, or the error's class is one that runtimes throw, returns a fixed text with the error's name
+ * instead, because a result must be the same on every member.
+ */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return `${error}`
   const isOwn = !ERRORS_OF_RUNTIMES.some((kind) => error instanceof kind)

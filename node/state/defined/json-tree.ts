@@ -13,7 +13,7 @@ export type Fields = Record<string, Tree>
 const [STRING, LITERAL, ARRAY, OBJECT, FIELD] = [1, 2, 3, 4, 5]
 /** The base of the weights of array elements (`hashOfEntry`). It is odd, so that its powers have inverses modulo 2^32. */
 const WEIGHT = 0x9e3779b5
-/** With this prototype `__proto__` is a key like any other. Without any, V8 would make every small object a hash table. */
+/** An empty prototype, which makes `__proto__` an ordinary key. With a null prototype V8 would store every small object as a hash table. */
 const NO_FIELDS: object = Object.create(null)
 
 export class Branch {

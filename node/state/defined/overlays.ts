@@ -106,7 +106,7 @@ export class ArrayOverlay implements Overlay {
   readonly #touched = new Map<number, unknown>()
   #start: number
   #end: number
-  /** The stored elements from this slot on were cut off. */
+  /** The stored elements from this slot on count as deleted, because the command has shortened the array. */
   #keptEnd: number
 
   constructor(branch: Branch, open: Open) {

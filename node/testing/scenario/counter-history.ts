@@ -51,7 +51,7 @@ export class CounterHistory {
     if (!(value <= this.calls.length)) return `${got}, which no addition explains`
     while (this.#highest < value) this.#unclaimed.add(++this.#highest)
     if (isAdd && !this.#unclaimed.delete(value)) return `two additions got ${value}`
-    // Each value that no addition has answered with needs an unanswered addition of its own that began before the value was seen.
+    // Each value in `#unclaimed` must come from a different unanswered addition, which began before any client saw that value or a higher one.
     const open = [...this.#open]
     const isExplained = [...this.#unclaimed].every((made, at) => (open[at]?.floor ?? made) < made)
     return isExplained ? null : `${got}, which no addition explains`

@@ -13,7 +13,7 @@ export class Safety {
   readonly leaders = new Map<Term, string>()
   /** The first broken property. */
   violation: string | null = null
-  /** Each entry with the term of the first node that knew it as committed. */
+  /** The committed entries by index. `inTerm` is the current term of the first node that was seen to commit the entry, at that moment. */
   readonly #committed = new Map<Index, { readonly entry: Entry; readonly inTerm: Term }>()
   readonly #checkedIndex = new Map<string, Index>()
 

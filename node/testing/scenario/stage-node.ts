@@ -1,4 +1,4 @@
-/** One machine of a scenario, and what an onlooker sees of it. Looking must never change a run. */
+/** One simulated machine of a scenario, with getters for display and checks. Reading them must never change a run. */
 import type { Consistency } from '../../../protocol/protocol.ts'
 import type { NodeStatus } from '../../../protocol/status.ts'
 import type { Raft } from '../../raft/raft.ts'

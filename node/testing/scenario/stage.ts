@@ -1,6 +1,6 @@
 /**
  * The cluster of a scenario: production nodes on simulated machines, with clients, safety checks and a journal of events. Links and disks are slow,
- * so that an onlooker sees a message fly and an entry wait.
+ * so that the simulator page can show messages in transit and entries that wait for the disk.
  */
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -49,7 +49,7 @@ export class Stage {
   readonly journal = new Journal(() => this.nowMs)
   readonly safety = new Safety()
   readonly clients: Clients
-  /** Counts whole milliseconds. */
+  /** The scenario's time in whole ms. Playback may reset it to 0 once the cluster has formed, so it can differ from `timeline.nowMs`. */
   nowMs = 0
   /** Rises by one when a message is sent, and again when it arrives. */
   messageEvents = 0

@@ -44,7 +44,7 @@ const SWEEP_MS_MAX = 10_000
 /** F10: the initial back-off after this node's own offer was dropped. It doubles each time, up to BACK_OFF_MS_MAX; ±50% jitter comes on top. */
 const BACK_OFF_MS = 2_000
 const BACK_OFF_MS_MAX = 30_000
-/** This long after this node's pledge, a notice to the operator names the founders whose pledges are missing. */
+/** If pledges are still missing this long after this node's own, a notice tells the operator whose they are. */
 const PLEDGE_PATIENCE_MS = 10_000
 /** Caps the time that one tick counts for, because a stalled process did not observe the network. */
 const TICK_MS_MAX = 500
@@ -94,7 +94,7 @@ export class Founding {
   readonly #mode: Mode
   readonly #knowledge: Knowledge
   readonly #board = new NoticeBoard()
-  /** Invariant: durable. Messages show this record only. */
+  /** This node's newest durable record. Messages carry this one, never the one that is still being saved. */
   #record: FoundingRecord
   /** The one record that is being saved, if any. */
   #saving: FoundingRecord | null = null

@@ -17,8 +17,8 @@ import {
 import type { Claim } from './rules.ts'
 
 /**
- * The size limit of each table in `Knowledge`. When full, the tables of cluster ids and of last sightings take no new entry. The table of records
- * forgets its oldest disk without a link, which will send its record again.
+ * The size limit of the tables of records, cluster ids and last sightings in `Knowledge`. When full, the latter two take no new entry. The table of
+ * records evicts its oldest disk without a link, which will send its record again.
  */
 const DISKS_MAX = 256
 

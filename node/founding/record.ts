@@ -72,7 +72,7 @@ export type FoundingRecord = Checked<typeof isRecord>
 
 export const blankRecord: FoundingRecord = { seq: 0, floor: 0, pledge: null, bound: null }
 
-/** A record of one disk. An old copy is still valid evidence; the one with the highest `seq` is the newest. */
+/** The founding record of one disk, possibly outdated. An outdated one is still valid evidence; the highest `seq` marks the newest. */
 export interface KnownRecord extends PeerIdentity {
   readonly record: FoundingRecord
 }

@@ -109,7 +109,7 @@ function isFounder(offer: Offer, disk: PeerIdentity): boolean {
   return foundersOf(offer).some((founder) => sameDisk(founder, disk))
 }
 
-/** Whether the record shows that its disk pledged or founded the offer. This stays true until the offer is dead. */
+/** Whether the record shows that its disk pledged to the offer, or belongs to the offer's cluster. This stays true until the offer is dead. */
 function holds(record: FoundingRecord, offer: Offer): boolean {
   return record.bound?.clusterId === offer.clusterId || sameOffer(record.pledge, offer)
 }
@@ -266,7 +266,10 @@ function refuse(own: FoundingRecord, evidence: readonly KnownRecord[], view: Vie
   return { rule: 'F4', record: { ...own, seq: own.seq + 1, floor: open.round } }
 }
 
-/** F2: makes an offer. It makes none while a linked peer holds a live pledge (guard G in the docs), because that peer would have to refuse. */
+/**
+ * F2: makes an offer. It makes none while any linked peer's record is unknown, or holds a pledge to a live offer (guard G in the docs): a pledged
+ * peer would have to refuse.
+ */
 function offer(own: FoundingRecord, evidence: readonly KnownRecord[], view: View): Decision {
   const { proposal } = view
   if (proposal === null || !view.mayFound || visibleClusters(view).length > 0) return NONE

@@ -35,7 +35,10 @@ interface Source {
   readonly entries: readonly Entry[]
 }
 
-/** `options.machine` is the state machine that the user named. Rejects with StorageError, or UsageError when the data belongs to another one. */
+/**
+ * Imports a backup. `options.machine` is the state machine that the user named. Rejects with StorageError, or with UsageError when the data belongs
+ * to another state machine.
+ */
 export function importBackup(
   snapshots: SnapshotStorage,
   info: SnapshotInfo,

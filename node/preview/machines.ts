@@ -14,10 +14,10 @@ import { KvMachine } from '../state/kv/kv.ts'
 import { Leases } from '../state/kv/leases.ts'
 import type { Restorer, StateMachine } from '../state/machine.ts'
 
-/** Imports into one kind of state machine. A method throws when the data belongs to another kind. */
+/** Imports into one kind of state machine. A method throws when that machine cannot read the data. */
 export interface MachineImport {
   readonly empty: StateMachine
-  /** Takes the records of the preview's snapshot. */
+  /** Returns a Restorer that accepts the records of the preview's snapshot. */
   restorer(): Restorer
   /** Applies an operation of the preview. Returns the length that its result had there, which counts against a limit on stored replies. */
   apply(machine: StateMachine, operation: Uint8Array, index: number): number

@@ -184,8 +184,8 @@ export class Campaign {
   }
 
   /**
-   * Stops campaigning early, because other nodes still hear the leader. No retry is needed: if they lose the leader too, each of them campaigns,
-   * and the last one to do so is no longer refused by anyone who hears it.
+   * Stops campaigning early, because another node still hears the leader. No retry is needed: if the leader is really gone, each voter campaigns when
+   * it notices, and by the time the last one does, no voter refuses on account of that leader.
    */
   #abandonRound(): void {
     mark('raft: other voters still hear the leader that this node lost')
@@ -390,7 +390,7 @@ export class Campaign {
   }
 }
 
-/** How long a follower waits for a leader (paper 5.2). Without a leader each wait is drawn anew, so that split votes are rare. */
+/** The election timeout (paper 5.2). Each `reset` draws a new random timeout, so that split votes are rare; `stagger` can replace it. */
 class ElectionTimer {
   readonly #electionTicks: number
   readonly #random: Random
@@ -407,7 +407,7 @@ class ElectionTimer {
     return this.elapsed >= this.#timeout
   }
 
-  /** `alone`: this node is the only voter, and campaigns at once. */
+  /** Restarts the timer. `alone`: this node is the only voter, so the timer expires at the next tick. */
   reset(alone: boolean): void {
     this.elapsed = 0
     this.#timeout = alone ? 1 : this.#electionTicks + this.#random.below(this.#electionTicks)

@@ -32,7 +32,7 @@ export type ConfChange =
   | { readonly type: 'demote'; readonly memberId: MemberId }
   /** Removes a voter or learner. Its storageId is remembered, so that the node is told when it comes back. */
   | { readonly type: 'remove'; readonly memberId: MemberId }
-  /** The learner `with` replaces the voter in one step. `keep`: the old voter becomes a learner. */
+  /** The learner `with` replaces the voter `memberId` in one change. With `keep` the old voter becomes a learner; otherwise it is removed. */
   | {
       readonly type: 'replace'
       readonly memberId: MemberId
@@ -104,7 +104,7 @@ export function nextRecord(
     ...(featureLevel > 1 ? { featureLevel } : {}),
     ...(access === undefined ? {} : { access }),
   }
-  // A node stops at an entry that it cannot read or put into a snapshot. Refuse such a configuration here.
+  // A configuration that cannot be decoded, or does not fit into a snapshot header, would crash the nodes. Refuse it before it is appended.
   const payload = encodeConfigurationRecord(made)
   if (payload.length > RECORD_BYTES_MAX) {
     mark('change: the new configuration is too large')

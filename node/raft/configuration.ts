@@ -31,7 +31,10 @@ const FEATURE_LEVEL_MAX = 1000
 export const NAME_CHARS_MAX = 64
 export const URLS_MAX = 16
 
-/** Writes the feature level as the `format` field. Version 0.1.0 accepts only format 1, so no entry of a higher level can enter its log. */
+/**
+ * Encodes the record, with its feature level as the `format` field. Version 0.1.0 accepts only format 1, so no entry of a higher level can enter its
+ * log.
+ */
 export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Array {
   // A decoded record still has its old `format` field, which must be overwritten.
   const format = record.featureLevel ?? 1
@@ -143,7 +146,7 @@ const isAccess = objectOf({
   changedAtMs: integer(0),
   /** Log time, ms, until which clients may still use the previous epoch, or 0 if they may not. */
   earlierUntilMs: integer(0),
-  /** The secret was renewed to lock out its holders: clients are not told the new one. */
+  /** Whether the last rotation was meant to lock out the holders of the old secret. If so, clients are not told the new one. */
   revoked: flag,
   invites: listOf(isInvite, INVITES_MAX),
   /**

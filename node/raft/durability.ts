@@ -24,7 +24,7 @@ export class Durability {
   #saving: { readonly batch: Save; readonly version: number } | null = null
   /** Ticks since the save in flight was handed out, or since the disk last finished a step of it. */
   #savingTicks = 0
-  /** Above 0 after a save found no room. The save is offered again when this has counted down to 1. */
+  /** Above 0 from a save that failed on a full disk until one succeeds. Counts down to 1 in ticks, and then the save is retried. */
   #fullTicks = 0
 
   constructor(parts: {
@@ -83,7 +83,7 @@ export class Durability {
     this.#version++
   }
 
-  /** Holds a promise until the present {term, vote} and `index` are durable; `release` hands it out. */
+  /** Holds a vote or acknowledgement until the current {term, vote} and the log up to `index` are durable; `release` then returns it. */
   hold(outgoing: Outgoing, index: Index): void {
     this.#gate.hold(outgoing, { hardVersion: this.#version, index })
   }

@@ -12,13 +12,13 @@ import type { Index, PeerId, Term } from './types.ts'
 const DELAY_MS_MIN = 10
 /** A round of pre-votes or votes lasts at least this long. */
 const ROUND_MS_MIN = 30
-/** At most one early campaign in this time for one leader and term (rule 18). */
+/** If the same leader is lost again in the same term, the early campaign waits until this long after the previous attempt (rule 18). */
 const ATTEMPT_INTERVAL_MS = 1000
 /** After this many changes of leader within CHANGES_MS fast failover is suspended: campaigning early would only add more. */
 const CHANGES_MAX = 2
 const CHANGES_MS = 10_000
 const REST_ELECTIONS = 5
-/** A vote needs an fsync, which may be slow. So each round without a result doubles the length of the next one, this many times at most. */
+/** A vote needs an fsync, which may be slow. So each round of votes (not pre-votes) lasts twice as long as the last, up to this many doublings. */
 const DOUBLINGS_MAX = 6
 /** A node that voted does not campaign for this many rounds, because the others may still be saving their votes. */
 const VOTED_ROUNDS = 4
@@ -130,7 +130,7 @@ export class FastFailover {
     return ended
   }
 
-  /** Returns the delay of a newly requested wake-up, which replaces the previous one, and clears it. Returns null when there is no new request. */
+  /** Takes the pending wake-up request: its delay in ms, or null if there is no new one. The caller replaces any earlier timer with it. */
   takeWake(): number | null {
     const wakeInMs = this.#wakeInMs
     this.#wakeInMs = null
@@ -201,7 +201,7 @@ export class FastFailover {
     this.#enter('asking', this.#roundMs * 2 ** doublings)
   }
 
-  /** A round ended without a result: try again after the same short delay, not after an election timeout (rule 20). */
+  /** A round ended without a winner: try again after a new short random delay, not after an election timeout (rule 20). */
   retry(): void {
     mark('failover: a round is repeated')
     this.#enter('waiting', this.#delayMs())

@@ -115,7 +115,10 @@ export class Leadership {
     return this.#log.commitIndex >= this.#noopIndex
   }
 
-  /** Whether a configuration in which this node is not a voter is committed. Until then it led without counting itself (paper, section 6). */
+  /**
+   * Whether this leader must step down, because a configuration in which it is not a voter is committed. Until then it leads without counting itself
+   * in quorums (paper, section 6).
+   */
   get mustStepDown(): boolean {
     const present = this.#log.configuration
     // A learner that was elected leads until an entry of its term is committed.
@@ -142,8 +145,8 @@ export class Leadership {
   }
 
   /**
-   * After an election timeout without a new entry, every second heartbeat is left out, if four still fit into the shortest
-   * election timeout: idle machines sleep longer, and no follower times out. Reads send their own heartbeats.
+   * The heartbeat interval. It doubles after an election timeout without a new entry, if four doubled intervals still fit into the shortest election
+   * timeout: idle hosts wake up less often, and no follower times out. Reads send their own heartbeats.
    */
   get #heartbeatTicks(): number {
     const { electionTicks, heartbeatTicks } = this.#options

@@ -214,7 +214,7 @@ export class RaftLog {
     while ((this.#configurations.at(-1)?.index ?? 0) >= from) this.#configurations.pop()
   }
 
-  /** When the applied entries in memory have more than `bytesMax`, drops the oldest durable ones from memory until half of that is left. */
+  /** When the applied entries in memory exceed `bytesMax`, evicts the oldest durable ones until at most `bytesMax / 2` bytes of them remain. */
   unload(bytesMax: number): void {
     const appliedBytes = this.#payloadBytes - this.#unappliedBytes
     if (appliedBytes - this.#unloadedBytes <= bytesMax) return
@@ -233,7 +233,8 @@ export class RaftLog {
   noteSnapshot(index: Index): void {
     invariant(index >= this.#snapshotIndex, 'a snapshot older than the one before')
     invariant(index <= this.#appliedIndex, 'a snapshot beyond the applied index')
-    // The commit index may lie beyond this disk's log: after a crash there would be a gap between the log and the snapshot (rule 45).
+    // Entries can be applied before they are durable here. A snapshot that covers such entries would, after a crash, leave a gap between the end of
+    // the log and the snapshot (rule 45).
     invariant(index <= this.#stableIndex, 'a snapshot past the durable log')
     this.#snapshotIndex = index
   }
@@ -256,8 +257,8 @@ export class RaftLog {
   }
 
   /**
-   * Starts the log anew after a leader's snapshot. Its last entry is not in this log, so that all entries here are older or in conflict with
-   * committed ones (paper, section 7).
+   * Empties the log, which then starts after a leader's snapshot. This log must not hold the snapshot's last entry, so every entry here is covered by
+   * the snapshot or conflicts with committed ones (paper, section 7).
    */
   reset(id: EntryId, configuration: ConfigurationAt): void {
     invariant(id.index > this.#commitIndex, 'the snapshot is behind the commit index')
@@ -317,8 +318,8 @@ export class RaftLog {
   }
 
   /**
-   * Conflict back-up (paper 5.3, last paragraphs): the largest index up to `index` whose term is at most `term`. Entries with a
-   * later term cannot match, so that whole terms are skipped at a time.
+   * Log backtracking (paper 5.3, last paragraphs): returns the largest index up to `index` whose term is at most `term`. Entries with a later term
+   * cannot match, so one rejected Append skips whole terms.
    */
   lastIndexNotAfter(index: Index, term: Term): Index {
     let found = Math.min(index, this.lastIndex)

@@ -24,7 +24,7 @@ const snapshotTerm: Field<Term> = checked(
   "a snapshot's term must not exceed the term of its message",
 )
 
-/** The answer to a pre-vote is one byte: 1 granted, 2 refused because a leader is alive, 0 refused. */
+/** `granted` and `leaderAlive` share one byte of a pre-vote response: 1 granted, 2 refused because a leader is alive, 0 refused otherwise. */
 const granted: Field<boolean> = {
   bytes: () => 0,
   write: ({ view, at }, value) => view.setUint8(at, value ? 1 : 0),
@@ -102,7 +102,7 @@ export const RAFT_FRAMES = {
       leaderAlive,
     },
   },
-  /** `transfer` is set by a leadership transfer, and makes voters grant the vote even if they still hear a leader (thesis 4.2.3). */
+  /** `transfer` is set by a leadership transfer. Voters then consider the request even if they still hear a leader (thesis 4.2.3). */
   requestVote: { code: 34, fields: { term, lastIndex: u64, lastTerm: u64, transfer: flag } },
   voteResponse: { code: 35, fields: { term, granted: flag } },
   append: { code: 36, fields: { term, prevIndex: u64, prevTerm: u64, commit: u64, entries } },
@@ -118,9 +118,9 @@ export const RAFT_FRAMES = {
     fields: {
       term,
       accepted: always(false),
-      /** The prevIndex that did not match. It identifies a late rejection. */
+      /** The prevIndex that did not match. The leader uses it to recognise and ignore a stale rejection. */
       rejectedIndex: u64,
-      /** Conflict back-up (paper 5.3): the last index at which the follower's log could match, and its term there. */
+      /** For log backtracking (paper 5.3): the last index at which the follower's log could match, and its term there. */
       hintIndex: u64,
       hintTerm: u64,
     },

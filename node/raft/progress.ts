@@ -48,7 +48,7 @@ export class Progress {
   isSpareForReads = false
   /** How often in a row the follower denied an entry that it had acknowledged in this term. */
   denials = 0
-  /** Send the next Append even without new entries or with a full window. */
+  /** Forces an Append, an empty one if there are no new entries or the window is full, so that the follower answers with its position. */
   askAgain = false
   /** matchIndex at the last heartbeat response, if the follower was behind then. */
   #matchAtLastAnswer: Index | null = null

@@ -265,7 +265,7 @@ export class Raft {
     return this.#leadership?.transferTo(target) ?? false
   }
 
-  /** The last link to `peer` closed, and messages on it are lost. `byUs`: this node closed it, so that the peer may be alive. */
+  /** The last link to `peer` closed, and messages on it are lost. `byUs`: this node closed it, which is no evidence that the peer is down. */
   linkClosed(peer: PeerId, byUs = false): void {
     this.#leadership?.linkClosed(peer)
     if (!byUs) this.#campaign.linkLost(peer)
@@ -286,20 +286,20 @@ export class Raft {
     this.#campaign.roundTrip(rttMs)
   }
 
-  /** The save of the last Ready is durable. */
+  /** Reports that the save in flight, from `ready` or `urgent`, is durable. */
   saved(): void {
     this.#disk.saved()
     this.#releaseHeld()
     this.#leadership?.advanceCommit()
   }
 
-  /** The disk had no room for the save of the last Ready, and none of it is durable. A later Ready offers it again. */
+  /** Reports that the disk had no room for the save in flight, and none of it is durable. A leader resigns. A later Ready retries the save. */
   saveFailed(): void {
     this.#disk.failed()
     this.resign('disk-full')
   }
 
-  /** Reports that the save of the last Ready is making progress, so that it does not count as stuck (rule 40). */
+  /** Reports that the save in flight is making progress, so that it does not count as stuck (rule 40). */
   saveProgressed(): void {
     this.#disk.progressed()
   }
@@ -340,7 +340,7 @@ export class Raft {
 
   /**
    * As follower: takes the messages and the save out of the next Ready, because the leader waits for them. A driver may call it before `ready`, so
-   * that disk and network work while entries are applied. Returns null when there is nothing to send or save.
+   * that disk and network work while entries are applied. Returns null in any other role, or when no message waits and all entries are durable.
    */
   urgent(): Pick<Ready, 'messages' | 'save'> | null {
     const isIdle = this.#messages.length === 0 && this.#log.stableIndex === this.#log.lastIndex
@@ -442,8 +442,8 @@ export class Raft {
   }
 
   /**
-   * The leader's own removal is committed: hand over to another voter, or tell all members, and step down (paper, section 6; rule
-   * 6).
+   * This leader's removal or demotion is committed: hand over to an up-to-date voter, or else send `resigned` to all members, and step down (paper,
+   * section 6; rule 6).
    */
   #stepDownAfterRemoval(leadership: Leadership): void {
     mark('raft: a removed leader steps down')

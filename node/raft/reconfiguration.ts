@@ -21,7 +21,7 @@ import {
   peerIdOf,
 } from './types.ts'
 
-/** A learner that is further behind the commit index cannot become a voter: commits would wait for it. */
+/** A learner that is more than this many entries behind the commit index cannot become a voter: commits would wait for it. */
 export const CAUGHT_UP_ENTRIES = 1000
 
 export type ChangeRefusal =
@@ -32,7 +32,7 @@ export type ChangeRefusal =
   | 'not-found'
   /** The configuration in force is not the one in `ifIndex`. */
   | 'compare-failed'
-  /** The cluster would lose its quorum at present. */
+  /** The change could cost the cluster its quorum: too few voters answer, or a learner that would become a voter has not caught up. */
   | 'unsafe'
 
 export interface ChangeOptions {

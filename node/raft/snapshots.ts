@@ -20,7 +20,7 @@ export interface SnapshotAt {
   readonly checksum: string
 }
 
-/** A leader offers a snapshot, because its log begins after the end of this node's log. */
+/** A leader's offer of a snapshot, made because it has compacted entries that this node still needs. */
 export interface SnapshotOffer {
   readonly from: PeerId
   readonly id: EntryId

@@ -49,7 +49,7 @@ export class Tracker {
     return this.#quorum.incoming.includes(this.self) || this.#quorum.outgoing.includes(this.self)
   }
 
-  /** The majority of the voters, or of the new voters in a joint configuration; what `status` shows as quorum.needed. */
+  /** The size of a majority of the voters (of the new ones in a joint configuration); `status` shows it as quorum.needed. */
   get needed(): number {
     return majority(this.#quorum.incoming.length)
   }

@@ -16,7 +16,7 @@ export type Term = number
 
 /** The highest term that a message may carry. It is far below 2^53, so a node that adopts it can still increment its term exactly. */
 export const TERM_MAX = 2 ** 52
-/** A message's term may lie this far beyond this node's. Ten elections a second need thirteen years for it. */
+/** The most by which a message's term may exceed this node's. At ten elections a second, such a gap would take thirteen years to arise. */
 export const TERM_LEAP_MAX = 2 ** 32
 
 /** The position of an entry in the log. The first entry has index 1; 0 means "before the log". */

@@ -99,8 +99,8 @@ export function openIdentity(
   refuseUnfinished(disk, directory, found !== null)
   const base = found ?? blankIdentity(disk, directory, options)
   const identity = new IdentityOnDisk(disk, directory, base)
-  // On a full disk the node may start and save the new boot counter later; it opens no links until then. It must not during an unfinished
-  // `recover`, which compares the boot counters, nor while blank: without links it might form a cluster without first looking for one.
+  // On a full disk the node may start anyway, and opens no links until the new boot counter is saved. The start fails instead during an unfinished
+  // `recover`, which compares the boot counters, and on a blank node, which without links might form a cluster without first looking for one.
   const mayWait = base.clusterId !== null && disk.stat(`${directory}/${RESEEDING_FOLDER}`) === null
   identity.boot(options.name ?? base.name, mayWait)
   return identity
@@ -164,7 +164,7 @@ class IdentityOnDisk implements Identity {
   }
 }
 
-/** Writes the identity of a stopped node unchanged; its next start increments the boot counter. Throws StorageError. */
+/** Writes `record` as the identity of a stopped node, without incrementing the boot counter: the next start does that. Throws StorageError. */
 export function writeIdentity(disk: Disk, directory: string, record: IdentityRecord): void {
   new IdentityOnDisk(disk, directory, record).update({})
 }

@@ -40,9 +40,9 @@ export interface LogRange {
 export type EntriesRead = (result: readonly Entry[] | StorageError) => void
 
 /**
- * Exactly one save is in flight at a time: calling `save` again before `done` is a bug (assertion).
- * `done(null)` means the batch is durable. A failed write before the fsync leaves the log as it was and may be
- * retried when there is room (`disk-full`); a failed fsync is fatal and never retried (`io`).
+ * At most one save is in flight at a time: calling `save` again before `done` is a bug (assertion). `done(null)` means the batch is durable. A write
+ * that fails with `disk-full` may be retried when there is room. It leaves the earlier batches intact, though after a crash the failed batch may be
+ * recovered too. A failed fsync is fatal and never retried (`io`).
  */
 export interface LogStorage {
   readonly recovered: Recovered

@@ -162,7 +162,7 @@ class MemberStream extends Duplex {
   /** How far this end has written, and may write. */
   #writtenBytes = 0
   #mayWriteBytes = 0
-  /** What the program has written and the other end did not allow yet. */
+  /** The rest of the current write, which waits for the other end to extend the window, and the write's callback. */
   #waiting: { bytes: Uint8Array; taken: () => void } | null = null
   /** How far the other end has written, and may write. */
   #receivedBytes = 0
@@ -247,7 +247,7 @@ class MemberStream extends Duplex {
     while (this.#waiting !== null && this.#writtenBytes < this.#mayWriteBytes && !this.destroyed) {
       const { bytes, taken } = this.#waiting
       const count = Math.min(PIECE_BYTES, this.#mayWriteBytes - this.#writtenBytes)
-      // The program may use its buffer again before the piece leaves.
+      // Copy the bytes, because the program may reuse its buffer before the piece is sent.
       const piece = new Uint8Array(bytes.subarray(0, count))
       const at = this.#writtenBytes
       this.#writtenBytes += piece.length
@@ -308,8 +308,9 @@ class MemberStream extends Duplex {
   }
 
   /**
-   * Whether this end may close without a `reset`. The accepting end may once it has sent its `end`: as in TCP, the opener finds out if it writes
-   * again. The opener may not, because its stream would go on counting towards STREAMS_MAX at the other end.
+   * Whether this end may close without a `reset`. The accepting end may if it has sent its `end`, has no unread data, and the opener's window is not
+   * exhausted: as in TCP, the opener finds out if it writes again. The opener may not, because its stream would go on counting towards STREAMS_MAX at
+   * the other end.
    */
   get #mayCloseSilently(): boolean {
     const isBlocked = this.#receivedBytes === this.#mayReceiveBytes

@@ -59,7 +59,7 @@ export interface TransportOptions
   readonly limits?: Partial<TransportLimits>
 }
 
-/** How long a closing transport waits for the system to take what is queued. */
+/** How long a closing transport waits for the queued frames to be handed to the OS. */
 const FLUSH_MS_MAX = 250
 const FLUSH_POLL_MS = 5
 
@@ -398,7 +398,7 @@ export class PeerTransport implements Transport {
       // After a stall of this very process the pongs may lie unread in the sockets.
       if (stalled) link.receivedMs = nowMs
       link.noteReceived(nowMs)
-      // A lost packet is retransmitted after a few round trips, and holds up all that follow it.
+      // Extend the timeout by a few round trips: retransmitting a lost packet takes that long, and holds up all packets after it.
       const repeatMs = Math.min(linkTimeoutMs, 4 * (link.rttMs ?? 0))
       if (nowMs - link.receivedMs > linkTimeoutMs + repeatMs)
         this.#table.close(link, 'ping-timeout')

@@ -1,7 +1,7 @@
 /**
- * What the runtime sees of links. A link is one authenticated, encrypted, ordered stream of frames to one peer. It exists only after the Noise
- * handshake, the check for the expected node key, the topic proof and the exchange of hellos, so the runtime never sees an unproven peer.
- * The WebSocket and the in-memory implementation pass the same contract tests.
+ * What the runtime sees of links. A link is one authenticated, encrypted stream of frames to one peer; frames of the same priority stay in order
+ * (links/send-queue.ts). It exists only after the Noise handshake, the check for the expected node key, the topic proof and the exchange of hellos,
+ * so the runtime never sees an unproven peer. The WebSocket and the in-memory implementation pass the same contract tests.
  */
 import type { Hint } from '../../discovery/discovery.ts'
 import type { Carrier } from '../../protocol/carriers.ts'
@@ -43,7 +43,7 @@ export type LinkDownReason =
   | 'reset'
   | 'ping-timeout'
   | 'replaced'
-  /** Traffic has moved to a better link, which is up. Unlike after every other reason, no frame was lost. */
+  /** Traffic has moved to a better link, which is up. This is the only reason that guarantees that no frame was lost. */
   | 'moved'
   /** The circuit has failed, which says nothing about the peer. */
   | 'relay-lost'
@@ -84,7 +84,7 @@ export interface TransportEvents {
   /** `last`: no other link to this peer identity remains. */
   linkDown(link: Link, reason: LinkDownReason, last: boolean): void
   frame(link: Link, frame: PeerFrame): void
-  /** The peer on a live link now belongs to a cluster. */
+  /** The peer has sent a new hello on a live link, because it has joined a cluster or its addresses may have changed. */
   helloChanged(link: Link): void
   refused(info: Refusal): void
   /**
@@ -106,13 +106,13 @@ export interface Transport {
   keep(peers: readonly { nodeKey: string; urls: readonly string[] }[]): void
   /** How many addresses and node keys have not finished their first dial, with success or failure. Founding waits for 0 (rule F9). */
   readonly pendingDials: number
-  /** All links up now. */
+  /** The link in use to each connected peer. */
   readonly links: readonly Link[]
   /** Absent in a transport that has no relay. */
   readonly relaying?: RelayLoad
   /**
-   * Queues frames for a peer; the frames of one turn are written together, Raft heartbeats first. Returns false when there is no link or its queue
-   * is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.
+   * Queues frames for a peer. The frames of one call are written together as far as they fit, Raft heartbeats first. Returns false when there is no
+   * link or its queue is full: the frames are dropped, as on a lossy network. A frame that no link can carry is also reported by `oversized`.
    */
   send(peer: PeerIdentity, frames: readonly PeerFrame[]): boolean
   /** Call it when this node becomes bound. Later hellos carry the cluster id, and the peers on live links get a new hello. */

@@ -151,7 +151,7 @@ class WebSocketNetwork implements Network {
         },
       })
     } catch {
-      // This runtime cannot dial the address.
+      // The WebSocket constructor has rejected the address. Report the failure asynchronously, like any other.
       queueMicrotask(() => end(null))
       return () => end(null)
     }

@@ -13,8 +13,8 @@ import { UNWRITTEN_BYTES_MAX } from './snapshots.ts'
  */
 const GATHERED_BYTES = 512 * 1024
 /**
- * An upper bound for one write, if `writeBytes` has its default and no part is larger than `GATHERED_BYTES`. Every write before the last was synced,
- * so after a crash of such a writer only this much at the end of the file is in doubt.
+ * How many bytes at the end of the file a crash may have damaged. Every write before the last was synced, so this is an upper bound for one write. It
+ * holds only if `writeBytes` has its default and no part is larger than `GATHERED_BYTES`.
  */
 export const IN_DOUBT_BYTES = 2 * GATHERED_BYTES
 

@@ -41,8 +41,8 @@ export interface SnapshotFolderOptions {
 }
 
 /**
- * Opens the folder, and removes unfinished writes. A file with a damaged header or trailer is left out, not refused: only the log tells which file is
- * needed. Throws StorageError `io` or `disk-full`.
+ * Opens the folder, and removes unfinished writes. A file with a damaged header or trailer is omitted from `found` without an error, because only the
+ * log tells whether that file is needed. Throws StorageError `io` or `disk-full`.
  */
 export function openSnapshots({ disk, directory }: SnapshotFolderOptions): SnapshotStorage {
   disk.makeDirectory(directory)

@@ -30,7 +30,7 @@ export interface ReceivingTarget {
   readonly path: string
   /** Checks header and trailer, and returns the metadata or a sentence fragment that says what is wrong. */
   readonly meta: () => SnapshotMeta | string
-  /** Called when the file is complete, refused or failed, so that it cannot be resumed. */
+  /** Tells the folder to forget this Receiving, because the file is complete, was refused, or could not be written or read. */
   readonly dropped: () => void
   /** Renames the file to its final name. */
   readonly keep: (info: SnapshotInfo, done: Done) => void

@@ -78,7 +78,7 @@ export function recoverLog(
   if (repairs.some((repair) => repair.cuts)) mark('recovery: a torn batch is cut')
   for (const repair of repairs) disk.overwrite(repair.path, repair.at, repair.bytes)
   removeUnfinished(disk, directory)
-  // The newest segment may have been renamed to its name, and the process killed before that was durable.
+  // The process may have been killed after it renamed the newest segment, but before it synced the directory.
   if (segments.length > 0) disk.syncDirectory(directory)
   const used = tail === null || replay.sequence === 0 ? -1 : tail.segment
   const active = segments[used]
@@ -174,7 +174,7 @@ function loadSegment(
 ): { bytes: Uint8Array; header: SegmentHeader } {
   const file = disk.read(path)
   if (file === null) throw corrupt(path, 0, 'the segment has vanished')
-  // Convert to a plain Uint8Array: `Buffer.slice` does not copy, so one key in the state would keep the whole segment in memory.
+  // Convert to a plain Uint8Array, whose `slice` copies. `Buffer.slice` returns a view, so one stored key would keep the whole segment in memory.
   const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
   const header = decodeSegmentHeader(bytes)
   // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.

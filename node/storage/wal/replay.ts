@@ -89,8 +89,8 @@ export class Replay {
     if (compacted === null || this.#firstIndex > compacted.index) {
       return { base: this.#base, entries: this.#entries }
     }
-    // The remaining batches overwrote some compacted entries. The last compacted index was committed when the earlier segments were removed, so its
-    // entry must be here.
+    // The remaining batches rewrote the log from at or before `compacted.index`, so `compacted.term` may be stale: take the base from the rewritten
+    // entry. That entry must exist, because its index was committed when the earlier segments were removed.
     mark('recovery: compacted entries had been rewritten before')
     const position = compacted.index - this.#firstIndex
     const own = this.#entries[position]

@@ -118,7 +118,7 @@ export function decodeSegmentHeader(bytes: Uint8Array) {
     number,
     /** The preallocated size of the file. A shorter file was truncated. */
     sizeBytes,
-    /** Whether the file was an earlier segment before. Then stale records follow its own, instead of zeros. */
+    /** Whether the file was recycled from a compacted segment. Then stale records, instead of zeros, follow this segment's records. */
     isReused: view.getUint8(REUSED_AT) === 1,
   }
 }

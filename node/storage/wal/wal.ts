@@ -287,7 +287,7 @@ class Wal implements LogStorage {
     this.#disk.allocate(path, head, sizeBytes, done, () => this.#mayFill())
   }
 
-  /** Returns whether the disk should go on filling the new segment with zeros: not if a save waits for it. That save's `progress` is called. */
+  /** Returns whether to go on zero-filling the new segment. If a save waits for the segment, calls that save's `progress` and returns false. */
   #mayFill(): boolean {
     const pending = this.#writing ? null : this.#pending
     pending?.progress()
@@ -306,7 +306,7 @@ class Wal implements LogStorage {
     try {
       file = this.#disk.open(oldest.path)
     } catch {
-      // The process has no file descriptor left.
+      // For example, the process has no file descriptor left.
       return false
     }
     const number = this.#newest + 1

@@ -57,7 +57,8 @@ interface Target extends DialTarget {
 }
 
 /**
- * Member and `--peer` addresses have a limit of concurrent dials this many times `dialsMax`, so that a flood of hints cannot keep members apart.
+ * Hints are dialled only while fewer than `dialsMax` dials are in flight. For member and `--peer` addresses that limit is multiplied by this factor,
+ * so that a flood of hints cannot keep members apart.
  */
 const MEMBER_DIALS_FACTOR = 4
 /** A link that lived this long counts as stable: its loss resets the back-off. */
@@ -94,7 +95,7 @@ export class Dialer {
     let count = 0
     for (const target of this.#targets.values()) {
       if (!target.isNew) continue
-      // A dial of a linked node can bring no further node. Behind a router it may take seconds to fail.
+      // Do not wait for a dial of a node that is linked already: it cannot find a new node, and behind NAT it may take seconds to fail.
       const { expectedKey } = target
       if (expectedKey !== null && this.#options.isLinked(expectedKey)) target.isNew = false
       else if (target.dialling || this.#wants(target)) count++
@@ -257,7 +258,7 @@ export class Dialer {
     return key === null || !this.#options.isLinkedDirectly(key)
   }
 
-  /** No timer runs while every target is linked: `lost` schedules the next dial. */
+  /** Sets the timer for the next due dial. None is set while every target is linked directly; `lost` calls this again. */
   #schedule(): void {
     if (!this.#running) return
     let nextMs = Number.POSITIVE_INFINITY

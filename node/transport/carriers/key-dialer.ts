@@ -73,7 +73,7 @@ export class KeyDialer {
     this.#offers.delete(nodeKey)
   }
 
-  /** Schedules a redial, because the link to the peer has ended or has moved to a worse carrier. */
+  /** Schedules a redial with back-off, because a dial failed, or the link to the peer has ended or has moved to a worse carrier. */
   lost(nodeKey: string, livedMs: number): void {
     const offer = this.#offers.get(nodeKey)
     if (offer === undefined) return

@@ -5,7 +5,7 @@
  */
 import type { WireFrame } from './codec.ts'
 
-/** An older frame is not repeated. The limit allows for a follower answering only every third heartbeat. */
+/** A heartbeat or answer older than this is not repeated. The limit allows for a follower answering only every third heartbeat. */
 const AGE_MS_MAX = 400
 const SPACING_BYTES_MIN = 16 * 1024
 
@@ -19,7 +19,7 @@ export class HeartbeatEcho {
     if (frame.type !== 'raft') return
     const { type } = frame.message
     if (type === 'appendResponse' || type === 'installSnapshot') return
-    // Any other message belongs to an election.
+    // What is left besides heartbeats and their answers are the messages of an election or a resignation, which end the repeating.
     this.#last = type === 'heartbeat' || type === 'heartbeatResponse' ? frame : null
     this.#lastMs = nowMs
     this.#bytesSince = 0

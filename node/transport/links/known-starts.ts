@@ -21,7 +21,10 @@ export class KnownStarts {
     return hello.bootCounter === COPY_BOOT_COUNTER || this.#refused.has(processOf(hello))
   }
 
-  /** Returns whether another process has used this boot counter or a higher one. Then this directory lacks votes and entries of that process. */
+  /**
+   * Returns whether another process with the same node key and storageId got a link with this boot counter or a higher one. Then the sender's
+   * directory may lack votes and entries of that process.
+   */
   isOutdated(hello: Hello): boolean {
     const seen = this.#accepted.get(peerIdOf(hello))
     return (

@@ -41,7 +41,7 @@ export class LinkAddresses {
   }
 }
 
-/** Returns the route's local address, or null for a link within this machine, where every address works. */
+/** Returns the route's local address. Returns null if it is unknown, or for a link within this host, which does not show that others can reach it. */
 function outwardAddress({ localAddress, remoteAddress }: Route = {}): string | null {
   if (localAddress === undefined || localAddress === remoteAddress) return null
   const address = localAddress.replace(/^::ffff:/, '')

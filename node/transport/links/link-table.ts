@@ -28,7 +28,7 @@ export interface LinkTableOptions {
   readonly clusterId: () => string | null
   /** Called when a link to the peer has ended, `livedMs` after its hello, and no link over an equal or better carrier remains. */
   readonly lost: (nodeKey: string, livedMs: number) => void
-  /** This node and that one refuse each other. */
+  /** Called when this node has refused that node, or was refused by it. */
   readonly refused: (nodeKey: string) => void
   /**
    * Called when the shown link to that node changes, or is gone (`isLast`). `reason` says why the previous one ended, and is null if there
@@ -40,9 +40,9 @@ export interface LinkTableOptions {
   readonly isStrayDial: (link: PeerLink) => boolean
 }
 
-/** How long an older link has to answer before a newcomer with its key replaces it. */
+/** When another process connects with the key of a linked peer, the existing link has this long to answer a ping before it is replaced. */
 const CONFLICT_MS = 1000
-/** The limit of links to one peer. Dialling its few addresses at once can make several, but this many are no accident. */
+/** The limit of links to one peer. Dialling all its addresses at once can open several, but a well-behaved peer stays below this. */
 const LINKS_PER_PEER_MAX = 16
 /** The same refusal of the same peer is reported once in this time. */
 const REFUSAL_QUIET_MS = 30_000
@@ -406,7 +406,7 @@ export class LinkTable implements LinkEvents {
     return link.carrier === 'relayed' && isDoubtful ? 'relay-lost' : reason
   }
 
-  // --- telling ------------------------------------------------------------------------------------------------------
+  // --- reporting events ---------------------------------------------------------------------------------------------
 
   /** Rate-limits reports of refusals. Before the topic proof a peer has no identity, so all inbound strangers share one entry per reason. */
   #isNewRefusal(link: PeerLink, reason: RefusalReason): boolean {

@@ -265,7 +265,7 @@ export class PeerLink implements Link {
 
   ping(): void {
     this.#pingNonce = (this.#pingNonce + 1) >>> 0
-    // This map is bounded by the link timeout, which closes a link that does not answer.
+    // A pong also removes the entries of all earlier pings, and the link timeout closes a silent link, so this map normally stays small.
     this.#pingsSent.set(this.#pingNonce, this.#options.clock.nowMs())
     this.#sendControl({ type: 'ping', nonce: this.#pingNonce })
   }
@@ -313,7 +313,7 @@ export class PeerLink implements Link {
     const isProved = PROVED.has(this.#stage)
     if (isProved) this.#sendControl({ type: 'goodbye', reason })
     this.#closeSoon(reason, detail)
-    // A stranger that breaks the rules before the proof costs no more of this node's time.
+    // Before the topic proof, a malformed message or a timeout closes the connection at once, so that a stranger costs no more time.
     if (!isProved && (reason === 'malformed' || reason === 'handshake-timeout')) this.close()
   }
 
@@ -332,7 +332,7 @@ export class PeerLink implements Link {
     if (this.#stage !== 'noise') return
     this.#nodeKey = nodeKey
     this.#handshakeHash = handshakeHash
-    // With the XX pattern Noise takes any key: a wrong one shows only here.
+    // Noise's XX pattern accepts any remote key, so the expected key must be checked here.
     if (this.expectedKey !== null && nodeKey !== this.expectedKey) {
       return this.refuse(
         'wrong-key',

@@ -13,9 +13,9 @@ import { SendWindow } from './send-window.ts'
 
 /** The memory overhead that is counted for each queued frame, besides its bytes. */
 export const WAITING_FRAME_BYTES = 64
-/** The nonces of the window's pings have this bit; those of the link count from 1. */
+/** This bit is set in the nonces of the send window's pings, to tell them from those of `PeerLink.ping`, which count from 1. */
 const WINDOW_NONCE = 0x8000_0000
-/** A peer that keeps to its window has far fewer unanswered pings. */
+/** Pongs are dropped once the urgent lane holds this many frames. A peer that respects its send window has far fewer unanswered pings. */
 const URGENT_FRAMES_MAX = 1024
 
 export interface SendQueueOptions {
@@ -86,8 +86,8 @@ export class SendQueue {
   }
 
   /**
-   * Queues a pong even when the queue is full, or two full queues would deadlock on each other's pongs. Pongs have their own limit, so that a
-   * peer that pings and never reads cannot exhaust memory.
+   * Queues a pong even beyond the link's queue limit: otherwise two ends with full queues would deadlock, each waiting for a pong. URGENT_FRAMES_MAX
+   * limits pongs instead, so that a peer that pings and never reads cannot exhaust memory.
    */
   answerPing(nonce: number): void {
     const pong = { type: 'pong', nonce } as const

@@ -12,7 +12,7 @@ const BYTES_MAX = 32 * 1024 * 1024
 const IDLE_MS = 1000
 /** The target delay is this much queueing plus two round trips, because a lost packet delays what follows it by one more round trip. */
 const QUEUE_MS = 200
-/** In one round trip the window grows by at most this many times itself. */
+/** The most bytes that the window grows per acknowledged byte. So it can at most quadruple in one round trip. */
 const GROWTH_MAX = 3
 const PIECES = 8
 const PIECE_BYTES_MIN = 4 * 1024
@@ -34,7 +34,7 @@ export class SendWindow {
   #marks: Mark[] = []
   /** When the link last finished writing a whole piece. After IDLE_MS without one, it counts as idle. */
   #busyMs = Number.NEGATIVE_INFINITY
-  /** The round trip without a queue. */
+  /** The estimated round-trip time without queueing delay (LEDBAT's base delay). */
   #baseMs = Number.POSITIVE_INFINITY
 
   /** How much should be written in one go. A ping is due after this many bytes. */
@@ -87,7 +87,7 @@ export class SendWindow {
     const bytes = mark.position - this.#acknowledged
     this.#acknowledged = mark.position
     const rttMs = Math.max(1, nowMs - mark.sentMs)
-    // A delay that remains with the smallest window is not this link's queue: the route has changed, or the peer is busy.
+    // Update the base delay. A delay with little in flight is not caused by this link's own data: the route has changed, or the peer is busy.
     if (rttMs < this.#baseMs) this.#baseMs = rttMs
     else if (mark.inFlightBytes <= BYTES_MIN + PIECE_BYTES_MIN) {
       this.#baseMs += (rttMs - this.#baseMs) / 4

@@ -15,8 +15,8 @@ import {
 } from './relay-frames.ts'
 
 /**
- * Credit is sent once this many bytes were read, so heartbeats alone cause few credit frames. This plus the largest frame fits the initial
- * flow-control window.
+ * Credit is sent once this many bytes were read, so heartbeats alone cause few credit frames. This plus the largest frame must fit into
+ * FIRST_WINDOW_BYTES, or a sender could wait for credit that never comes.
  */
 const CREDIT_STEP_BYTES = 32 * 1024
 

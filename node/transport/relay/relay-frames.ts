@@ -43,7 +43,7 @@ const circuitFields = {
   circuitId: u32,
   /** Whether this frame comes from the end that opened the circuit. */
   isOpener: flag,
-  /** `close`: the far end has closed the circuit, or its link to the relay. `break`: anything else that ends it. */
+  /** `close`: the far end has closed the circuit, or its last link to the relay was closed, reset or timed out. `break`: any other end. */
   event: oneOf(['open', 'data', 'credit', 'close', 'break']),
   /** In a `credit` frame, how many more bytes its receiver may send. */
   creditBytes: u32,

@@ -42,7 +42,7 @@ export class RelayedNetwork implements KeyedNetwork {
   readonly #events: KeyedNetworkEvents
   readonly #routes = new Map<string, Route>()
   readonly #relays = new WeakMap<Channel, string>()
-  /** Closed circuits whose far end another relay still offers. */
+  /** Circuits that their relay has reported closed, while another relay still offers the far end. They wait up to CONFIRM_MS (see `#closed`). */
   readonly #unconfirmed = new Map<Circuit, { peerKey: string; relayKey: string }>()
   #circuitId = 0
 
@@ -115,9 +115,9 @@ export class RelayedNetwork implements KeyedNetwork {
   }
 
   /**
-   * Handles a relay's `close` frame. The circuit ends normally only if, within CONFIRM_MS, no other relay offers the peer any more, because a
-   * normally closed link to the leader starts an election. Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on
-   * offering n1, only the line between n1 and n3 has failed, and the circuit ends as if the relay were lost.
+   * Handles a relay's `close` frame. A normally closed link to the leader starts an election, so the circuit ends normally only if all other relays
+   * stop offering the peer within CONFIRM_MS. Example: the relay n3 reports that the leader n1 has closed its link. If n4 goes on offering n1, only
+   * the connection between n1 and n3 has failed, and the circuit ends with an error, as if the relay were lost.
    */
   #closed(circuit: Circuit, closed: { peerKey: string; relayKey: string }): void {
     if (this.#isGone(closed)) return circuit.lose(null)
